@@ -112,10 +112,10 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
     let has_flag = root.value_source("instance") == Some(ValueSource::CommandLine);
     let alias = || argument("key").or(argument("into"));
     let denied = fact("action").filter(|_| error.reason == Reason::PermissionDenied);
-    let role = || denied.as_ref()?.parse::<Action>().ok()?.permitted_by().next();
+    let role = || denied.as_ref()?.parse::<Action>().ok()?.suggested_role();
+    let key = || if has_flag { fact("key_id") } else { alias().or(fact("key_id")) };
     let value = |placeholder: &str| match placeholder {
-        "KEY" if has_flag => fact("key_id"),
-        "KEY" => alias().or(fact("key_id")),
+        "KEY" => key(),
         "VERSION" => fact("version"),
         "NODE" => argument("node"),
         "INSTANCE" => instance(),
@@ -125,6 +125,10 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
             None => argument("scope"),
             Some(role) if role.is_cluster_only() || !INSTANCE_GROUPS.contains(&group) => {
                 Some("cluster".to_owned())
+            }
+            // A narrow role is for the one key that the command names.
+            Some(role) if role.is_narrow() && key().is_some() => {
+                key().map(|key| format!("key:{key}"))
             }
             Some(_) => {
                 Some(format!("instance:{}", instance().unwrap_or_else(|| "default".to_owned())))

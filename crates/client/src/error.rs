@@ -124,7 +124,7 @@ impl Error {
             }
             Code::Unimplemented => (
                 Reason::Other("UNIMPLEMENTED".into()),
-                "the node does not implement this call: check its address and release",
+                "the node's release lacks this command or one of its options: upgrade all nodes, or check the address",
             ),
             _ => (Reason::Other("INTERNAL".into()), "check the node's log"),
         };

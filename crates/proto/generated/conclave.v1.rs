@@ -686,6 +686,9 @@ pub struct BindingAnswer {
     /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
+    /// True if the binding has replaced one with a tighter restriction.
+    #[prost(bool, tag = "4")]
+    pub loosened: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBindingsRequest {

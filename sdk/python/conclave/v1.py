@@ -610,6 +610,8 @@ class BindingAnswer:
     log_index: int = 0
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
+    loosened: bool = False
+    """True if the binding has replaced one with a tighter restriction."""
 
 
 @dataclasses.dataclass(kw_only=True)

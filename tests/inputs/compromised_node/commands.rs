@@ -169,6 +169,7 @@ fn people(loot: &AttackerKnowledge) -> [Command; 6] {
         keys: Some("{}".into()),
         removed: false,
         changed_at: None,
+        added_again_at: None,
     };
     let create =
         CreatePrincipal { id: mallory, name: "mallory".into(), certificate: None, mail: None };
@@ -515,7 +516,11 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 23] {
             indexes: vec![1, 2, 3],
             signatures: Vec::new(),
         }),
-        Command::AdvanceRenewal(AdvanceRenewal { renewal, by: RenewalStep::UseKey }),
+        Command::AdvanceRenewal(AdvanceRenewal {
+            renewal,
+            by: RenewalStep::UseKey,
+            login_keys: None,
+        }),
         Command::EndRenewal(EndRenewal { renewal, accept_epoch: None }),
         Command::CompleteRecovery(CompleteRecovery { recovery }),
         Command::StopRecovery(StopRecovery { recovery }),

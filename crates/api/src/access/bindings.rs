@@ -3,7 +3,7 @@
 use super::{AccessService, parse_credentials, parse_restriction};
 use crate::pagination::PageRequest;
 use conclave_core::access::model::BindingRecord;
-use conclave_core::access::restriction::{ContextCondition, Restriction};
+use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Authorized, HeldRoles, Resource};
 use conclave_core::machine::command::{
@@ -78,7 +78,7 @@ impl AccessService {
     ) -> Result<v1::BindingAnswer, ApiError> {
         let NewBinding { role, subject, scope, until_ms, restriction } = new;
         let id = random_uuid(&*self.entropy);
-        let mut bound = None;
+        let (mut bound, mut loosened) = (None, false);
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
         let mutation = Mutation { call, asked, action, on };
         let done = self
@@ -87,12 +87,16 @@ impl AccessService {
                 let scope = basis.scope(&scope)?;
                 let grant =
                     Grant { role, subject: subject.resolve(&basis.state)?, scope, source: None };
+                let rights = Rights { role, restriction: restriction.as_deref() };
+                loosened =
+                    basis.state.binding(&grant).is_some_and(|it| !it.rights().includes(rights));
                 bound = Some(grant.clone());
                 let restriction = restriction.clone();
                 Ok(Command::BindRole(BindRole { grant, id, until_ms, restriction }))
             })
             .await?;
-        self.binding_answer(call, done, bound, until_ms, restriction).await
+        let answer = self.binding_answer(call, done, bound, until_ms, restriction).await?;
+        Ok(v1::BindingAnswer { loosened, ..answer })
     }
 
     pub(super) async fn unbind_role(
@@ -250,6 +254,7 @@ impl AccessService {
             binding: Some(render::binding(&State(&*snapshot), &self.ctx.view.load(), &binding)),
             log_index: done.index,
             replayed: done.replayed,
+            loosened: false,
         })
     }
 }

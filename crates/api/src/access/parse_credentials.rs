@@ -115,6 +115,7 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
         keys: (!given.jwks.is_empty()).then(|| key_set(&given.jwks)).transpose()?,
         removed: false,
         changed_at: None,
+        added_again_at: None,
     })
 }
 

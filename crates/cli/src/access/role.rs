@@ -3,7 +3,7 @@
 use super::role_suggestion;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
-use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
 use crate::io::value_formats::{parse_label, parse_time, time_json, time_or_empty};
@@ -144,6 +144,11 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
                 };
                 client.bind_narrowed_role(request).await?
             };
+            if answer.loosened {
+                output::warn(
+                    "this has replaced a binding that was narrowed further; to keep its restrictions, bind again with its --only and --context",
+                );
+            }
             Ok(binding_answer(answer, bindings_text))
         }
         RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {

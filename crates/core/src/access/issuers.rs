@@ -31,6 +31,9 @@ pub struct IssuerRecord {
     /// The log index of the issuer's last change, set by `apply`. Older releases did not record it.
     #[n(6)]
     pub changed_at: Option<u64>,
+    /// The log index at which the issuer was last added after a removal, set by `apply`. Older logins stay invalid.
+    #[n(7)]
+    pub added_again_at: Option<u64>,
 }
 
 impl Encodable for IssuerRecord {}

@@ -67,9 +67,15 @@ impl Login {
         principal: PrincipalId,
         now_ms: u64,
     ) -> Result<(), Refusal> {
-        // Revoking a credential and adding it again must not revive its logins.
+        // Removing a credential or its issuer and adding it again must not revive its logins.
         let added_at =
             self.origin.credential_id().and_then(|id| facts.principal(principal)?.added_at(&id));
+        let added_at = match &self.origin {
+            CredentialRef::Subject { issuer, .. } => {
+                added_at.max(facts.issuer_added_again_at(issuer))
+            }
+            _ => added_at,
+        };
         if facts.is_login_revoked(principal, self) || added_at.is_some_and(|at| at > self.index) {
             return Err(Refusal::CredentialInvalid);
         }

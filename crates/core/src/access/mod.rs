@@ -48,6 +48,8 @@ pub trait AccessLookup {
     fn owner_of(&self, credential: &str) -> Option<PrincipalId>;
     /// Whether a JWT issuer with this name exists.
     fn has_issuer(&self, name: &str) -> bool;
+    /// The log index at which a JWT issuer was last added after a removal.
+    fn issuer_added_again_at(&self, name: &str) -> Option<u64>;
     /// The seal generation, a counter that increases each time the cluster is sealed.
     fn generation(&self) -> u64;
     /// Whether certificates whose public key has this SHA-256 hash are revoked.
@@ -78,6 +80,10 @@ impl AccessLookup for State<'_> {
 
     fn owner_of(&self, credential: &str) -> Option<PrincipalId> {
         State::owner_of(self, credential)
+    }
+
+    fn issuer_added_again_at(&self, name: &str) -> Option<u64> {
+        self.issuer(name)?.added_again_at
     }
 
     fn has_issuer(&self, name: &str) -> bool {

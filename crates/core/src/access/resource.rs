@@ -69,7 +69,7 @@ impl Resource {
         }
     }
 
-    /// The scopes that contain this resource.
+    /// The scopes that contain this resource, in ascending order.
     pub fn scopes(self) -> impl Iterator<Item = Scope> {
         let (ring, key) = match self {
             Self::Cluster | Self::UnknownKey | Self::Instance(_) => (None, None),

@@ -16,7 +16,7 @@ pub struct Restriction {
     /// The only actions of the role that the binding permits.
     #[n(0)]
     pub actions: Option<BTreeSet<Action>>,
-    /// The condition for every key use. Other actions are not affected.
+    /// The condition for every key use. It also rules out the actions that would [evade it](Action::evades_context).
     #[n(1)]
     pub context: Option<ContextCondition>,
 }
@@ -35,10 +35,15 @@ pub struct ContextCondition {
 impl ContextCondition {
     /// Whether a use with this context meets the condition.
     pub fn is_met_by(&self, context: &EncryptionContext) -> bool {
+        self.is_met(context.len(), |name| context.get(name).map(String::as_str))
+    }
+
+    /// Like [`Self::is_met_by`], for a context with `len` distinct names whose values `value_of` returns.
+    pub fn is_met<'a>(&self, len: usize, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
         let has = |(name, values): (&String, &BTreeSet<String>)| {
-            context.get(name).is_some_and(|value| values.contains(value))
+            value_of(name).is_some_and(|value| values.contains(value))
         };
-        self.pairs.iter().all(has) && (!self.exact || context.len() == self.pairs.len())
+        self.pairs.iter().all(has) && (!self.exact || len == self.pairs.len())
     }
 
     /// Whether every context that meets `other` meets this condition too.
@@ -115,7 +120,7 @@ impl Restriction {
         }
         let Some(condition) = &self.context else { return Ok(()) };
         condition.check()?;
-        if let Some(action) = named.find(|action| action.is_use() && !action.has_context()) {
+        if let Some(action) = named.find(|action| action.evades_context()) {
             return Err(RestrictionProblem::ActionWithoutContext { action });
         }
         let rights = Rights { role, restriction: Some(self) };
@@ -136,7 +141,9 @@ impl Restriction {
                 let both = own.intersection(theirs);
                 if both.is_none() {
                     let of_role = || Rights::of(role).actions().collect();
-                    actions.get_or_insert_with(of_role).retain(|action| !action.is_use());
+                    actions
+                        .get_or_insert_with(of_role)
+                        .retain(|action| !action.is_use() && !action.evades_context());
                 }
                 both
             }
@@ -170,7 +177,7 @@ impl<'a> Rights<'a> {
     pub fn permits(self, action: Action) -> bool {
         let is_kept = |it: &Restriction| {
             let is_named = it.actions.as_ref().is_none_or(|only| only.contains(&action));
-            let can_match = it.context.is_none() || !action.is_use() || action.has_context();
+            let can_match = it.context.is_none() || !action.evades_context();
             (is_named && can_match) || action.is_for_every_binding()
         };
         self.role.permits(action) && self.restriction.is_none_or(is_kept)

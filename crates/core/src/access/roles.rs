@@ -296,6 +296,18 @@ impl Action {
         matches!(self, Self::Encrypt | Self::Decrypt | Self::Rewrap)
     }
 
+    /// Whether a binding with a context condition cannot permit the action. Other key uses have no context. Whoever
+    /// imports material or moves an alias can direct other contexts' data to a key whose material it knows.
+    pub fn evades_context(self) -> bool {
+        (self.is_use() && !self.has_context())
+            || matches!(self, Self::CreateKey | Self::ManageAliases)
+    }
+
+    /// Returns the role to ask for in order to get this action: the narrowest, and if possible one that changes nothing.
+    pub fn suggested_role(self) -> Option<Role> {
+        self.permitted_by().min_by_key(|role| role.changes())
+    }
+
     /// Whether every binding permits the action, however it is narrowed.
     pub fn is_for_every_binding(self) -> bool {
         matches!(self, Self::Status | Self::Random)
@@ -311,7 +323,7 @@ impl Action {
         matches!(self.spec().risk, ActionRisk::Destructive)
     }
 
-    /// Returns the roles to suggest for this action, the narrowest first. Of the narrow roles, only one is listed.
+    /// Returns the roles that a refusal names for this action, the narrowest first. Of the narrow roles, only one is listed.
     pub fn permitted_by(self) -> impl Iterator<Item = Role> {
         let permitting = Role::ALL.into_iter().filter(move |role| role.permits(self));
         let narrowest = permitting.clone().find(|role| role.is_narrow());

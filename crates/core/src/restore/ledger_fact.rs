@@ -408,7 +408,7 @@ pub(super) fn token(token: &TokenRecord) -> LedgerFact {
 }
 
 pub(super) fn issuer(issuer: &IssuerRecord) -> LedgerFact {
-    let issuer = &IssuerRecord { changed_at: None, ..issuer.clone() };
+    let issuer = &IssuerRecord { changed_at: None, added_again_at: None, ..issuer.clone() };
     LedgerFact::Issuer(
         CanonicalHasher::new("conclave ledger issuer v1").bytes(&codec::encode(issuer)).finish(),
     )

@@ -67,6 +67,9 @@ pub struct SealRecord {
     /// The auto-unseal setting and the votes for it. `None` if it is disabled and nobody has voted.
     #[n(17)]
     pub auto_unseal: Option<AutoUnsealRecord>,
+    /// The login keys of the last retired wrapping keys, so that logins outlast a rotation. They unwrap no key material.
+    #[n(18)]
+    pub retired_login_keys: Option<crate::keys::wrapped::WrappedMaterial>,
 }
 
 impl Encodable for SealRecord {}

@@ -191,6 +191,10 @@ impl AccessLookup for StateView {
         self.access.credentials.get(credential).copied()
     }
 
+    fn issuer_added_again_at(&self, name: &str) -> Option<u64> {
+        self.access.issuers.get(name)?.added_again_at
+    }
+
     fn has_issuer(&self, name: &str) -> bool {
         self.access.issuers.contains_key(name)
     }
@@ -229,9 +233,12 @@ impl AccessLookup for StateView {
             return all.iter().for_each(see);
         }
         // The bindings are in the order of their table keys, which is that of their scopes.
+        let mut rest = &all[..];
         for scope in on.scopes() {
-            let from = all.partition_point(|it| it.grant.scope < scope);
-            all[from..].iter().take_while(|it| it.grant.scope == scope).for_each(&mut *see);
+            if rest.first().is_some_and(|it| it.grant.scope < scope) {
+                rest = &rest[rest.partition_point(|it| it.grant.scope < scope)..];
+            }
+            rest.iter().take_while(|it| it.grant.scope == scope).for_each(&mut *see);
         }
     }
 }

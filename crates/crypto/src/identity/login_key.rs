@@ -86,11 +86,35 @@ impl LoginKey {
         access_key::as_text(&random)
     }
 
+    /// Encrypts the login keys of retired wrapping keys, for storage.
+    pub fn seal_retired(&self, retired: &[LoginKey]) -> Vec<u8> {
+        let mut plain = SecretBytes::zeroed(retired.len() * RETIRED_LEN);
+        for (slot, key) in plain.expose_mut().chunks_exact_mut(RETIRED_LEN).zip(retired) {
+            slot[..4].copy_from_slice(&key.generation.to_be_bytes());
+            slot[4..].copy_from_slice(key.bytes.expose());
+        }
+        self.cipher().seal(RETIRED_HEADER, plain.expose())
+    }
+
+    /// The inverse of [`Self::seal_retired`].
+    pub fn open_retired(&self, stored: &[u8]) -> Result<Vec<LoginKey>, WrapError> {
+        let plain = self.cipher().open(RETIRED_HEADER, stored)?;
+        let slots = plain.expose().chunks_exact(RETIRED_LEN).filter_map(<[u8]>::split_first_chunk);
+        let key = |(generation, bytes): (&[u8; 4], &[u8])| Self {
+            generation: u32::from_be_bytes(*generation),
+            bytes: SecretBytes::copy_from(bytes),
+        };
+        Ok(slots.map(key).collect())
+    }
+
     fn cipher(&self) -> SivCipher<'_> {
         SivCipher { label: LABEL, secret: self.bytes.expose() }
     }
 }
 
+/// A stored login key is its generation and its bytes.
+const RETIRED_LEN: usize = 4 + WRAPPING_KEY_LEN;
+const RETIRED_HEADER: &[u8] = b"conclave/retired-login-keys/v1";
 const LABEL: &str = "conclave/login-key/v1";
 
 #[cfg(test)]

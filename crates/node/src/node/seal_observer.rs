@@ -121,6 +121,7 @@ mod tests {
             dealt_epoch: None,
             recoveries: None,
             auto_unseal: None,
+            retired_login_keys: None,
             renewal: None,
         });
         records

@@ -39,8 +39,11 @@ pub(crate) fn form(request: &Parts, body: &[u8]) -> Option<Form> {
     {
         return None;
     }
-    Some(fields(body))
-        .filter(|it| it.get("Action").is_some_and(|it| it == "AssumeRoleWithWebIdentity"))
+    let mut form = fields(body);
+    // A session policy is refused wherever it stands, since ignoring it would give wider rights than were asked for.
+    let query = fields(request.uri.query().unwrap_or_default().as_bytes());
+    form.extend(query.into_iter().filter(|(name, _)| name.starts_with("Policy")));
+    Some(form).filter(|it| it.get("Action").is_some_and(|it| it == "AssumeRoleWithWebIdentity"))
 }
 
 pub(crate) async fn assume_role(

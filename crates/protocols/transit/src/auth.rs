@@ -155,6 +155,9 @@ pub(crate) async fn renew(request: &TransitRequest, now_ms: u64) -> TransitResul
     caller
         .expires_at
         .ok_or_else(|| Failure::bad("lease is not renewable: the token does not expire"))?;
+    if caller.token.as_ref().is_some_and(|token| token.child) {
+        return Err(Failure::bad("lease is not renewable: create another child token"));
+    }
     if caller.token.as_ref().is_some_and(|token| !token.session) {
         let ttl_s = increment.map_or(0, |it| it.clamp(EXTENSION_S.0, EXTENSION_S.1));
         let renewal = v1::RenewTokenRequest { ttl_s, keep_secret: true, ..Default::default() };

@@ -50,7 +50,9 @@ impl<'a> Params<'a> {
     /// Parses a duration such as `720h`, or a number of seconds.
     pub(crate) fn seconds(self, name: &str) -> TransitResult<Option<u64>> {
         self.parsed(name, "seconds, or a duration such as 24h", |text| {
-            text.parse().ok().or_else(|| Some(duration::parse(text).ok()?.as_secs()))
+            // Zero stands for "no limit", so a fraction of a second must not become zero.
+            let whole = |span: std::time::Duration| span.as_secs().max((!span.is_zero()).into());
+            text.parse().ok().or_else(|| duration::parse(text).ok().map(whole))
         })
     }
 

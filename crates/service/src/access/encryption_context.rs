@@ -2,15 +2,17 @@
 //!
 //! The result depends only on the bytes that the ciphertext is bound to, so a condition means the same in every protocol.
 
-use conclave_core::access::restriction::{ContextCondition, EncryptionContext};
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
+use conclave_core::access::restriction::ContextCondition;
+use serde::Deserialize;
+use serde::de::{Deserializer, Error, MapAccess, Visitor};
+use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::fmt;
 
 /// The encryption context of one call, which is parsed only if a binding has a condition.
 pub struct LazyContext<'a> {
     associated_data: Option<&'a [u8]>,
-    parsed: OnceCell<Option<EncryptionContext>>,
+    parsed: OnceCell<Option<UniquePairs<'a>>>,
 }
 
 impl<'a> LazyContext<'a> {
@@ -22,28 +24,39 @@ impl<'a> LazyContext<'a> {
     /// Whether the associated data can be read as pairs, and those meet `condition`.
     pub fn meets(&self, condition: &ContextCondition) -> bool {
         let parsed = self.parsed.get_or_init(|| parse(self.associated_data?));
-        parsed.as_ref().is_some_and(|context| condition.is_met_by(context))
+        parsed.as_ref().is_some_and(|pairs| condition.is_met(pairs.0.len(), |name| pairs.get(name)))
     }
 }
 
-fn parse(associated_data: &[u8]) -> Option<EncryptionContext> {
+fn parse(associated_data: &[u8]) -> Option<UniquePairs<'_>> {
     if associated_data.is_empty() {
-        return Some(EncryptionContext::new());
+        return Some(UniquePairs::default());
     }
-    serde_json::from_slice(associated_data).ok().map(|UniquePairs(pairs)| pairs)
+    serde_json::from_slice(associated_data).ok()
 }
 
-/// An object in which no name is repeated. With a repeated name, two readers could see different tenants.
-#[derive(Default)]
-struct UniquePairs(EncryptionContext);
+/// A JSON string, which is copied only if it has escapes.
+#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-impl<'de> Deserialize<'de> for UniquePairs {
+/// The pairs of an object, sorted by name. No name is repeated, or two readers could see different tenants.
+#[derive(Default)]
+struct UniquePairs<'a>(Vec<(Text<'a>, Text<'a>)>);
+
+impl UniquePairs<'_> {
+    fn get(&self, name: &str) -> Option<&str> {
+        let at = self.0.binary_search_by(|(own, _)| own.0.as_ref().cmp(name)).ok()?;
+        Some(&self.0[at].1.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for UniquePairs<'de> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         from.deserialize_map(Self::default())
     }
 }
 
-impl<'de> Visitor<'de> for UniquePairs {
+impl<'de> Visitor<'de> for UniquePairs<'de> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,12 +64,14 @@ impl<'de> Visitor<'de> for UniquePairs {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some((name, value)) = map.next_entry()? {
-            if self.0.insert(name, value).is_some() {
-                return Err(A::Error::custom("a name is repeated"));
-            }
+        while let Some(pair) = map.next_entry()? {
+            self.0.push(pair);
         }
-        Ok(self)
+        self.0.sort_unstable();
+        match self.0.windows(2).any(|two| two[0].0 == two[1].0) {
+            true => Err(A::Error::custom("a name is repeated")),
+            false => Ok(self),
+        }
     }
 }
 

@@ -19,6 +19,7 @@ use conclave_core::audit::journal::Operation;
 use conclave_core::feature_levels;
 use conclave_core::ids::TokenId;
 use conclave_core::instances::model::InstanceRecord;
+use conclave_core::machine::outcome::Refusal;
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::state::State;
 use conclave_crypto::identity::login_key::LoginKey;
@@ -52,6 +53,10 @@ impl LoginIssuer {
         draft.recorded.set_request(call.client_request());
         let who = point.identified(call, &mut draft)?;
         point.check_level(feature_levels::LOGINS)?;
+        // A login that is dated by a wrong clock could outlive the record of its revocation.
+        if point.now.is_held() {
+            return Err(Refusal::TimeHeld.into());
+        }
         let claims = self.claims(call, &point, &who, kind, ttl_ms)?;
         let instance = match kind {
             LoginKind::Aws => Some(self.instance(&point, &who, account)?),

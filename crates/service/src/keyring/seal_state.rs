@@ -4,12 +4,12 @@
 use super::login_keys::LoginKeys;
 use super::scoped_keys::ScopedKeys;
 use conclave_core::ids::KeyspaceId;
+use conclave_core::machine::command::WrappedMaterial;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::NextWrappingKey;
 use conclave_crypto::WrappingKey;
 use conclave_crypto::hierarchy::wrapping_keys_codec;
 use conclave_crypto::identity::command_signing_key::CommandSigner;
-use conclave_crypto::identity::login_key::LoginKey;
 use conclave_crypto::identity::node_key::SIGNATURE_LEN;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -46,6 +46,8 @@ pub(crate) struct WrappingKeyStore {
 struct WrappingKeyState {
     /// The wrapping key generations in use, according to the latest applied seal record.
     in_use: Option<RangeInclusive<u32>>,
+    /// The retired login keys of that record, for a later unseal.
+    retired_login_keys: Option<WrappedMaterial>,
     opened: Option<UnsealedWrappingKeys>,
 }
 
@@ -68,18 +70,6 @@ impl UnsealedWrappingKeys {
         self.keys.iter().map(|(key, _)| key).find(|key| key.generation() == generation)
     }
 
-    /// Runs `work` with the login key of a generation, if that is in use or was the last to be retired.
-    pub(crate) fn with_login_key<R>(
-        &self,
-        generation: u32,
-        work: impl FnOnce(&LoginKey) -> R,
-    ) -> Option<R> {
-        match self.key(generation) {
-            Some(wrapping) => Some(work(&LoginKey::of(wrapping))),
-            None => self.logins.retired(generation).map(work),
-        }
-    }
-
     /// Returns the pending wrapping key `which`, if this node holds it.
     pub(crate) fn next(&self, which: &NextWrappingKey) -> Option<&WrappingKey> {
         self.next.get(&which.command_key.public)
@@ -87,11 +77,6 @@ impl UnsealedWrappingKeys {
 
     /// Drops retired wrapping keys, and returns whether all generations in `in_use` are present.
     fn narrow_to(&mut self, in_use: &RangeInclusive<u32>) -> bool {
-        let retired =
-            self.keys.iter().map(|(key, _)| key).filter(|key| key.generation() < *in_use.start());
-        if let Some(newest) = retired.max_by_key(|key| key.generation()) {
-            self.logins.retire(newest);
-        }
         self.keys.retain(|(key, _)| in_use.contains(&key.generation()));
         in_use.clone().all(|generation| self.key(generation).is_some())
     }
@@ -138,6 +123,7 @@ impl WrappingKeyStore {
         if let Some(before) = held.opened.take() {
             (opened.next, opened.logins) = (before.next, before.logins);
         }
+        opened.logins.retired.clone_from(&held.retired_login_keys);
         held.opened = Some(opened);
         self.changed.send_replace(());
         Ok(())
@@ -170,9 +156,11 @@ impl WrappingKeyStore {
             if seal.renewal.is_none() {
                 opened.next.clear();
             }
+            opened.logins.retired.clone_from(&seal.retired_login_keys);
             !opened.narrow_to(&in_use)
         });
         held.in_use = Some(in_use);
+        held.retired_login_keys.clone_from(&seal.retired_login_keys);
         self.changed.send_replace(());
         missed.is_some()
     }

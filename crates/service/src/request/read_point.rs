@@ -18,7 +18,7 @@ use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::Scope;
 use conclave_core::machine::entry::{Caller, CredentialRef, EntryTime};
-use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::machine::outcome::{ObjectKind, Refusal, RestrictionProblem};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_formats::Reason;
@@ -331,8 +331,24 @@ impl ViewAndTime {
         match instance.filter(|instance| sight.has_instance(*instance)) {
             Some(instance) => self.admit(call, action, instance).map(|()| instance),
             None => {
-                self.authorize_on(call, action, state, AccessTarget::Here)?;
-                Err(AccessTarget::Here.missing(call))
+                let (who, here) = (self.authenticate(call)?, AccessTarget::Here);
+                let place = self.place(call, state, here);
+                // A caller with a narrowed binding in the instance knows that it exists.
+                let held = self.held(&who);
+                let narrowed = held.all().find(|(rights, scope)| {
+                    rights.role.permits(action)
+                        && !rights.permits(action)
+                        && instance.is_some()
+                        && Resource::of_scope(state, *scope).instance() == instance
+                });
+                if let Some((Rights { role, .. }, _)) = narrowed {
+                    here.note(call, place);
+                    return Err(
+                        Refusal::from(RestrictionProblem::ActionExcluded { role, action }).into()
+                    );
+                }
+                self.permit(call, &who, action, here, place)?;
+                Err(here.missing(call))
             }
         }
     }

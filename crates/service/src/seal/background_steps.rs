@@ -4,8 +4,10 @@
 use super::CeremonyCoordinator;
 use super::next_wrapping_key::NextKeyReadiness;
 use crate::error::ApiError;
+use crate::keyring::seal_state::UnsealedWrappingKeys;
 use crate::limits::RECORD_TIMEOUT;
 use crate::request::read_point::ViewAndTime;
+use conclave_core::feature_levels;
 use conclave_core::limits::HOUR_MS;
 use conclave_core::machine::command::{AdvanceRenewal, Command, CompleteRecovery, RenewalStep};
 use conclave_core::machine::entry::Caller;
@@ -115,8 +117,17 @@ impl CeremonyCoordinator {
             RenewalPhase::Rewrapping(_) if waited_ms >= OLD_KEY_GRACE_MS => RenewalStep::RetireKey,
             RenewalPhase::Rewrapping(_) => return Ok(()),
         };
-        seen.drives =
-            self.give(Command::AdvanceRenewal(AdvanceRenewal { renewal: renewal.id, by })).await?;
+        let has_logins = self.ctx.view.load().feature_level() >= feature_levels::LOGINS;
+        let login_keys = (by == RenewalStep::RetireKey && has_logins).then(|| {
+            let keep = |keys: &UnsealedWrappingKeys| keys.login_keys_to_keep(seal);
+            self.key_use
+                .seal
+                .with_all(seal.generation, seal.keyspace, keep)
+                .ok_or_else(ApiError::sealed)
+        });
+        let command =
+            AdvanceRenewal { renewal: renewal.id, by, login_keys: login_keys.transpose()? };
+        seen.drives = self.give(Command::AdvanceRenewal(command)).await?;
         Ok(())
     }
 

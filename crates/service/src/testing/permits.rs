@@ -45,6 +45,10 @@ impl AccessLookup for FakeAccessFacts {
         (credential == URI).then_some(SOMEBODY)
     }
 
+    fn issuer_added_again_at(&self, _: &str) -> Option<u64> {
+        None
+    }
+
     fn has_issuer(&self, _: &str) -> bool {
         false
     }

@@ -72,7 +72,7 @@ impl FakeGrpcNode {
             scope: r.scope,
             until,
         });
-        Ok(Response::new(v1::BindingAnswer { binding, log_index: 6, replayed: false }))
+        Ok(Response::new(v1::BindingAnswer { binding, log_index: 6, ..Default::default() }))
     }
     async fn check_role(&self, _: Request<v1::CheckRoleRequest>) -> RpcResult<v1::CheckRoleAnswer> {
         let because = "no role".to_owned();

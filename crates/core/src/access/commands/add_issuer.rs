@@ -48,7 +48,11 @@ impl CommandRules for AddIssuer {
         LimitKind::Issuers.check(others.len() + 1, limits::ISSUERS)?;
         others.retain(|other| other.url == issuer.url);
         self.check_shared_url(step, &others)?;
-        let with = |changed_at| IssuerRecord { changed_at, ..issuer.clone() };
+        let has_logins = step.machine.feature_level() >= feature_levels::LOGINS;
+        let added_again_at = had_it.as_ref().filter(|_| has_logins).and_then(|former| {
+            if former.removed { Some(step.index) } else { former.added_again_at }
+        });
+        let with = |changed_at| IssuerRecord { changed_at, added_again_at, ..issuer.clone() };
         // Resubmitting the same settings must not invalidate the acceptance of approvers.
         let unchanged = had_it.filter(|former| *former == with(former.changed_at));
         let now = accepted_approvers::is_required(&step.read()).then_some(step.index);

@@ -143,7 +143,16 @@ pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
 }
 
 pub(super) fn issuer(issuer: &IssuerRecord) -> String {
-    let IssuerRecord { name, url, audience, algorithms, keys, removed: _, changed_at: _ } = issuer;
+    let IssuerRecord {
+        name,
+        url,
+        audience,
+        algorithms,
+        keys,
+        removed: _,
+        changed_at: _,
+        added_again_at: _,
+    } = issuer;
     let algorithms = list(algorithms.iter().map(ToString::to_string), "no algorithm");
     let keys = match keys {
         Some(set) => {

@@ -67,8 +67,10 @@ pub enum RestrictionProblem {
         #[n(1)]
         action: Action,
     },
-    /// The restriction has a condition, and names a key use that can never meet one.
-    #[error("the action {action} has no encryption context, so it can never meet a condition")]
+    /// The restriction has a condition, and names an action that would evade it.
+    #[error(
+        "a binding with a context condition cannot permit the action {action}, which has no context"
+    )]
     #[n(6)]
     ActionWithoutContext {
         /// The action.

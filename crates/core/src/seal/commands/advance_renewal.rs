@@ -21,6 +21,10 @@ impl CommandRules for AdvanceRenewal {
         })
     }
 
+    fn since(&self) -> u32 {
+        self.login_keys.as_ref().map_or(1, |_| crate::feature_levels::LOGINS)
+    }
+
     fn facts(&self) -> AuditFacts {
         AuditFacts::one("ceremony", self.renewal)
     }
@@ -51,6 +55,8 @@ impl CommandRules for AdvanceRenewal {
                 for old in seal.wrapping_keys.extract_if(.., |key| key.generation != generation) {
                     erasure::record(step, ErasureSubject::WrappingKey(old.generation), step.now_ms);
                 }
+                seal.retired_login_keys =
+                    self.login_keys.clone().filter(|it| it.generation == generation);
                 seal.end_renewal();
             }
             _ => return Err(Refusal::Superseded),

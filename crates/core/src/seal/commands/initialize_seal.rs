@@ -60,6 +60,7 @@ impl CommandRules for InitializeSeal {
             dealt_epoch: None,
             recoveries: None,
             auto_unseal: None,
+            retired_login_keys: None,
         });
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
         Ok(Effect::SealInitialized { admin_expires_at_ms })

@@ -270,6 +270,9 @@ pub struct AdvanceRenewal {
     /// The step to take.
     #[n(1)]
     pub by: RenewalStep,
+    /// With [`RenewalStep::RetireKey`]: the new value of [`crate::seal::model::SealRecord::retired_login_keys`].
+    #[n(2)]
+    pub login_keys: Option<WrappedMaterial>,
 }
 
 /// A step of a rekey or wrapping-key rotation that needs no custodian.

@@ -154,7 +154,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
 /// Returns the advice after a permission denial: which role to request, and from whom.
 fn after_denial(action: Action) -> String {
     // Suggest the least privileged role that permits the action.
-    let Some(role) = action.permitted_by().next() else { return String::new() };
+    let Some(role) = action.suggested_role() else { return String::new() };
     format!(
         "use credentials with such a role in this scope, or ask {} other than yourself to grant you {role}: `BindRole`",
         join_with_or(role.granted_by().map(with_article))

@@ -33,6 +33,14 @@ fn issuer_key() -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap()
 }
 
+async fn add_issuer(admin: &TestCaller) {
+    let x = BASE64URL_NOPAD.encode(issuer_key().public_key().as_ref());
+    let jwks = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": x}]}).to_string();
+    let issuer =
+        v1::AddIssuerRequest { name: "k8s".into(), url: ISSUER.into(), jwks, ..Default::default() };
+    admin.add_issuer(issuer).await.unwrap();
+}
+
 fn token_of(auth: &Value) -> String {
     auth["client_token"].as_str().unwrap().to_owned()
 }
@@ -45,15 +53,7 @@ impl World {
     async fn new() -> World {
         let (cluster, admin, shares) = FakeCluster::current(3).await;
         admin.key("orders").await;
-        let x = BASE64URL_NOPAD.encode(issuer_key().public_key().as_ref());
-        let jwks = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": x}]}).to_string();
-        let issuer = v1::AddIssuerRequest {
-            name: "k8s".into(),
-            url: ISSUER.into(),
-            jwks,
-            ..Default::default()
-        };
-        admin.add_issuer(issuer).await.unwrap();
+        add_issuer(&admin).await;
         let app = admin.colleague("app", "Manager").await;
         let world = World { node: Node::of(cluster, admin, &[]), shares, app };
         world.add_subject().await;
@@ -219,6 +219,7 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
         "revoked by its accessor",
         "revoked",
         "revoked and added again",
+        "issuer removed and added again",
         "disabled",
         "sealed",
         "eight hours",
@@ -235,7 +236,8 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
                 drop(world.put(&token, "auth/token/revoke-self", Value::Null).await.is(204))
             }
             "revoked by its accessor" => {
-                let own = world.put(&token, "auth/token/lookup-self", Value::Null).await.is(200);
+                let own =
+                    world.put(&token, "auth/token/lookup-self", Value::Null).await.is(200).json();
                 let token_id = own["data"]["accessor"].as_str().unwrap().to_owned();
                 let request = v1::RevokeTokenRequest { token_id, ..Default::default() };
                 let answer = world.node.admin.revoke_token(request).await.unwrap();
@@ -245,6 +247,12 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
             "revoked and added again" => {
                 world.revoke("jwt:k8s:app").await;
                 world.add_subject().await;
+                assert!(world.works(&log_in().await).await);
+            }
+            "issuer removed and added again" => {
+                let request = v1::RemoveIssuerRequest { name: "k8s".into(), ..Default::default() };
+                world.node.admin.remove_issuer(request).await.unwrap();
+                add_issuer(&world.node.admin).await;
                 assert!(world.works(&log_in().await).await);
             }
             "disabled" => {
@@ -483,8 +491,13 @@ async fn temporary_credentials_outlast_ceremonies_but_not_their_jwt_or_its_subje
     let (short, hourly) = (world.assume(600).await, world.assume(24 * HOUR_S).await);
     world.seal_and_unseal().await;
     let login = token_of(&world.log_in().await);
-    world.node.cluster.rotate_wrapping_key(&world.node.admin, &world.shares).await;
-    assert!(world.works(&login).await);
+    // A seal wipes the nodes' memory, so the login key of a retired wrapping key must come from the state.
+    for _ in 0..2 {
+        world.node.cluster.rotate_wrapping_key(&world.node.admin, &world.shares).await;
+        assert!(world.works(&login).await);
+        world.seal_and_unseal().await;
+        assert!(world.works(&login).await);
+    }
     assert_eq!([world.aws(&short).await, world.aws(&hourly).await], ["ok", "ok"]);
     world.pass_s(600);
     assert_eq!(
@@ -554,4 +567,37 @@ async fn a_refused_web_identity_gets_an_error_of_sts() {
         let reply = world.sts("/", &fields).await.is(status).lacks(&jwt).lacks(world.app.secret());
         assert_eq!(element(&reply, "Code"), code, "{field}: {}", reply.text());
     }
+}
+
+#[tokio::test]
+async fn a_child_token_of_less_than_a_second_is_short_and_cannot_be_renewed() {
+    let world = World::new().await;
+    let parent = token_of(&world.log_in().await);
+    let short = world.auth(&parent, "token/create", json!({"ttl": "500ms"})).await;
+    assert_eq!(short["lease_duration"], 1);
+    let child = world.child(&parent).await;
+    world.put(&child, "auth/token/renew-self", Value::Null).await.is(400).has("not renewable");
+}
+
+#[tokio::test]
+async fn a_session_policy_in_the_query_is_refused_like_one_in_the_form() {
+    let world = World::new().await;
+    let jwt = world.jwt(HOUR_S);
+    let fields = [("RoleArn", ROLE), ("RoleSessionName", "pod"), ("WebIdentityToken", &jwt)];
+    world.sts("/", &fields).await.is(200);
+    world.sts("/?Policy=x", &fields).await.is(400).has("session policies");
+}
+
+#[tokio::test]
+async fn no_login_is_made_during_an_unconfirmed_clock_jump() {
+    let world = World::new().await;
+    let jump = |ms| {
+        world.node.cluster.ahead_ms.store(ms, std::sync::atomic::Ordering::SeqCst);
+        world.node.cluster.tick();
+    };
+    jump(2_000 * HOUR_S);
+    let refused = world.app.log_in(v1::LogInRequest::default()).await.unwrap_err();
+    assert_eq!(reason(&refused), "TOO_EARLY");
+    jump(0);
+    world.app.log_in(v1::LogInRequest::default()).await.unwrap();
 }

@@ -240,3 +240,18 @@ fn a_binding_with_a_condition_requests_a_use_but_approves_none() {
     assert_eq!(s.by("mary").send(approve(request)), no_approver());
     assert_eq!(s.by("max").send(approve(request)), agreed(request));
 }
+
+#[test]
+fn a_binding_with_a_condition_cannot_direct_other_contexts_to_material_that_it_knows() {
+    let mut s = current_company();
+    let origin = Some(ImportExportFlags { imported: true, exportable: false });
+    s.admin().send(Command::CreateKey(CreateKey { origin, ..create_of("shared") })).unwrap();
+    narrow(&mut s, "wendy", Role::Writer, in_context(&[("tenant", "a")]));
+    let excluded = |action| Err(P::ActionExcluded { role: Role::Writer, action }.into());
+    let import = RotateKey { imported: Some(true), ..rotation("shared", 2, 1) };
+    assert_eq!(s.by("wendy").send(Command::RotateKey(import)), excluded(Action::CreateKey));
+    assert_eq!(
+        s.by("wendy").send(remove_alias("shared", "shared")),
+        excluded(Action::ManageAliases)
+    );
+}

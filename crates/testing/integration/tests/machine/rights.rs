@@ -46,7 +46,9 @@ pub fn permitted(binding: &BindingRecord) -> Calls {
     };
     let is_permitted = |action: Action, pairs: Option<&[(&str, &str)]>| {
         let is_named = actions.as_ref().is_none_or(|only| only.contains(&action));
-        let condition = context.as_ref().filter(|_| action.is_use());
+        let condition = context.as_ref().filter(|_| {
+            action.is_use() || matches!(action, Action::CreateKey | Action::ManageAliases)
+        });
         let is_met = condition.is_none_or(|it| pairs.is_some_and(|pairs| meets(it, pairs)));
         let is_free = matches!(action, Action::Status | Action::Random);
         binding.grant.role.permits(action) && (is_free || (is_named && is_met))

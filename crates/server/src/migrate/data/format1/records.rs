@@ -37,6 +37,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         dealt_epoch: None,
         recoveries: None,
         auto_unseal: None,
+        retired_login_keys: None,
     })
 }
 

@@ -212,6 +212,7 @@ pub fn commands() -> Vec<Command> {
                 from: RewrapCursor { among: WrappedRecordKind::Versions, after: vec![1] },
                 wrapped: [(vec![2].into(), material(2))].into(),
             },
+            login_keys: None,
         }),
         Command::StopRecovery(StopRecovery { recovery: ceremony_id("c") }),
         Command::CompleteRecovery(CompleteRecovery { recovery: ceremony_id("c") }),

@@ -361,6 +361,7 @@ pub fn issuer_record() -> IssuerRecord {
         keys: Some("{}".into()),
         removed: false,
         changed_at: None,
+        added_again_at: None,
     }
 }
 
@@ -480,6 +481,7 @@ pub fn seal_record() -> SealRecord {
                 proven: [1].into(),
             },
         }),
+        retired_login_keys: None,
     }
 }
 

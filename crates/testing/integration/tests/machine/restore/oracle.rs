@@ -45,7 +45,7 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     assert_documents(restored, known);
     for issuer in restored.issuers() {
         // The settings may have been changed, and changed back.
-        let settings = |it| IssuerRecord { changed_at: None, ..it };
+        let settings = |it| IssuerRecord { changed_at: None, added_again_at: None, ..it };
         assert_eq!(known.issuer(&issuer.name).map(settings), Some(settings(issuer)));
     }
     for subscription in restored.subscriptions() {

@@ -195,7 +195,7 @@ impl Workload {
             ContextCondition { exact: it.rng.chance(20), ..rights::condition(&pairs) }
         });
         let context = context.filter(|_| Rights::of(role).actions().any(Action::has_context));
-        let fits = |it: &Action| context.is_none() || !it.is_use() || it.has_context();
+        let fits = |it: &Action| context.is_none() || !it.evades_context();
         let actions = self.maybe(60, |it| {
             Rights::of(role).actions().filter(fits).filter(|_| it.flip()).collect()
         });

@@ -155,7 +155,10 @@ impl Workload {
             },
             _ => RenewalStep::Expire,
         };
-        let command = AdvanceRenewal { renewal: self.renewal_id(), by };
+        let has_keys =
+            by == RenewalStep::RetireKey && self.level() >= conclave_core::feature_levels::LOGINS;
+        let login_keys = has_keys.then(|| self.material());
+        let command = AdvanceRenewal { renewal: self.renewal_id(), by, login_keys };
         (Caller::Cluster, Command::AdvanceRenewal(command))
     }
 
