@@ -66,6 +66,8 @@ fn examples_of_the_help(cli: &CliRunner, here: &Path) -> Result<()> {
         "conclave erasure ",
         // This example requires externally wrapped key material; the `imports` tests cover it.
         "conclave key import ",
+        // This example names a grant that an AWS client has made; the manual page on grants covers it.
+        "conclave role revoke ",
         // Runs for several seconds; `.ci/api` covers it.
         "conclave bench ",
     ];

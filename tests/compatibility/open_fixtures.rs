@@ -87,10 +87,12 @@ fn by_the_restore_rule(command: &str, expected: &mut Value) {
     }
 }
 
-/// The audit record of a probe's own call has the current log index, which a new feature level and usage reports raise.
+/// The audit record of a probe's own call has the current log index, which a new feature level and usage reports raise. From
+/// feature level 14 it also has the request ID of that call.
 fn with_any_index_in_new_records(_: &str, expected: &mut Value) {
     for record in items(expected, "records").filter(|record| record["at"] == VARIES) {
         record["index"] = VARIES.into();
+        record.as_object_mut().map(|fields| fields.remove("request_id"));
     }
 }
 

@@ -72,16 +72,26 @@ pub fn visible(cluster: &Cluster) -> Result<Value> {
         let mut value = cli.json(args)?;
         // Ignore the read's own log index, which advances with every tick.
         value.as_object_mut().map(|fields| fields.remove("log_index"));
-        // Ignore `last_used_at`, because earlier uses are only counted a few seconds later.
-        for key in value["keys"].as_array_mut().into_iter().flatten() {
-            key.as_object_mut().map(|fields| fields.remove("last_used_at"));
-        }
+        remove_last_uses(&mut value);
         seen.insert(args.join(" "), value);
     }
     let mut status = cli.json(&["status"])?;
     seen.insert("seal".into(), status["seal"].take());
     seen.insert("sealed".into(), status["cluster"]["sealed"].take());
     Ok(Value::Object(seen))
+}
+
+/// Removes `last_used_at` from keys and credentials. A refused call has used its credential, and earlier uses are only
+/// counted a few seconds later.
+fn remove_last_uses(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(remove_last_uses),
+        Value::Object(fields) => {
+            fields.remove("last_used_at");
+            fields.values_mut().for_each(remove_last_uses);
+        }
+        _ => {}
+    }
 }
 
 /// Writes a file in the cluster's directory, and returns its relative path for use as a CLI argument.

@@ -242,17 +242,7 @@ async fn new_algorithms_wait_until_all_members_support_them() {
     cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SIGNING - 1 }));
     for algorithm in Algorithm::ALL.into_iter().skip(2) {
         let created = admin.key_of(algorithm.name()).await;
-        if algorithm.is_slow_to_generate() {
-            assert_eq!(reason(&created.unwrap_err()), "FEATURE_LEVEL");
-        } else {
-            // The leader makes this check, and these nodes have none.
-            let (_, entry) = cluster.entries_after(cluster.index() - 1).remove(0);
-            assert_eq!(
-                (created.is_ok(), entry.proposal.command.since()),
-                (true, SIGNING),
-                "{algorithm}"
-            );
-        }
+        assert_eq!(reason(&created.unwrap_err()), "FEATURE_LEVEL", "{algorithm}");
     }
     // Older members could neither decrypt under a derived key, nor count the use of a new operation.
     let key = admin.key("orders").await;

@@ -6,6 +6,7 @@ use crate::machine::random_log::RandomLogGenerator;
 use crate::machine::script::*;
 use crate::machine::test_state_machine::TestStateMachine;
 use conclave_core::access::roles::Role;
+use conclave_core::feature_levels;
 use conclave_core::ids::RequestId;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, CredentialRef, Entry};
@@ -226,6 +227,25 @@ fn the_random_log_reaches_what_can_be_reached() {
     for (entry, answer) in crate::machine::erasure::log() {
         seen.note(&entry, &answer);
     }
+    // The random log is pinned, so the commands of later feature levels come from the workload.
+    let mut later = crate::machine::examples::commands();
+    later.retain(|command| {
+        command.check_level(feature_levels::SEGMENTS).is_err()
+            && !seen.done.contains_key(command.name())
+    });
+    for command in &later {
+        let proposal = script.cluster().proposal(command.clone());
+        let answer = script.apply(proposal.clone());
+        seen.note(&Entry { stamp: script.machine.counters().time(), proposal }, &answer);
+    }
+    let mut workload = crate::machine::workload::Workload::new(1, feature_levels::SUPPORTED);
+    for command in later.iter().cycle().take(50 * later.len()) {
+        workload.step();
+        let step = workload.run(command.kind());
+        if step.entry.proposal.command.name() == command.name() {
+            seen.note(&step.entry, &Applied { index: 0, replayed: false, outcome: step.outcome });
+        }
+    }
     println!("{seen:#?}");
     let mut names: BTreeSet<_> =
         crate::machine::examples::commands().iter().map(Command::name).collect();
@@ -257,7 +277,7 @@ fn the_random_log_reaches_what_can_be_reached() {
         .map(|refusal| format!("{refusal:?}"))
         .collect();
     // Applying never uses a key version, and a random log does not rotate one key 100 times. `lone_attacker` covers
-    // random votes by fake approvers, and `escalation` narrowed bindings.
+    // random votes by fake approvers, `escalation` narrowed bindings, and `shared_logins` issuers with one URL.
     let expected = [
         "FeatureLevel { needed: 2, level: 1 }",
         "Restriction(NotHeld { action: Decrypt })",
@@ -265,6 +285,7 @@ fn the_random_log_reaches_what_can_be_reached() {
         "VersionDisabled { version: 2 }",
         "VersionTooOld { version: 1, minimum: 2 }",
         "VersionLimit",
+        "Issuer(SharedKey { issuer: \"okta\" })",
     ];
     assert_eq!(missing, expected);
 }

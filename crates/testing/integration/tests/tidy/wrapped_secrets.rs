@@ -4,7 +4,7 @@ use crate::tidy::TidyRule;
 
 const CORE: &str = "crates/core/src/";
 /// The files with fields that hold a wrapped secret, once for each field that a wrapping-key rotation handles.
-const KNOWN: [&str; 10] = [
+const KNOWN: [&str; 12] = [
     "access/model.rs",
     "approvals/request_record.rs",
     "events/model.rs",
@@ -15,6 +15,9 @@ const KNOWN: [&str; 10] = [
     "keys/model.rs",
     "seal/command_signing_key.rs",
     "seal/commands/mod.rs",
+    // The retired login keys, which the last step of a rotation encrypts again.
+    "seal/commands/mod.rs",
+    "seal/model.rs",
 ];
 
 pub const SECRETS: TidyRule = TidyRule {

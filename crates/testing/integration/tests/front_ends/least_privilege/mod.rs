@@ -35,6 +35,8 @@ const FINDS_KEYS: [&str; 3] = ["GetKey", "ListKeys", "GetInstance"];
 /// The key uses that can meet a condition, and those that cannot.
 const USES_WITH_CONTEXT: [&str; 3] = ["Encrypt", "Decrypt", "Rewrap"];
 const OTHER_USES: [&str; 3] = ["Sign", "Verify", "ExportKey"];
+/// The changes with which a tenant could direct the data of others to its own material. A condition rules them out.
+const AROUND_CONDITIONS: [&str; 2] = ["CreateKey", "ManageAliases"];
 
 #[tokio::test]
 async fn grpc_calls_need_exactly_their_actions() {
@@ -143,7 +145,14 @@ fn cases(row: &Row, scope: Scope) -> Vec<Case> {
     if row.needs.iter().flatten().any(is_use) {
         let mut conditional = vec![case("Manager", of_manager, false)];
         if row.takes_context() {
-            conditional.extend(row.needs.iter().map(|needed| case("Manager", owned(needed), true)));
+            let can_have_condition =
+                |needed: &&Vec<&str>| !needed.iter().any(|it| AROUND_CONDITIONS.contains(it));
+            conditional.extend(
+                row.needs
+                    .iter()
+                    .filter(can_have_condition)
+                    .map(|needed| case("Manager", owned(needed), true)),
+            );
         }
         for mut case in conditional {
             case.binding.has_condition = true;
@@ -173,7 +182,7 @@ impl Case {
     fn holds(&self, row: &Row, action: &str) -> bool {
         let meets_condition = match USES_WITH_CONTEXT.contains(&action) {
             true => row.takes_context() && self.context == Context::OwnTenant,
-            false => !OTHER_USES.contains(&action),
+            false => !OTHER_USES.contains(&action) && !AROUND_CONDITIONS.contains(&action),
         };
         self.actions.iter().any(|it| it == action)
             && (meets_condition || !self.binding.has_condition)
