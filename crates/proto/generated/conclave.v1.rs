@@ -545,6 +545,7 @@ pub struct TokenAnswer {
     pub replayed: bool,
 }
 /// A role granted to a principal or group in a scope.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Binding {
     #[prost(string, tag = "1")]
@@ -572,6 +573,7 @@ pub struct Binding {
     pub source: ::prost::alloc::string::String,
 }
 /// Narrows a role binding. At least one field must be set.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Restriction {
     /// The only actions of the role that the binding permits, for example "Encrypt". Empty for all of them.
@@ -677,6 +679,7 @@ pub mod unbind_role_request {
         Group(::prost::alloc::string::String),
     }
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BindingAnswer {
     #[prost(message, optional, tag = "1")]
@@ -719,6 +722,7 @@ pub struct ListBindingsAnswer {
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckRoleRequest {
     #[prost(string, tag = "1")]

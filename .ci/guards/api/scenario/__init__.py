@@ -49,7 +49,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             http_json.calls(session, nodes[0])
             key_protect.calls(session, nodes[0])
             transit.calls(session, nodes[0])
-            aws_kms.calls(session)
+            aws_kms.calls(session, nodes[0])
             benchmark.reports(session, programs)
             operations.backups(session)
             operations.audit(session)

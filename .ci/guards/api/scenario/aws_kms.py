@@ -1,13 +1,20 @@
-"""Steps for access keys. botocore's model fixes the AWS KMS API itself, and `tests/programs` checks that."""
+"""Steps for access keys and grants. botocore's model fixes the AWS KMS API, and `tests/programs` checks that."""
 
+from guards.api.cluster import Node
 from guards.api.session import Session
 from guards.api.shapes import pick
+from guards.api.web import Web
 
 
-def calls(s: Session) -> None:
-    """Creates, lists and revokes an access key."""
+def calls(s: Session, node: Node) -> None:
+    """Creates, lists and revokes an access key, and revokes a grant."""
     if not s.offers("access-key create"):
         return
     made = s.ok("access-key create admin --ttl 1d --out admin.credentials")
     s.ok("access-key list admin")
     s.ok("access-key revoke {id}", id=pick(made, "access_key.id"))
+    if s.offers("role revoke"):
+        grant = {"key": "orders", "text": "{}", "allowance": {"principal": "app", "actions": ["Encrypt"]}}
+        Web(s, node.api, is_api=True).call("POST /conclave.v1.Access/CreateGrant", grant)
+        sources = [binding["source"] for binding in pick(s.ok("role list"), "bindings") if binding["source"]]
+        s.ok("role revoke {source} --key orders", source=sources[0])

@@ -27,7 +27,7 @@ pub(super) struct KeyAttributeArgs {
     pub(super) alias: Option<String>,
     #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]
     pub(super) algorithm: String,
-    /// Key ring of the new key [default: your home ring, or else default]
+    /// Key ring of the new key; if you have a home ring, that replaces the default [default: default]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) ring: String,
     /// Description of the key

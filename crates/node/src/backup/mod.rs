@@ -95,6 +95,8 @@ impl BackupWriter<'_> {
                     *open = Some(now_open);
                     self.alarms.clear(AlarmKind::BackupFails);
                 }
+                // A seal has interrupted the backup. An alarm would blame the folder, and stay until the unseal.
+                Err(_) if backups.is_sealed() => {}
                 Err(error) => {
                     tracing::warn!(%error, folder = schedule.folder, "cannot write the backup");
                     self.raise(&error);

@@ -100,9 +100,14 @@ impl BackupManager {
         State(&*self.ctx.replica().state()).machine().backups
     }
 
+    /// Returns whether this node is sealed, and so cannot sign a backup.
+    pub fn is_sealed(&self) -> bool {
+        !self.key_use.seal.is_open()
+    }
+
     /// Returns cluster time if this node can make a backup now: it is unsealed and has passed a read barrier.
     pub async fn ready_at_ms(&self) -> Option<u64> {
-        if !self.key_use.seal.is_open() {
+        if self.is_sealed() {
             return None;
         }
         Some(self.ctx.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)

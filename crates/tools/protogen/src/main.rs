@@ -32,9 +32,18 @@ const PROTOS: [&str; 10] = [
 ];
 const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
-/// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map.
-const HASHABLE: [&str; 4] =
-    ["CreateInstanceRequest", "SetInstancePolicyRequest", "SetKeyPolicyRequest", "PolicyExtras"];
+/// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
+/// or a list of messages.
+const HASHABLE: [&str; 8] = [
+    "CreateInstanceRequest",
+    "SetInstancePolicyRequest",
+    "SetKeyPolicyRequest",
+    "PolicyExtras",
+    "Binding",
+    "BindingAnswer",
+    "CheckRoleRequest",
+    "Restriction",
+];
 
 /// A generated file: its path from the repository root, and its contents.
 type GeneratedFile = (String, Vec<u8>);
