@@ -155,10 +155,10 @@ impl Failure {
         // Clients compare the first entry with this text.
         let is_denied =
             self.status == StatusCode::FORBIDDEN && self.reason != Some(Reason::ApprovalRequired);
-        let errors =
-            is_denied.then_some("permission denied").into_iter().chain([self.message.as_str()]);
-        // Vault's agent and proxy log in again on these words.
-        let errors = errors.chain(self.is_invalid_token().then_some("invalid token"));
+        // Vault's agent and proxy log in again if these words appear anywhere. The last entry begins with the reason.
+        let words = if self.is_invalid_token() { " (invalid token)" } else { "" };
+        let message = format!("{}{words}", self.message);
+        let errors = is_denied.then_some("permission denied").into_iter().chain([message.as_str()]);
         let errors: Vec<&str> = errors.filter(|it| !it.is_empty()).collect();
         response(self.status, JSON, json!({ "errors": errors }).to_string())
     }

@@ -138,7 +138,7 @@ impl World {
             );
         }
         if !works {
-            reply.is(403).has(r#"["permission denied","#).has(r#""invalid token""#);
+            reply.is(403).has(r#"["permission denied","#).has("invalid token");
         }
         works
     }
