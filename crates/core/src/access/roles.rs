@@ -296,7 +296,7 @@ impl Action {
         matches!(self, Self::Encrypt | Self::Decrypt | Self::Rewrap)
     }
 
-    /// Whether a binding with a context condition cannot permit the action. Other key uses have no context. Whoever
+    /// Whether a binding with a context condition cannot permit the action. Other key uses have no context. A caller that
     /// imports material or moves an alias can direct other contexts' data to a key whose material it knows.
     pub fn evades_context(self) -> bool {
         (self.is_use() && !self.has_context())

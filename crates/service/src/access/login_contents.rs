@@ -125,7 +125,7 @@ mod tests {
     use conclave_core::machine::entry::CredentialRef;
     use uuid::Uuid;
 
-    /// Whoever can unseal a backup can encrypt any plaintext, but has no member's key.
+    /// The holder of a backup and its shares can encrypt any plaintext, but has no member's key.
     #[test]
     fn a_bearer_token_needs_the_signature_of_a_member_in_this_history() {
         let entropy = SeededEntropy::new(1);

@@ -538,7 +538,7 @@ impl KeyUseAuthorizer {
     }
 }
 
-/// Refuses a use of a convergent key that only a condition permits. Its nonce ignores the associated data, so whoever
+/// Refuses a use of a convergent key that only a condition permits. Its nonce ignores the associated data, so a caller that
 /// encrypts one plaintext with two contexts can forge tags, and pass another tenant's ciphertext off as its own.
 fn check_authenticates_context(key: &KeyRecord, action: Action) -> Result<(), ApiError> {
     if !key.transit().features.is_some_and(|it| it.convergent) {

@@ -1,4 +1,4 @@
-//! Retiring a grant. It needs neither a role nor approvals: whoever created the grant has chosen who may retire it.
+//! Retiring a grant. It needs neither a role nor approvals: the creator of the grant has chosen who may retire it.
 
 use super::RetireGrant;
 use crate::access::document_change;

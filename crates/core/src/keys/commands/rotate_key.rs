@@ -28,7 +28,7 @@ impl CommandRules for RotateKey {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        // Whoever supplies the material can decrypt with it, which the right to rotate must not allow.
+        // A caller that supplies the material can decrypt with it, which the right to rotate must not allow.
         if let Some(key) = step.key.as_ref().filter(|_| self.is_imported()) {
             let (on, now_ms) = (Resource::of_key(key), step.time.rights_ms());
             access::authorize(&step.read(), who, Action::CreateKey, on, now_ms)?;

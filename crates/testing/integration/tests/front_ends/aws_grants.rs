@@ -232,27 +232,27 @@ async fn grants_read_back_in_pages_and_a_name_makes_them_idempotent() {
 #[tokio::test]
 async fn only_those_whom_a_grant_names_retire_it_without_a_role() {
     let (node, key, admin, app) = setup().await;
-    let (janitor, stranger) =
-        (User::new(&node, "janitor").await, User::new(&node, "stranger").await);
+    let (retirer, outsider) =
+        (User::new(&node, "retirer").await, User::new(&node, "outsider").await);
     let token = async |more| json!({"GrantToken": admin.ok("CreateGrant", app.grant(&key, more)).await["GrantToken"]});
-    let of_janitor =
-        token(json!({"RetiringPrincipal": janitor.arn, "Operations": ["Encrypt", "DescribeKey"]}))
+    let of_retirer =
+        token(json!({"RetiringPrincipal": retirer.arn, "Operations": ["Encrypt", "DescribeKey"]}))
             .await;
-    for (who, count) in [(&janitor, 1), (&admin, 1), (&app, 0), (&stranger, 0)] {
-        let listed = who.ok("ListRetirableGrants", json!({"RetiringPrincipal": janitor.arn})).await;
+    for (who, count) in [(&retirer, 1), (&admin, 1), (&app, 0), (&outsider, 0)] {
+        let listed = who.ok("ListRetirableGrants", json!({"RetiringPrincipal": retirer.arn})).await;
         assert_eq!(listed["Grants"].as_array().unwrap().len(), count, "{}", who.arn);
     }
     app.send("ListGrants", json!({"KeyId": key})).await.has(DENIED).has("ListAccess");
     let absent = json!({"KeyId": request_id(), "GrantId": request_id()});
     assert_eq!(
-        stranger.send("RetireGrant", of_janitor.clone()).await.text(),
-        stranger.send("RetireGrant", absent).await.text()
+        outsider.send("RetireGrant", of_retirer.clone()).await.text(),
+        outsider.send("RetireGrant", absent).await.text()
     );
-    assert_eq!(app.outcome("RetireGrant", of_janitor.clone()).await, DENIED);
+    assert_eq!(app.outcome("RetireGrant", of_retirer.clone()).await, DENIED);
     assert!(app.encrypts(&key, json!({})).await);
     // The second call repeats the first, whose response was lost.
     for _ in 0..2 {
-        janitor.ok("RetireGrant", with(of_janitor.clone(), json!({"Note": "retry"}))).await;
+        retirer.ok("RetireGrant", with(of_retirer.clone(), json!({"Note": "retry"}))).await;
     }
     app.ok("RetireGrant", token(json!({"Operations": ["Encrypt", "RetireGrant"]})).await).await;
     admin.ok("RetireGrant", token(json!({})).await).await;
