@@ -48,7 +48,7 @@ groups:
           runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
 
       - alert: ConclaveDisk
-        expr: max by (cluster, node, kind) (conclave_alarm{kind=~"disk_.+"}) == 1
+        expr: max by (cluster, node, kind) (conclave_alarm{kind=~"disk_.+", kind!="disk_runs_out"}) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -88,11 +88,33 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has keys but no recent backup"
           runbook: docs/operations/backup.md#the-alarm-for-a-missing-backup
 
+      # Once the date has passed, only a recovery by the custodians helps, and that takes a day.
+      - alert: ConclaveLockout
+        expr: max by (cluster, kind) (conclave_deadline_warnings{kind=~"last_.+"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} is losing its {{ $labels.kind }}; see `conclave operator upcoming`"
+          runbook: docs/operations/upcoming.md#warnings
+
+      # Node certificates and shares have alarms that other alerts cover. The end of a role binding is deliberate.
+      - alert: ConclaveDeadline
+        expr: |
+          max by (cluster, kind) (
+            conclave_deadline_warnings{kind!~"last_.+|node_certificate|ca_certificate|share|role_binding"}
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has a deadline of the kind {{ $labels.kind }}; see `conclave operator upcoming`"
+          runbook: docs/operations/upcoming.md#warnings
+
       # Whatever has no alert above.
       - alert: ConclaveAlarm
         expr: |
           max by (cluster, node, kind) (
-            conclave_alarm{kind!~"node_unreachable|node_sealed|disk_.+|certificate_.+|clock_differs|audit_blocked|backup_missing"}
+            conclave_alarm{kind!~"node_unreachable|node_sealed|disk_.+|certificate_.+|clock_differs|audit_blocked|backup_missing",
+              kind!~"(credential|administrator|key)_expires|approvers_expire|(versions|uses)_run_out|audit_space_runs_out"}
           ) == 1
         for: 5m
         labels: {severity: warning}

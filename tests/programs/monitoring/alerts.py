@@ -236,6 +236,22 @@ def stop_backups(prometheus):
     prometheus.fires("backups are scheduled again")
 
 
+def run_out_of_versions(prometheus):
+    conclave("key", "create", "small", "--rotate-every", "1d", "--max-versions", "1")
+    prometheus.fires("a key has no room to rotate", "ConclaveDeadline")
+    conclave("key", "policy", "small", "--max-versions", "1000", "--yes")
+    prometheus.fires("it has room again")
+
+
+def lose_administrators(prometheus, *others):
+    """Leaves one Administrator, whose token lasts a minute. The alerts in `others` are already firing."""
+    conclave("principal", "create", "carol")
+    conclave("role", "bind", "Administrator", "--principal", "carol")
+    conclave("token", "create", "carol", "--ttl", "60s", "--token-out", f"{DEV}/carol.token")
+    conclave("--token-file", f"{DEV}/carol.token", "principal", "disable", "admin", "--yes")
+    prometheus.fires("the last Administrator's token expires", "ConclaveLockout", "ConclaveDeadline", *others)
+
+
 def cause_troubles(prometheus, cleanup):
     answers = FOR_S // SCRAPED_EVERY_S + 2
     calm = f'count(sum_over_time(up{{job="conclave"}}[1m]) >= {answers})'
@@ -255,9 +271,12 @@ def cause_troubles(prometheus, cleanup):
 
     # A key gets its schedule only now: nodes without a majority, or with old data, would call its rotation overdue.
     seal_and_unseal(prometheus)
+    run_out_of_versions(prometheus)
     issue_for_a_day(node)
     restart(node, newest, cleanup, **an_hour_ahead())
     prometheus.fires("a wrong clock and a short certificate", "ConclaveClockDiffers", "ConclaveCertificateExpires")
+    restart(node, newest, cleanup)
+    lose_administrators(prometheus, "ConclaveCertificateExpires")
 
 
 def check_rules(prometheus):

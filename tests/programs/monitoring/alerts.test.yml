@@ -70,3 +70,42 @@ tests:
       - alertname: ConclaveAlarm
         eval_time: 16m
         exp_alerts: []
+
+  - name: a deadline has one alert, although it also raises an alarm
+    interval: 1m
+    input_series:
+      - series: conclave_deadline_warnings{cluster="c", instance="one", kind="last_administrator"}
+        values: 1x20
+      - series: conclave_deadline_warnings{cluster="c", instance="one", kind="disk_space"}
+        values: 1x20
+      - series: conclave_deadline_warnings{cluster="c", instance="two", kind="disk_space"}
+        values: 1x20
+      - series: conclave_deadline_warnings{cluster="c", instance="one", kind="role_binding"}
+        values: 3x20
+      - series: conclave_deadline_warnings{cluster="c", instance="one", kind="credential"}
+        values: 0x20
+      - series: conclave_alarm{cluster="c", instance="one", kind="administrator_expires", node="0"}
+        values: 1x20
+      - series: conclave_alarm{cluster="c", instance="one", kind="disk_runs_out", node="0"}
+        values: 1x20
+    alert_rule_test:
+      - alertname: ConclaveLockout
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c, kind: last_administrator}
+            exp_annotations:
+              summary: "Cluster c is losing its last_administrator; see `conclave operator upcoming`"
+              runbook: docs/operations/upcoming.md#warnings
+      - alertname: ConclaveDeadline
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, kind: disk_space}
+            exp_annotations:
+              summary: "Cluster c has a deadline of the kind disk_space; see `conclave operator upcoming`"
+              runbook: docs/operations/upcoming.md#warnings
+      - alertname: ConclaveDisk
+        eval_time: 16m
+        exp_alerts: []
+      - alertname: ConclaveAlarm
+        eval_time: 16m
+        exp_alerts: []

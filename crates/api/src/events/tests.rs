@@ -455,3 +455,41 @@ async fn an_approver_is_told_when_usage_counts_are_incomplete() {
     let message: Value = serde_json::from_str(&transport.posts.lock().pop().unwrap().body).unwrap();
     assert_eq!(message["data"]["impact"]["usage_gaps"][0]["cause"], "overflow");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_is_announced_to_its_owner_once_a_week_by_whichever_node_delivers() {
+    const DAY_S: u64 = 86_400;
+    let (cluster, admin, _) = unsealed().await;
+    let transport = BOX.with(Arc::clone);
+    let mut callers = vec![admin.colleague("carol", "Administrator").await];
+    for name in ["app", "neighbour"] {
+        callers.push(admin.colleague(name, "Reader").await);
+    }
+    for (caller, name) in callers.iter().zip(["carol", "app", "neighbour"]) {
+        let request = hook(&format!("https://good.example/{name}"));
+        let events = vec!["deadline.near".to_owned()];
+        caller.add_subscription(v1::AddSubscriptionRequest { events, ..request }).await.unwrap();
+    }
+    let token = admin.token("app", 90 * DAY_S).await.unwrap();
+    admin.showing(&token.secret).alarms().await;
+    let services = cluster.nodes[0].services();
+    tokio::time::timeout(Duration::from_secs(12), services.keep_reporting_uses()).await.unwrap_err();
+    let recipients_after = async |days: u64| {
+        cluster.clock.advance_ms(days * DAY_S * 1_000);
+        run_for(&cluster, 25).await;
+        let mut names = Vec::new();
+        for post in transport.posts.lock().drain(..) {
+            let data = &serde_json::from_str::<Value>(&post.body).unwrap()["data"];
+            assert_eq!(data["subject_id"], token.token.as_ref().unwrap().id);
+            assert!(data["next"].as_str().unwrap().starts_with("conclave token renew --ttl 90d"));
+            names.push(post.url.rsplit('/').next().unwrap().to_owned());
+        }
+        names.sort();
+        names
+    };
+    assert_eq!(recipients_after(59).await, [""; 0]);
+    assert_eq!(recipients_after(1).await, ["app", "carol"]);
+    cluster.nodes[0].restart();
+    assert_eq!(recipients_after(6).await, [""; 0]);
+    assert_eq!(recipients_after(1).await, ["app", "carol"]);
+}

@@ -8,7 +8,7 @@ use crate::access::credentials::Credential;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::shared_logins;
-use crate::ids::PrincipalId;
+use crate::ids::{PrincipalId, TokenId};
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
@@ -49,21 +49,8 @@ impl<'a> ApproverRoster<'a> {
 
     /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
     pub fn shortfall(&self, need: &PolicyInForce) -> usize {
-        let quorum = usize::from(need.policy.quorum.get());
-        let mut able = BTreeSet::new();
-        for (who, binding) in self.holders(need) {
-            let accepted = AcceptedEntitlements::by(self.state, need, who.id);
-            let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
-            if self.logins(who).iter().any(counts)
-                && (!need.policy.signed || signing_keys(self.state, who).iter().any(counts))
-            {
-                able.insert(who.id);
-            }
-            if able.len() == quorum {
-                break;
-            }
-        }
-        quorum - able.len()
+        let able: BTreeSet<_> = self.voters(need).into_iter().map(|it| it.principal).collect();
+        usize::from(need.policy.quorum.get()).saturating_sub(able.len())
     }
 
     /// The entitlements of potential voters that the policies in `scope` (an instance or key) have not accepted.
@@ -107,8 +94,28 @@ impl<'a> ApproverRoster<'a> {
         able.collect()
     }
 
+    /// Each combination of a role binding and a login credential with which a principal can vote under a policy.
+    fn voters(&self, need: &PolicyInForce) -> Vec<Voter> {
+        let mut found = Vec::new();
+        for (who, binding) in self.holders(need) {
+            let accepted = AcceptedEntitlements::by(self.state, need, who.id);
+            let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
+            if need.policy.signed && !signing_keys(self.state, who).iter().any(counts) {
+                continue;
+            }
+            let logins = self.named_logins(who).into_iter().filter(|(_, it)| counts(it));
+            let voter = |(login, _)| Voter { principal: who.id, binding: binding.clone(), login };
+            found.extend(logins.map(voter));
+        }
+        found
+    }
+
     /// The entitlements of each way in which a principal can log in and vote.
     fn logins(&self, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
+        self.named_logins(who).into_iter().map(|(_, entitlements)| entitlements).collect()
+    }
+
+    fn named_logins(&self, who: &PrincipalRecord) -> Vec<(VoterLogin, Vec<Entitlement>)> {
         let works = |credential: &Credential| match credential {
             Credential::Certificate(_) => true,
             Credential::Subject { issuer, .. } => {
@@ -116,13 +123,42 @@ impl<'a> ApproverRoster<'a> {
             }
             Credential::SubjectPattern { .. } | Credential::SigningKey(_) => false,
         };
-        let credentials = who.credentials().filter(works);
-        let credentials =
-            credentials.map(|it| accepted_approvers::of_credential(self.state, who, &it));
-        let tokens =
-            self.tokens.get(&who.id).into_iter().flatten().map(accepted_approvers::of_token);
+        let credentials = who.credentials().filter(works).map(|it| {
+            let entitlements = accepted_approvers::of_credential(self.state, who, &it);
+            (VoterLogin::Other(it), entitlements)
+        });
+        let tokens = self.tokens.get(&who.id).into_iter().flatten();
+        let tokens = tokens.map(|it| (VoterLogin::Token(it.id), accepted_approvers::of_token(it)));
         credentials.chain(tokens).collect()
     }
+}
+
+/// A principal that can vote under a policy, with the role binding and the credential that allow it.
+pub struct Voter {
+    /// The principal.
+    pub principal: PrincipalId,
+    /// Its binding of the approvers' role, held directly or through a group.
+    pub binding: BindingRecord,
+    /// The credential with which it logs in.
+    pub login: VoterLogin,
+}
+
+/// The credential with which a [`Voter`] logs in.
+pub enum VoterLogin {
+    /// An API token.
+    Token(TokenId),
+    /// A certificate name or the subject of an issuer.
+    Other(Credential),
+}
+
+/// Calls `visit` for each policy, with all who can vote under it at `now_ms`. The cluster's own policy comes first.
+pub fn visit_voters(
+    state: &State<'_>,
+    now_ms: u64,
+    visit: &mut dyn FnMut(&PolicyInForce, Vec<Voter>),
+) {
+    let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
+    all_policies(state).for_each(|need| visit(&need, roster.voters(&need)));
 }
 
 /// Whether any policy has too few approvers at `now_ms`, on the clock by which credentials and roles expire.

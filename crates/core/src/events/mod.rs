@@ -3,6 +3,7 @@
 //! All events are in one queue, in which each recipient has its own position. An unreachable recipient therefore delays
 //! no other recipient and needs no extra storage.
 
+pub mod announced;
 pub(crate) mod commands;
 pub mod model;
 pub mod topic;
@@ -46,6 +47,7 @@ impl EventKind {
             Self::TrimCancelled { .. } => Topic::TrimCancelled,
             Self::VersionsErased { .. } => Topic::VersionsErased,
             Self::MadeExportable => Topic::MadeExportable,
+            Self::DeadlineNear { .. } => Topic::DeadlineNear,
         }
     }
 }
@@ -74,7 +76,7 @@ pub fn has_own_role(state: &State<'_>, owner: PrincipalId, now: EntryTime) -> bo
 pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: EntryTime) -> bool {
     let held = |it: PrincipalRecord| HeldRoles::by(state, owner, &it.groups, now.rights_ms());
     let Some(held) = state.principal(owner).map(held) else { return false };
-    // Approval topics list no action: eligibility to approve is checked for each request.
+    // The topics of approvals and deadlines list no action, because each event has recipients of its own.
     let required = topic.required_actions();
     required.is_empty() || required.iter().any(|action| held.scopes(*action).next().is_some())
 }
@@ -144,6 +146,9 @@ impl NotificationRecipient {
         if let EventKind::ApprovalWaits { approval } = event.kind {
             let waiting = state.approval(approval);
             return waiting.is_some_and(|it| approvals::awaits(state, &self.owner, &it, now));
+        }
+        if let EventKind::DeadlineNear { deadline } = &event.kind {
+            return deadline.concerns(state, self.owner.id, &self.held);
         }
         // Use the key's location at event time: a lookup per key and recipient would cost more than the delivery.
         let on = match (event.key, event.instance) {

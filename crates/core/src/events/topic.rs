@@ -75,6 +75,9 @@ crate::named_enum::named_enum! {
     /// A key was made exportable.
     #[n(20)]
     MadeExportable => "key.made_exportable",
+    /// Something will soon expire or run out.
+    #[n(21)]
+    DeadlineNear => "deadline.near",
 }
 
 impl Topic {
@@ -93,6 +96,7 @@ impl Topic {
             | Self::TrimCancelled
             | Self::VersionsErased
             | Self::MadeExportable => feature_levels::VERSION_EVENTS,
+            Self::DeadlineNear => feature_levels::DEADLINES,
             _ => feature_levels::NOTICES,
         }
     }
@@ -118,6 +122,8 @@ impl Topic {
             Self::Recovery => &[Action::Status],
             // The recipients depend on the approval request; see `approvals::awaits`.
             Self::ApprovalWaits => &[],
+            // The recipients depend on the deadline; see `Deadline::concerns`.
+            Self::DeadlineNear => &[],
             Self::AutoUnseal
             | Self::Rekey
             | Self::Sealed

@@ -4,6 +4,7 @@
 //! an alarm and to clear it once the problem is resolved. Node reports carry the alarms to all other nodes, which log
 //! them and show them in their status. A new kind needs a name here and a line in `docs/operations/monitoring.md`.
 
+use super::deadlines::{DeadlineKind, NodeDeadline};
 use minicbor::{Decode, Encode};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -103,6 +104,33 @@ crate::named_enum::named_enum! {
     /// Auto-unseal is enabled, but the node cannot store or recover the wrapping keys with its device.
     #[n(26)]
     AutoUnsealFails => "auto_unseal_fails",
+    /// A credential that is in use expires soon. Derived from deadlines, not reported by a node.
+    #[n(27)]
+    CredentialExpires => "credential_expires",
+    /// The cluster will soon have no Administrator who can log in. Derived from deadlines, not reported by a node.
+    #[n(28)]
+    AdministratorExpires => "administrator_expires",
+    /// An approval policy will soon have too few approvers. Derived from deadlines, not reported by a node.
+    #[n(29)]
+    ApproversExpire => "approvers_expire",
+    /// A key that protects new data expires soon. Derived from deadlines, not reported by a node.
+    #[n(30)]
+    KeyExpires => "key_expires",
+    /// A key will soon reach its version limit, or its rotation has stopped there. Derived from deadlines, not reported by a node.
+    #[n(31)]
+    VersionsRunOut => "versions_run_out",
+    /// A key that does not rotate will soon reach its usage limit. Derived from deadlines, not reported by a node.
+    #[n(32)]
+    UsesRunOut => "uses_run_out",
+    /// A disk will soon be full at the present rate. Derived from deadlines, not reported by a node.
+    #[n(33)]
+    DiskRunsOut => "disk_runs_out",
+    /// A node will soon delete use records of which no sink has a copy. Derived from deadlines, not reported by a node.
+    #[n(34)]
+    AuditSpaceRunsOut => "audit_space_runs_out",
+    /// The node was removed from the cluster and has sealed itself. Only that node shows it, and no report carries it.
+    #[n(35)]
+    NodeRemoved => "node_removed",
 }
 
 /// A problem on one node that needs an operator's attention.
@@ -122,9 +150,12 @@ pub struct Alarm {
     pub next: String,
 }
 
-/// The alarms that a node raises about itself; at most one of each kind.
+/// The alarms that a node raises about itself, at most one of each kind, and the deadlines that it finds on its host.
 #[derive(Debug, Default)]
-pub struct Alarms(Mutex<BTreeMap<AlarmKind, Alarm>>);
+pub struct Alarms {
+    active: Mutex<BTreeMap<AlarmKind, Alarm>>,
+    deadlines: Mutex<Vec<NodeDeadline>>,
+}
 
 impl Alarms {
     /// Raises an alarm. If this kind is already active, updates its messages and keeps its start time.
@@ -150,8 +181,20 @@ impl Alarms {
         self.lock().values().cloned().collect()
     }
 
+    /// Replaces the node's deadlines of these kinds.
+    pub fn set_deadlines(&self, kinds: &[DeadlineKind], found: Vec<NodeDeadline>) {
+        let mut deadlines = self.deadlines.lock();
+        deadlines.retain(|it| kinds.iter().all(|kind| kind.as_str() != it.kind));
+        deadlines.extend(found);
+    }
+
+    /// Returns the node's deadlines.
+    pub fn deadlines(&self) -> Vec<NodeDeadline> {
+        self.deadlines.lock().clone()
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AlarmKind, Alarm>> {
-        self.0.lock()
+        self.active.lock()
     }
 }
 

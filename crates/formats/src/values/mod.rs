@@ -6,8 +6,10 @@ pub mod address;
 #[cfg(feature = "time")]
 pub mod duration;
 pub mod name;
+pub mod shell;
 #[cfg(feature = "time")]
 pub mod time;
+pub mod warning_period;
 
 /// Formats a count with a singular or plural noun: `1 key`, `2 keys`.
 pub fn counted(count: u64, noun: &str) -> String {

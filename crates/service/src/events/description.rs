@@ -11,7 +11,7 @@ use conclave_core::keys::history::{CustodianRecoveryStatus, EventKind, EventReco
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers::DeletionTimes;
-use conclave_core::limits::VERSIONS_PER_KEY;
+use conclave_core::limits::{MAX_VERSIONS_PER_KEY, VERSIONS_PER_KEY};
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::state::State;
 use conclave_formats::values::time::UtcTime;
@@ -60,7 +60,7 @@ impl EventDescription {
         self
     }
 
-    fn fact(mut self, name: &str, value: impl Into<Value>) -> Self {
+    pub(super) fn fact(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.facts.insert(name.to_owned(), value.into());
         self
     }
@@ -96,7 +96,12 @@ pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -
             let said = said.fact("key_id", id.to_string()).fact("instance", name.instance);
             said.fact("alias", name.alias)
         }
-        None => of_cluster(state, event, &by_whom(by.as_deref())),
+        None => match &event.kind {
+            EventKind::DeadlineNear { deadline } => {
+                super::deadlines::describe(state, point, event, deadline)
+            }
+            _ => of_cluster(state, event, &by_whom(by.as_deref())),
+        },
     };
     let mut said = said.fact("by", by);
     said.page = match (&event.kind, event.key) {
@@ -211,15 +216,27 @@ fn of_key(
         EventKind::DeletionHeld => said(format!("{full} was not destroyed"))
             .meaning("The deletion was cancelled because a registered resource still needs the key.")
             .command(format!("conclave key impact {short}")),
-        EventKind::VersionsNearLimit { versions } => {
-            said(format!("{full} has {versions} of {VERSIONS_PER_KEY} versions"))
-                .meaning("At the limit, the key can no longer be rotated. Create a new key for new data.")
-                .command("conclave key create")
+        EventKind::VersionsNearLimit { versions, limit } => {
+            let limit = limit.unwrap_or(VERSIONS_PER_KEY);
+            let (meaning, command) = match limit {
+                MAX_VERSIONS_PER_KEY => (
+                    "At the limit, the key can no longer be rotated. Trim old versions, or create a new key for new data.",
+                    "conclave key create".to_owned(),
+                ),
+                _ => (
+                    "At the limit, the key can no longer be rotated. Raise the limit, or trim old versions.",
+                    format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}"),
+                ),
+            };
+            said(format!("{full} has {versions} of {limit} versions"))
+                .meaning(meaning)
+                .command(command)
                 .fact("versions", *versions)
+                .fact("max_versions", limit)
         }
         EventKind::RotationStopped => said(format!("scheduled rotation of {full} has stopped"))
-            .meaning("The key has reached the maximum number of versions. Create a new key for new data.")
-            .command("conclave key create"),
+            .meaning("The key has reached its version limit. Rotation resumes when you raise the limit, or when trimmed versions are erased.")
+            .command(format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}")),
         EventKind::ExpiresSoon { at_ms } => said(format!("{full} will expire on {}", day(*at_ms)))
             .meaning("After that, the key will only decrypt or verify. Create a new key before then.")
             .command("conclave key create")

@@ -57,11 +57,14 @@ fn selected(events: &[EventRecord]) -> Vec<(&EventRecord, usize)> {
     events.into_iter().filter_map(with_what_was_before).collect()
 }
 
-/// Returns the subject by which events are grouped: an approval request, a recovery or a key.
+/// Returns the subject by which events are grouped: an approval request, a recovery, a deadline or a key.
 fn thing(event: &EventRecord) -> Option<Uuid> {
     match &event.kind {
         EventKind::ApprovalWaits { approval } => Some(approval.0),
         EventKind::Recovery { goal, .. } => Some(goal.id().0),
+        EventKind::DeadlineNear { deadline } if event.key.is_none() => {
+            Some(Uuid::from_u64_pair(0, deadline.fingerprint()))
+        }
         _ => event.key.map(|key| key.0),
     }
 }

@@ -5,6 +5,7 @@
 //! Recipients are served concurrently, and no other work waits for them.
 
 mod approval_summary;
+mod deadlines;
 mod description;
 mod mail;
 pub mod notification_test_limit;
@@ -15,7 +16,7 @@ pub use outgoing::{NotificationBuilder, OutgoingNotification, webhook_context};
 use crate::health::ClusterHealth;
 use crate::health::member_reports::answers;
 use crate::keyring::KeyUseAuthorizer;
-use crate::limits::REPORT_TIMEOUT;
+use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
 use crate::ports::{DeliveryError, Retry};
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
@@ -119,6 +120,8 @@ struct NotifierState {
     look: u64,
     /// Recently active alarms, with the time at which each was last seen.
     alarms: BTreeMap<StandingAlarm, Instant>,
+    /// When to look for deadlines to announce.
+    announces_at: Instant,
 }
 
 impl Notifier {
@@ -141,6 +144,10 @@ impl Notifier {
                 continue;
             }
             self.tell_alarms(&mut book).await;
+            if Instant::now() >= book.announces_at {
+                book.announces_at = Instant::now() + ALARM_CHECK_INTERVAL;
+                self.announce_deadlines().await;
+            }
             self.note(&mut book).await;
             for work in self.begin(&mut book).await {
                 at_work.push(self.tell(work));
@@ -317,6 +324,7 @@ impl NotifierState {
             again: Some(Instant::now()),
             look: 0,
             alarms: BTreeMap::new(),
+            announces_at: Instant::now(),
         }
     }
 

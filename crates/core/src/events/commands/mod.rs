@@ -1,12 +1,14 @@
 //! Commands on subscriptions and notification delivery.
 
 mod add_subscription;
+mod announce_deadlines;
 mod record_deliveries;
 mod remove_subscription;
 mod report_alarms;
 pub(crate) mod set_email_address;
 use super::model::{DeliveryRecord, NotificationDestination, StandingAlarm};
 use super::topic::Topic;
+use crate::health::deadlines::Deadline;
 use crate::ids::{PrincipalId, RecipientId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -64,4 +66,12 @@ pub struct TellAlarms {
     /// All currently active alarms.
     #[n(0)]
     pub standing: Vec<StandingAlarm>,
+}
+
+/// Reports deadlines that are in their warning period. Each becomes an event, unless it was announced in the last week.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AnnounceDeadlines {
+    /// The deadlines, as the proposing node has found them.
+    #[n(0)]
+    pub deadlines: Vec<Deadline>,
 }

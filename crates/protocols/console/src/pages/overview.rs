@@ -13,8 +13,8 @@ use futures::try_join;
 
 /// Maximum number of upcoming events shown; the rest are on the pages of the individual keys.
 const MAX_UPCOMING_EVENTS: usize = 8;
-/// Node certificates that expire within this time are listed as upcoming events.
-const CERTIFICATE_SOON_MS: u64 = 30 * 24 * 3_600 * 1_000;
+/// Maximum number of deadlines shown; `conclave operator upcoming` lists the rest.
+const MAX_DEADLINES: u32 = 20;
 /// Maximum number of open approval requests fetched for the overview.
 const REQUESTS: u32 = 200;
 
@@ -26,7 +26,17 @@ struct OverviewPage {
     alarms: Vec<AlarmRow>,
     waiting: Vec<v1::Approval>,
     soon: Vec<UpcomingEventRow>,
+    deadlines: Vec<DeadlineRow>,
+    /// The number of deadlines that are not shown.
+    omitted: u32,
     counts: Vec<(KeyStateLabel, u64)>,
+}
+
+struct DeadlineRow {
+    at: HtmlTime,
+    from_now: String,
+    kind: String,
+    item: v1::Deadline,
 }
 
 struct UpcomingEventRow {
@@ -44,17 +54,18 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         ..Default::default()
     };
     let upcoming = v1::ListUpcomingRequest { limit: MAX_UPCOMING_EVENTS as u32 };
-    let (frame, status, approvals, upcoming, instances) = try_join!(
+    let deadlines = v1::ListDeadlinesRequest { within_s: 0, limit: MAX_DEADLINES };
+    let (frame, status, approvals, upcoming, deadlines, instances) = try_join!(
         PageLayout::of(visit, "overview"),
         visit.peek::<rpc::Status>(v1::StatusRequest::default()),
         visit.peek::<rpc::ListApprovals>(open),
         visit.peek::<rpc::ListUpcoming>(upcoming),
+        visit.peek::<rpc::ListDeadlines>(deadlines),
         visit.peek::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
     let now_ms = visit.clock.wall_ms();
     let mut soon: Vec<UpcomingEventRow> =
         upcoming.keys.iter().flat_map(|key| of_key(key, now_ms)).collect();
-    soon.extend(status.nodes.iter().filter_map(|node| of_node(node, now_ms)));
     soon.sort_by_key(|it| it.at);
     soon.truncate(MAX_UPCOMING_EVENTS);
     let waiting = approvals.approvals.into_iter().filter(|approval| approval.waits_for_caller);
@@ -68,6 +79,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         alarms: AlarmRow::all(&status),
         waiting: waiting.collect(),
         soon,
+        omitted: deadlines.omitted,
+        deadlines: deadlines.items.into_iter().filter_map(|it| of_deadline(it, now_ms)).collect(),
         counts: match instances.instances.is_empty() {
             true => Vec::new(),
             false => KeyStateLabel::ALL.map(in_state).into(),
@@ -88,14 +101,7 @@ fn of_key(key: &v1::Key, now_ms: u64) -> Option<UpcomingEventRow> {
     })
 }
 
-fn of_node(node: &v1::NodeStatus, now_ms: u64) -> Option<UpcomingEventRow> {
-    let at = time(node.certificate_expires_at.as_ref())?;
-    let is_soon = HtmlTime::ms(now_ms + CERTIFICATE_SOON_MS).is_none_or(|soon| at < soon);
-    is_soon.then(|| UpcomingEventRow {
-        at,
-        from_now: at.from(now_ms),
-        href: "/console/cluster".to_owned(),
-        name: format!("The certificate of node {}", node.id),
-        what: "will expire on",
-    })
+fn of_deadline(item: v1::Deadline, now_ms: u64) -> Option<DeadlineRow> {
+    let at = time(item.at.as_ref())?;
+    Some(DeadlineRow { at, from_now: at.from(now_ms), kind: item.kind.replace('_', " "), item })
 }

@@ -1,0 +1,144 @@
+use super::*;
+use conclave_service::limits::CALENDAR_KEYS_PER_CHECK;
+
+async fn key(admin: &TestCaller, rotate_every_s: u64, expires_in_days: Option<u64>) -> String {
+    let expires_at =
+        expires_in_days.map(|days| conclave_service::time::timestamp(START_MS + days * DAY_MS));
+    let request = v1::CreateKeyRequest { rotate_every_s, expires_at, ..Default::default() };
+    admin.key_with(request).await.unwrap()
+}
+
+async fn limit_versions(admin: &TestCaller, key: &str, max_versions: u32) {
+    let request =
+        v1::SetVersionLimitRequest { request_id: request_id(), key: key.into(), max_versions };
+    admin.set_version_limit(request).await.unwrap();
+}
+
+async fn rotate(admin: &TestCaller, key: &str) {
+    admin.rotate_key(TestCaller::of_key(key)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_forecast_names_the_day_on_which_a_schedule_stops() {
+    let (cluster, carol) = cluster().await;
+    let key = key(&carol, DAY_S, None).await;
+    limit_versions(&carol, &key, 12).await;
+    for today in 0..=13 {
+        let is_stopped = !carol.look(&key).await.unwrap().rotation.unwrap().on;
+        assert_eq!(is_stopped, today >= 12);
+        assert_eq!(carol.days("version_limit").await, [(12, today >= 8)], "{today}");
+        assert_eq!(carol.has_alarm("versions_run_out").await, today >= 8);
+        pass_ms(&cluster, DAY_MS).await;
+    }
+    let next = carol.upcoming("version_limit").await.remove(0).next;
+    assert_eq!(next, format!("conclave key policy {key} --max-versions 120"));
+    limit_versions(&carol, &key, 120).await;
+    assert!(!carol.has_alarm("versions_run_out").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pending_trim_postpones_the_forecast_and_an_earlier_expiry_ends_it() {
+    let (cluster, carol) = cluster().await;
+    let (trimmed, expiring) = (key(&carol, DAY_S, None).await, key(&carol, DAY_S, Some(50)).await);
+    for _ in 0..20 {
+        pass_ms(&cluster, DAY_MS).await;
+    }
+    assert_eq!(carol.days("version_limit").await, [(100, false)], "{expiring} expires first");
+    let transit = v1::TransitChange {
+        min_decryption_version: Some(16),
+        min_encryption_version: Some(16),
+        ..Default::default()
+    };
+    let request = v1::SetKeyPolicyRequest {
+        request_id: request_id(),
+        key: trimmed.clone(),
+        transit: Some(transit),
+        ..Default::default()
+    };
+    carol.set_key_policy(request).await.unwrap();
+    let request =
+        v1::TrimKeyRequest { request_id: request_id(), key: trimmed, min_available_version: 16 };
+    carol.trim_key(request).await.unwrap();
+    assert_eq!(carol.days("version_limit").await, [(115, false)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rotations_on_request_are_forecast_from_their_rate_but_a_migration_is_not() {
+    let (cluster, carol) = cluster().await;
+    let (daily, migrated) = (key(&carol, 0, None).await, key(&carol, 0, None).await);
+    for _ in 0..50 {
+        rotate(&carol, &migrated).await;
+    }
+    assert_eq!(carol.days("version_limit").await, []);
+    for _ in 0..75 {
+        cluster.clock.advance_ms(DAY_MS);
+        rotate(&carol, &daily).await;
+    }
+    assert_eq!(carol.days("version_limit").await, [(99, true)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_usage_limit_is_forecast_only_for_a_key_that_refuses_at_it() {
+    let (cluster, carol) = cluster().await;
+    let keys = [key(&carol, 0, None).await, key(&carol, 0, None).await];
+    for (key, refuses) in keys.iter().zip([true, false]) {
+        let request = v1::SetKeyPolicyRequest {
+            request_id: request_id(),
+            key: key.clone(),
+            usage_limit: Some(v1::UsageLimit { uses: 150, refuses }),
+            ..Default::default()
+        };
+        carol.set_key_policy(request).await.unwrap();
+    }
+    // Ten uses a day last for 15 days, so the warning is due on day 10 at the latest.
+    for today in 1..=14 {
+        for key in keys.iter().cycle().take(20) {
+            carol.encrypt_bytes(key, b"x").await.unwrap();
+        }
+        pass_ms(&cluster, 0).await;
+        pass_ms(&cluster, DAY_MS).await;
+        let [item] = &carol.upcoming("usage_limit").await[..] else { panic!("{today}") };
+        assert_eq!(item.next, format!("conclave key rotate {}", keys[0]));
+        assert!((13..=15).contains(&day(item.at)), "{today}: {item:?}");
+        assert!(today == 9 || item.warning == (today >= 10), "{today}: {item:?}");
+    }
+    assert!(carol.has_alarm("uses_run_out").await);
+    rotate(&carol, &keys[0]).await;
+    assert!(!carol.has_alarm("uses_run_out").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expiring_key_raises_the_alarm_only_while_it_protects_new_data() {
+    let (cluster, carol) = cluster().await;
+    let key = key(&carol, 0, Some(99)).await;
+    let ciphertext = carol.encrypt_bytes(&key, b"x").await.unwrap();
+    pass_ms(&cluster, 0).await;
+    pass_ms(&cluster, 69 * DAY_MS).await;
+    carol.decrypt_bytes(&ciphertext).await.unwrap();
+    pass_ms(&cluster, 0).await;
+    assert_eq!(carol.days("key_expiry").await, [(99, false)]);
+    carol.encrypt_bytes(&key, b"x").await.unwrap();
+    pass_ms(&cluster, 0).await;
+    assert_eq!(carol.days("key_expiry").await, [(99, true)]);
+    assert!(carol.has_alarm("key_expires").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_keys_are_examined_in_pages_and_a_fix_shows_at_once() {
+    let (cluster, carol) = cluster().await;
+    let mut keys = Vec::new();
+    for number in 0..=CALENDAR_KEYS_PER_CHECK {
+        keys.push(key(&carol, 0, (number % 500 == 0).then_some(50)).await);
+    }
+    let look = async || {
+        cluster.clock.advance_ms(1_000);
+        let answer = carol.list_deadlines(v1::ListDeadlinesRequest::default()).await.unwrap();
+        (answer.incomplete, answer.items.len())
+    };
+    assert!(look().await.0);
+    assert_eq!(look().await, (false, 5));
+    for (fixed, key) in keys.iter().step_by(500).enumerate() {
+        carol.disable_key(TestCaller::of_key(key)).await.unwrap();
+        assert_eq!(look().await, (false, 4 - fixed));
+    }
+}

@@ -1,0 +1,175 @@
+//! The deadlines of access: credentials, role bindings, the last Administrator and the last approvers of each policy.
+
+use super::CalendarEntry;
+use super::credentials::{self, End};
+use crate::access::credential_uses::CredentialUses;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::roles::Role;
+use conclave_core::approvals::roster::{self, Voter, VoterLogin};
+use conclave_core::approvals::{ApprovalPolicySource, PolicyInForce};
+use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
+use conclave_core::ids::PrincipalId;
+use conclave_core::limits::DEADLINE_REMINDER_MS;
+use conclave_core::machine::command::{Scope, Subject};
+use conclave_core::state::State;
+use std::collections::BTreeMap;
+
+/// How long a principal can go on using a right, in ascending order.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Lasts {
+    Until(End),
+    Forever,
+}
+
+impl From<Option<End>> for Lasts {
+    fn from(end: Option<End>) -> Self {
+        end.map_or(Self::Forever, Self::Until)
+    }
+}
+
+/// The enabled principals, and their tokens and access keys that are not revoked.
+struct Principals<'a> {
+    state: &'a State<'a>,
+    all: BTreeMap<PrincipalId, (PrincipalRecord, Vec<TokenRecord>)>,
+    now_ms: u64,
+}
+
+/// Returns the deadlines of access at `now_ms`, and the number of records that were read to find them.
+pub(super) fn find(
+    state: &State<'_>,
+    unreported: &CredentialUses,
+    now_ms: u64,
+) -> (Vec<CalendarEntry>, usize) {
+    let (principals, tokens) = (state.principals(None, usize::MAX), state.tokens(None, usize::MAX));
+    let bindings = state.bindings(usize::MAX);
+    let mut records = principals.len() + tokens.len() + bindings.len();
+    let enabled = principals.into_iter().filter(|it| !it.disabled);
+    let mut all: BTreeMap<_, _> = enabled.map(|it| (it.id, (it, Vec::new()))).collect();
+    for token in tokens.into_iter().filter(|it| !it.revoked && it.session.is_none()) {
+        if let Some((_, owned)) = all.get_mut(&token.principal) {
+            owned.push(token);
+        }
+    }
+    let principals = Principals { state, all, now_ms };
+    let mut found = Vec::new();
+    // The Administrator of a recovery is meant to last an hour.
+    for (owner, tokens) in principals.all.values().filter(|(it, _)| it.until_ms.is_none()) {
+        found.extend(credentials::in_use(state, unreported, (owner, tokens), now_ms));
+    }
+    let is_held = |it: &&BindingRecord| match &it.grant.subject {
+        Subject::Principal(id) => principals.all.get(id).is_some_and(|it| it.0.until_ms.is_none()),
+        Subject::Group(_) => true,
+    };
+    let current = bindings.iter().filter(|it| it.is_current(now_ms)).filter(is_held);
+    found.extend(current.filter_map(of_binding).map(|end| end.entry(DeadlineKind::RoleBinding)));
+    found.extend(principals.last_administrator(&bindings));
+    let mut policies = BTreeMap::<Scope, End>::new();
+    roster::visit_voters(state, now_ms, &mut |need, voters| {
+        records += voters.len();
+        let Some(end) = principals.last_approver(need, voters) else { return };
+        // The cluster's policy also applies in each instance.
+        let is_repeated = need.source == ApprovalPolicySource::Cluster
+            && policies.get(&Scope::Cluster) == Some(&end);
+        if !is_repeated && policies.get(&need.place).is_none_or(|other| end < *other) {
+            policies.insert(need.place, end);
+        }
+    });
+    found.extend(policies.into_iter().map(|(scope, end)| {
+        let mut entry = end.entry(DeadlineKind::LastApprovers);
+        entry.deadline.scope = scope;
+        entry
+    }));
+    (found, records)
+}
+
+fn of_binding(binding: &BindingRecord) -> Option<End> {
+    Some(End::new(DeadlineSubject::Binding(binding.grant.clone()), None, binding.until_ms?))
+}
+
+impl Principals<'_> {
+    /// Returns how long a credential other than a token lasts; `None` for a certificate that no node has seen.
+    fn of_credential(&self, who: &PrincipalRecord, credential: &Credential) -> Option<Lasts> {
+        let Credential::Certificate(name) = credential else { return Some(Lasts::Forever) };
+        let used = credentials::certificates(self.state, name).into_iter();
+        let latest = used.map(|(validity, _)| validity).max_by_key(|it| it.until_ms)?;
+        Some(credentials::of_certificate(who, latest).into())
+    }
+
+    /// Returns the entry for the day from which nobody can manage principals and roles. It stays after that day.
+    fn last_administrator(&self, bindings: &[BindingRecord]) -> Option<CalendarEntry> {
+        let is_full = |it: &&BindingRecord| {
+            (it.grant.role, it.grant.scope) == (Role::Administrator, Scope::Cluster)
+                && it.restriction.is_none()
+        };
+        let (mut last, mut has_unseen) = (None, false);
+        for binding in bindings.iter().filter(is_full) {
+            let role = Lasts::from(of_binding(binding));
+            let holds = |who: &PrincipalRecord| match &binding.grant.subject {
+                Subject::Principal(id) => *id == who.id,
+                Subject::Group(name) => who.groups.contains(name),
+            };
+            let holders = self.all.values().filter(|(it, _)| it.until_ms.is_none() && holds(it));
+            for login in holders.flat_map(|(who, tokens)| self.logins(who, tokens)) {
+                has_unseen |= login.is_none();
+                last = last.max(login.map(|login| login.min(role.clone())));
+            }
+            if self.is_group_of_issuer(&binding.grant.subject) {
+                last = last.max(Some(role));
+            }
+        }
+        match last {
+            Some(Lasts::Forever) => None,
+            Some(Lasts::Until(end)) => Some(end.entry(DeadlineKind::LastAdministrator)),
+            None if has_unseen || self.all.is_empty() => None,
+            // The last token was revoked or deleted. A date that moves only weekly is announced only weekly.
+            None => {
+                let at_ms = self.now_ms - self.now_ms % DEADLINE_REMINDER_MS;
+                let end = End::new(DeadlineSubject::Cluster, None, at_ms);
+                Some(end.entry(DeadlineKind::LastAdministrator))
+            }
+        }
+    }
+
+    /// Returns how long each of a principal's ways to log in lasts, as in [`Self::of_credential`].
+    fn logins(&self, who: &PrincipalRecord, tokens: &[TokenRecord]) -> Vec<Option<Lasts>> {
+        let logs_in = |it: &Credential| match it.issuer() {
+            Some(issuer) => self.state.issuer(issuer).is_some(),
+            None => matches!(it, Credential::Certificate(_)),
+        };
+        let others = who.credentials().filter(logs_in).map(|it| self.of_credential(who, &it));
+        let tokens = tokens.iter().filter(|it| it.is_api_token());
+        others.chain(tokens.map(|it| Some(credentials::of_token(it, self.now_ms).into()))).collect()
+    }
+
+    /// Whether the subject is a group that JWTs assert, whose members the cluster does not know.
+    fn is_group_of_issuer(&self, subject: &Subject) -> bool {
+        let Subject::Group(name) = subject else { return false };
+        name.split_once(':').is_some_and(|(issuer, _)| self.state.issuer(issuer).is_some())
+    }
+
+    /// Returns the end that leaves a policy one approver short. A policy that is short already has an alarm of its own.
+    fn last_approver(&self, need: &PolicyInForce, voters: Vec<Voter>) -> Option<End> {
+        let mut longest = BTreeMap::<PrincipalId, Lasts>::new();
+        for Voter { principal, binding, login } in voters {
+            let (who, tokens) = self.all.get(&principal)?;
+            let login = match login {
+                VoterLogin::Token(id) => {
+                    let token = tokens.iter().find(|it| it.id == id)?;
+                    credentials::of_token(token, self.now_ms).into()
+                }
+                VoterLogin::Other(it) => self.of_credential(who, &it).unwrap_or(Lasts::Forever),
+            };
+            let lasts = login.min(of_binding(&binding).into());
+            if longest.get(&principal).is_none_or(|other| *other < lasts) {
+                longest.insert(principal, lasts);
+            }
+        }
+        let mut longest: Vec<Lasts> = longest.into_values().collect();
+        longest.sort();
+        match longest.into_iter().rev().nth(usize::from(need.policy.quorum.get()) - 1)? {
+            Lasts::Until(end) => Some(end),
+            Lasts::Forever => None,
+        }
+    }
+}

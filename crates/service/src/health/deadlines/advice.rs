@@ -1,0 +1,370 @@
+//! Describes a deadline for people, with the command that prevents it.
+
+use super::credentials::{final_ms, lifetime_ms};
+use crate::access::render::{self, name_of, scope_text};
+use crate::request::read_point::ViewAndTime;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::model::TokenRecord;
+use conclave_core::approvals::ApprovalPolicySource;
+use conclave_core::approvals::roster::{VoterLogin, visit_voters};
+use conclave_core::health::deadlines::{Deadline, DeadlineKind, DeadlineSubject};
+use conclave_core::ids::{KeyId, PrincipalId, TokenId};
+use conclave_core::instances::DEFAULT;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::limits::{DAY_MS, MAX_VERSIONS_PER_KEY, TOKEN_LIFE_MS};
+use conclave_core::machine::command::{Grant, Scope, Subject};
+use conclave_core::state::State;
+use conclave_formats::names::CertName;
+use conclave_formats::values::duration;
+use conclave_formats::values::shell::options;
+use conclave_formats::values::time::UtcTime;
+use conclave_formats::values::warning_period::warning_start_ms;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How much longer a role binding lasts after the suggested command.
+const BINDING_EXTENSION_MS: u64 = 365 * DAY_MS;
+
+/// A deadline in words.
+pub(crate) struct Advice {
+    /// What the deadline is about, such as "the key orders".
+    pub(crate) subject: String,
+    /// The ID or name by which programs recognize the subject.
+    pub(crate) subject_id: String,
+    /// The command line that prevents the deadline, or an instruction if no command does.
+    pub(crate) next: String,
+}
+
+/// Returns what happens at a deadline, as the predicate of a sentence about its subject.
+pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
+    match kind {
+        DeadlineKind::Credential
+        | DeadlineKind::ClientCertificate
+        | DeadlineKind::LastAdministrator
+        | DeadlineKind::LastApprovers
+        | DeadlineKind::RoleBinding
+        | DeadlineKind::NodeCertificate
+        | DeadlineKind::CaCertificate
+        | DeadlineKind::KeyExpiry => "expires",
+        DeadlineKind::Share => "is due for a drill",
+        DeadlineKind::VersionLimit => "runs out of versions",
+        DeadlineKind::UsageLimit => "reaches its usage limit",
+        DeadlineKind::DiskSpace | DeadlineKind::AuditSpace => "is full",
+    }
+}
+
+/// Writes the advice for deadlines from one state.
+pub(crate) struct Advisor<'a> {
+    state: &'a State<'a>,
+    point: &'a ViewAndTime,
+    /// The latest expiry among each principal's API tokens.
+    latest_tokens: OnceCell<BTreeMap<PrincipalId, u64>>,
+    /// The instances under whose policies each token can vote.
+    voting_tokens: OnceCell<BTreeMap<TokenId, BTreeSet<Scope>>>,
+}
+
+impl<'a> Advisor<'a> {
+    pub(crate) fn new(state: &'a State<'a>, point: &'a ViewAndTime) -> Self {
+        Self { state, point, latest_tokens: OnceCell::new(), voting_tokens: OnceCell::new() }
+    }
+
+    /// Describes a deadline. `detail` is that of its calendar entry, if known. A key's alias appears only if
+    /// `may_read_key` says so.
+    pub(crate) fn advise(
+        &self,
+        deadline: &Deadline,
+        detail: &str,
+        may_read_key: &dyn Fn(&KeyRecord) -> bool,
+    ) -> Advice {
+        let advice = match &deadline.subject {
+            DeadlineSubject::Cluster => advice("the Administrators' access", "", RECOVER),
+            DeadlineSubject::Token(id, owner) => match self.state.token(*id) {
+                Some(token) => self.of_token(&token),
+                None => {
+                    let name = name_of(self.state, *owner);
+                    advice(format!("the token {id} of {name}"), id, "conclave operator upcoming")
+                }
+            },
+            DeadlineSubject::Certificate(owner) => self.of_certificate(*owner),
+            DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline.at_ms),
+            DeadlineSubject::Node(id) => of_node(deadline.kind, *id, detail),
+            DeadlineSubject::Share(index) => advice(
+                format!("share {index}"),
+                index,
+                format!("conclave operator drill  # by the custodian of share {index}"),
+            ),
+            DeadlineSubject::Key(id) => self.of_key(deadline.kind, *id, may_read_key),
+        };
+        match deadline.kind {
+            DeadlineKind::LastAdministrator => self.of_administrator(deadline, advice),
+            DeadlineKind::LastApprovers => self.of_approver(deadline, advice),
+            _ => advice,
+        }
+    }
+
+    fn of_administrator(&self, deadline: &Deadline, advice: Advice) -> Advice {
+        let subject = match deadline.subject {
+            DeadlineSubject::Cluster => advice.subject,
+            _ => format!("the last Administrator's access ({})", advice.subject),
+        };
+        let is_certificate = matches!(deadline.subject, DeadlineSubject::Certificate(_));
+        let next = match &deadline.subject {
+            // Nobody is left who could run any other command.
+            _ if deadline.at_ms <= self.point.now.rights_ms() && !is_certificate => RECOVER.into(),
+            DeadlineSubject::Binding(_) => {
+                "conclave role bind Administrator --principal NAME  # for another principal, because nobody \
+                 can bind a role to themselves"
+                    .to_owned()
+            }
+            _ => advice.next,
+        };
+        Advice { subject, next, subject_id: advice.subject_id }
+    }
+
+    fn of_approver(&self, deadline: &Deadline, advice: Advice) -> Advice {
+        let scope = scope_text(self.state, &self.point.view, deadline.scope);
+        let subject = format!("the last approver's access in {scope} ({})", advice.subject);
+        let next = match deadline.subject {
+            // A longer-lasting token would have postponed the deadline, had the policy accepted it.
+            DeadlineSubject::Token(_, owner)
+                if deadline.scope != Scope::Cluster
+                    && self.has_token_beyond(owner, deadline.at_ms) =>
+            {
+                self.accept(deadline.scope, owner)
+            }
+            _ => advice.next,
+        };
+        Advice { subject, next, subject_id: advice.subject_id }
+    }
+
+    fn accept(&self, scope: Scope, owner: PrincipalId) -> String {
+        let scope = scope_text(self.state, &self.point.view, scope);
+        format!("conclave policy accept {scope} {}", self.argument(owner))
+    }
+
+    /// Returns the steps between the creation of a token and the revocation of the one that it replaces. A tenant's policy
+    /// counts no token that an Administrator has created since it was set, until its approvers accept that token.
+    fn handover(&self, old: &TokenRecord) -> String {
+        let voting = self.voting_tokens.get_or_init(|| {
+            let mut voting = BTreeMap::<_, BTreeSet<_>>::new();
+            visit_voters(self.state, self.point.now.rights_ms(), &mut |need, voters| {
+                let is_of_tenant = need.source == ApprovalPolicySource::Tenant;
+                for voter in voters.into_iter().filter(|_| is_of_tenant) {
+                    if let VoterLogin::Token(id) = voter.login {
+                        voting.entry(id).or_default().insert(need.place);
+                    }
+                }
+            });
+            voting
+        });
+        let Some(scopes) = voting.get(&old.id) else { return "switch to it,".to_owned() };
+        let accepts =
+            scopes.iter().map(|scope| format!(" {};", self.accept(*scope, old.principal)));
+        format!("while the old token still works:{}", accepts.collect::<String>())
+    }
+
+    fn has_token_beyond(&self, owner: PrincipalId, at_ms: u64) -> bool {
+        let latest = self.latest_tokens.get_or_init(|| {
+            let tokens = self.state.tokens(None, usize::MAX).into_iter();
+            let usable = tokens.filter(|it| it.is_api_token() && !it.revoked);
+            let mut ends: Vec<_> =
+                usable.map(|it| (it.principal, it.expires_at_ms.unwrap_or(u64::MAX))).collect();
+            ends.sort_unstable();
+            ends.into_iter().collect()
+        });
+        latest.get(&owner).is_some_and(|end_ms| *end_ms > at_ms)
+    }
+
+    /// A principal as a command-line argument. A name that begins with a dash would be read as an option.
+    fn argument(&self, id: PrincipalId) -> String {
+        Some(name_of(self.state, id)).filter(|it| !it.starts_with('-')).unwrap_or(id.to_string())
+    }
+
+    fn of_token(&self, token: &TokenRecord) -> Advice {
+        let (shown, who) = (render::token(self.state, token), self.argument(token.principal));
+        let (name, now_ms) = (&shown.principal, self.point.now.rights_ms());
+        let ttl = rounded(lifetime_ms(token).min(TOKEN_LIFE_MS));
+        if token.access_key.is_some() {
+            let id = &shown.access_key_id;
+            let instance = Some(shown.instance.clone()).filter(|it| it != DEFAULT);
+            let with = options([
+                ("instance", instance.unwrap_or_default()),
+                ("ttl", ttl),
+                ("out", format!("{name}-new.credentials")),
+            ]);
+            let next = format!(
+                "conclave access-key create {who}{with}  # switch to it, then: conclave access-key revoke {id}"
+            );
+            return advice(format!("the access key {id} of {name}"), id, next);
+        }
+        let (id, expires_ms) = (token.id, token.expires_at_ms.unwrap_or(u64::MAX));
+        let last_ms = final_ms(token);
+        let can_renew = now_ms < expires_ms
+            && expires_ms < last_ms
+            && now_ms.max(warning_start_ms(Some(expires_ms - lifetime_ms(token)), expires_ms))
+                < warning_start_ms(Some(token.created_at_ms), last_ms);
+        let next = if can_renew {
+            let file = format!("{name}.token");
+            let with = options([("ttl", ttl), ("token-file", file.clone()), ("token-out", file)]);
+            format!("conclave token renew{with}")
+        } else {
+            let longest = token.max_expires_at_ms.map(|it| it.saturating_sub(token.created_at_ms));
+            let with = options([
+                ("ttl", ttl),
+                ("max-ttl", longest.map(rounded).unwrap_or_default()),
+                (
+                    "bind-cert",
+                    token.bound_certificate.map(|_| format!("{name}.pem")).unwrap_or_default(),
+                ),
+                ("token-out", format!("{name}-new.token")),
+            ]);
+            let handover = self.handover(token);
+            format!(
+                "conclave token create {who}{with}  # {handover} then: conclave token revoke {id}"
+            )
+        };
+        advice(format!("the token {id} of {name}"), id, next)
+    }
+
+    fn of_certificate(&self, owner: PrincipalId) -> Advice {
+        let name = name_of(self.state, owner);
+        let credentials = self.state.principal(owner).into_iter();
+        // The name in a certificate need not be that of its principal.
+        let named =
+            credentials.flat_map(|it| it.credentials().collect::<Vec<_>>()).find_map(|it| {
+                let Credential::Certificate(uri) = it else { return None };
+                CertName::parse(&uri).ok()?;
+                uri.rsplit('/').next().map(str::to_owned)
+            });
+        let with = options([("principal", named.unwrap_or_else(|| name.clone()))]);
+        let next =
+            format!("conclave pki issue --dir pki{with}  # then give the files to the client");
+        advice(format!("the client certificate of {name}"), &name, next)
+    }
+
+    fn of_binding(&self, grant: &Grant, at_ms: u64) -> Advice {
+        let (state, view) = (self.state, &*self.point.view);
+        let (holder, name) = match &grant.subject {
+            Subject::Principal(id) => ("principal", name_of(state, *id)),
+            Subject::Group(name) => ("group", name.clone()),
+        };
+        let shown = scope_text(state, view, grant.scope);
+        let (instance, scope) = match shown.strip_prefix("ring:").and_then(|it| it.split_once('/'))
+        {
+            Some((instance, ring)) => (instance.to_owned(), format!("ring:{ring}")),
+            None => (String::new(), shown.clone()),
+        };
+        let until = UtcTime::from_unix_ms(at_ms.saturating_add(BINDING_EXTENSION_MS));
+        let restriction = state.binding(grant).and_then(|it| it.restriction);
+        let restriction = restriction.as_deref().map(render::restriction).unwrap_or_default();
+        let pairs = restriction.context.iter();
+        let with = [
+            (holder, name.clone()),
+            ("instance", instance),
+            ("scope", scope),
+            ("until", until.map(|it| it.format("%Y-%m-%d")).unwrap_or_default()),
+            ("only", restriction.actions.join(",")),
+        ];
+        let with = with
+            .into_iter()
+            .chain(pairs.map(|it| ("context", format!("{}={}", it.name, it.value))));
+        let next = format!("conclave role bind {}{}", grant.role, options(with));
+        advice(format!("the role {} of {holder} {name} in {shown}", grant.role), &name, next)
+    }
+
+    fn of_key(
+        &self,
+        kind: DeadlineKind,
+        id: KeyId,
+        may_read_key: &dyn Fn(&KeyRecord) -> bool,
+    ) -> Advice {
+        let key = self.state.key(id);
+        let readable = key.as_ref().filter(|key| may_read_key(key));
+        let name = readable.and_then(|key| key.aliases.first().cloned());
+        let instance = readable.and_then(|key| self.state.instance(key.instance));
+        let place = instance.filter(|it| it.name != DEFAULT);
+        let place = place.map(|it| format!(" in instance {}", it.name)).unwrap_or_default();
+        let subject = format!("the key {}{place}", name.unwrap_or_else(|| id.to_string()));
+        // Commands name the key by its ID, because an alias can move to another key before they are run.
+        let policy = format!("conclave key policy {id}");
+        let limit = key.as_ref().map_or(0, KeyRecord::version_limit);
+        let more_versions = if limit < MAX_VERSIONS_PER_KEY {
+            format!(
+                "{policy} --max-versions {}",
+                limit.saturating_mul(10).min(MAX_VERSIONS_PER_KEY)
+            )
+        } else {
+            "conclave key create  # a new key for new data; or trim old versions through the transit API"
+                .to_owned()
+        };
+        let next = match (kind, &key) {
+            (DeadlineKind::VersionLimit, _) => more_versions,
+            (DeadlineKind::UsageLimit, Some(key)) if !key.generates_versions() => {
+                format!("conclave key import --into {id} --key-file FILE  # with new material")
+            }
+            (DeadlineKind::UsageLimit, Some(key))
+                if key.is_near_version_limit() && limit < MAX_VERSIONS_PER_KEY =>
+            {
+                more_versions
+            }
+            (DeadlineKind::UsageLimit, _) => format!("conclave key rotate {id}"),
+            _ => format!("{policy} --expires never  # or a later date, or switch to a new key"),
+        };
+        advice(subject, id, next)
+    }
+}
+
+const RECOVER: &str = "conclave operator recover start --admin  # by the custodians";
+
+fn advice(subject: impl Into<String>, id: impl ToString, next: impl Into<String>) -> Advice {
+    Advice { subject: subject.into(), subject_id: id.to_string(), next: next.into() }
+}
+
+fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
+    let (subject, next) = match kind {
+        DeadlineKind::CaCertificate => (
+            match detail {
+                "" => format!("a CA certificate of node {id}"),
+                name => format!("the CA certificate {name:?}"),
+            },
+            "conclave pki init --dir pki-2 --cluster NAME  # then replace the CA as in \
+             docs/operations/certificates.md"
+                .to_owned(),
+        ),
+        DeadlineKind::ClientCertificate => (
+            match detail {
+                "" => format!("a certificate that reads the metrics of node {id}"),
+                name => format!("the certificate {name:?}, which reads the metrics"),
+            },
+            "conclave pki issue --dir pki --principal prometheus  # then give the files to Prometheus"
+                .to_owned(),
+        ),
+        DeadlineKind::DiskSpace => (
+            format!("the disk of node {id}"),
+            "enlarge the file system of the node's data directory, or lower audit.keep_mib or \
+             audit.keep_days and restart the node"
+                .to_owned(),
+        ),
+        DeadlineKind::AuditSpace => (
+            format!("the space for use records on node {id}"),
+            "add an audit sink or raise audit.keep_mib, and restart the node; otherwise it deletes \
+             its oldest use records"
+                .to_owned(),
+        ),
+        _ => {
+            let hosts = if detail.is_empty() { "HOST" } else { detail };
+            let with = options([("node", id.to_string()), ("host", hosts.to_owned())]);
+            let next = format!(
+                "conclave pki issue --dir pki{with}  # install the files on the node, then: conclave operator reload"
+            );
+            (format!("the certificate of node {id}"), next)
+        }
+    };
+    advice(subject, id, next)
+}
+
+/// Formats a lifetime as an argument. One of several days is rounded to days, and any other one to minutes.
+fn rounded(ms: u64) -> String {
+    let unit_ms = if ms >= 2 * DAY_MS { DAY_MS } else { 60_000 };
+    duration::format((ms.saturating_add(unit_ms / 2) / unit_ms).max(1) * (unit_ms / 1_000))
+}

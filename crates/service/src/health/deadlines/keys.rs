@@ -1,0 +1,135 @@
+//! The deadlines of one key: its expiry, and forecasts for its version limit and its usage limit.
+
+use super::CalendarEntry;
+use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
+use conclave_core::keys::trims::PendingTrim;
+use conclave_core::keys::usage_counts::PrincipalOperationCount;
+use conclave_core::limits::DAY_MS;
+use conclave_core::state::State;
+use conclave_formats::values::warning_period::warning_start_ms;
+
+/// The periods, in days, over which a key's rate of use is measured. The short one notices a rise early, and the long
+/// one covers jobs that run once a month.
+const RATE_DAYS: [u64; 2] = [2, 32];
+/// The number of recent versions from which the rate of unscheduled rotations is measured.
+const RECENT_VERSIONS: u32 = 10;
+/// The usage records of a version are not read until it has reserved this fraction of its limit.
+const NEGLIGIBLE_DIVISOR: u64 = 100;
+
+/// Returns the entries for a key at cluster time `now_ms`. Only an enabled key protects new data, and so has any.
+pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<CalendarEntry> {
+    let key = timers::as_of(stored, now_ms).filter(|key| key.state == KeyState::Enabled);
+    let Some(key) = key else { return Vec::new() };
+    let entry = |kind, since_ms, at_ms| {
+        let warns_at_ms = warning_start_ms(Some(since_ms), at_ms);
+        CalendarEntry::new(kind, DeadlineSubject::Key(key.id), at_ms, Some(warns_at_ms))
+    };
+    let mut found = Vec::new();
+    let scheduled_ms = scheduled_stop_ms(&key, now_ms);
+    let stops_ms = scheduled_ms.into_iter().chain(unscheduled_stop_ms(state, &key, now_ms)).min();
+    found.extend(stops_ms.map(|at_ms| entry(DeadlineKind::VersionLimit, key.created_at_ms, at_ms)));
+    let used_up = usage_stop_ms(state, &key, now_ms);
+    found.extend(used_up.map(|(since_ms, at_ms)| entry(DeadlineKind::UsageLimit, since_ms, at_ms)));
+    let Some(expires_ms) = key.expires_at_ms else { return found };
+    found.retain(|it| it.deadline.at_ms < expires_ms);
+    let mut expiry = entry(DeadlineKind::KeyExpiry, key.created_at_ms, expires_ms);
+    // A key that no longer protects new data has been replaced, and its expiry stops nothing.
+    let is_near = expiry.warns_at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+    if is_near && daily_uses(state, &key, None, now_ms).is_empty() {
+        expiry.warns_at_ms = None;
+    }
+    found.push(expiry);
+    found
+}
+
+/// Returns the date of the first scheduled rotation that finds no room. Pending trims make room on their dates.
+fn scheduled_stop_ms(key: &KeyRecord, now_ms: u64) -> Option<u64> {
+    let rotation = key.rotation?;
+    if key.is_rotation_stopped() {
+        return Some(rotation.next_at_ms.min(now_ms));
+    }
+    let date_of = |versions: u32| {
+        let room = u64::from(key.version_limit().saturating_sub(versions));
+        rotation.next_at_ms.saturating_add(room.saturating_mul(rotation.every_ms))
+    };
+    let mut at_ms = date_of(key.version_count());
+    for trim in key.pending_trims() {
+        if trim.erases_at_ms >= at_ms {
+            break;
+        }
+        at_ms = date_of(key.versions_from(trim.below));
+    }
+    Some(at_ms)
+}
+
+/// Forecasts when a key that is rotated on request or by its usage limit has no room left, from its recent versions.
+fn unscheduled_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<u64> {
+    let oldest = state.version(key.id, key.version_numbers().nth(RECENT_VERSIONS as usize)?)?;
+    let span_ms = now_ms.saturating_sub(oldest.created_at_ms);
+    // A migration or a test creates many versions at once, which says nothing about the rate.
+    if span_ms < DAY_MS && !key.is_near_version_limit() {
+        return None;
+    }
+    let every_ms = span_ms / u64::from(RECENT_VERSIONS);
+    // The schedule's own forecast is exact.
+    if key.rotation.is_some_and(|rotation| every_ms >= rotation.every_ms / 10 * 9) {
+        return None;
+    }
+    // Rotation at a usage limit leaves the last tenth of the versions to people.
+    let by_usage =
+        key.usage_limit.is_some_and(|limit| limit.rotates && oldest.uses_left(limit) == 0);
+    let limit = key.version_limit() - if by_usage { key.version_limit().div_ceil(10) } else { 0 };
+    let date_of = |versions: u32| {
+        // A full key that nobody rotates any more moves out of the warning period as its rate falls.
+        let room = u64::from(limit.saturating_sub(versions)).max(1);
+        now_ms.saturating_add(every_ms.saturating_mul(room))
+    };
+    let trims = key.pending_trims().into_iter();
+    let with_room = |at_ms, trim: PendingTrim| {
+        if trim.erases_at_ms < at_ms { date_of(key.versions_from(trim.below)) } else { at_ms }
+    };
+    Some(trims.fold(date_of(key.version_count()), with_room))
+}
+
+/// Forecasts when the primary version reaches a usage limit at which the key refuses. Returns the version's creation
+/// time and that date.
+fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64, u64)> {
+    let limit = key.usage_limit.filter(|_| !key.rotates_at_limit())?;
+    let version = state.version(key.id, key.primary_version)?;
+    let reserved = version.reserved.filter(|it| *it >= limit.uses / NEGLIGIBLE_DIVISOR)?;
+    let days = daily_uses(state, key, Some(version.version), now_ms);
+    let left = u128::from(limit.uses.saturating_sub(reserved));
+    let left_ms = RATE_DAYS.into_iter().filter_map(|period| {
+        let from_day = (now_ms / DAY_MS + 1).saturating_sub(period);
+        let uses: u64 = days.iter().filter(|(day, _)| *day >= from_day).map(|(_, uses)| uses).sum();
+        let span_ms = now_ms.saturating_sub(version.created_at_ms.max(from_day * DAY_MS));
+        u64::try_from((left * u128::from(span_ms)).checked_div(u128::from(uses))?).ok()
+    });
+    let at_ms = now_ms.saturating_add(left_ms.min()?);
+    let has_room = key.version_count() < key.version_limit();
+    let rotates_first = has_room && timers::rotation_due_ms(key).is_some_and(|due| due < at_ms);
+    (!rotates_first).then_some((version.created_at_ms, at_ms))
+}
+
+/// Returns the recent days on which a key, or one version of it, protected new data, each with the number of uses.
+fn daily_uses(
+    state: &State<'_>,
+    key: &KeyRecord,
+    version: Option<u32>,
+    now_ms: u64,
+) -> Vec<(u64, u64)> {
+    let from_day = (now_ms / DAY_MS + 1).saturating_sub(RATE_DAYS[1]);
+    let records = state.usage(key.id, u32::try_from(from_day).unwrap_or(u32::MAX)).into_iter();
+    let records = records.filter(|it| version.is_none_or(|version| version == it.version));
+    let days = records.map(|record| {
+        let counts = |it: &&PrincipalOperationCount| {
+            it.operation.key_use().is_some_and(|spec| spec.counts_against_limit)
+        };
+        let uses = record.uses.iter().filter(counts).map(|it| it.count);
+        (u64::from(record.day), uses.fold(0, u64::saturating_add))
+    });
+    days.filter(|(_, uses)| *uses > 0).collect()
+}
