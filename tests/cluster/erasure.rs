@@ -327,6 +327,20 @@ fn a_retired_wrapping_key_and_an_ended_restore_window_are_erased() -> Result<()>
 }
 
 #[test]
+fn an_open_node_reports_that_it_waits_for_its_next_pass() -> Result<()> {
+    let (cluster, auditor) = start(1, "every_s = 3600", "--history keep")?;
+    let purge = |alias: &str| {
+        let created = run(&cluster.cli(), &format!("--instance brief key create {alias}"))?;
+        let id = created["key"]["id"].as_str().unwrap_or_default();
+        run(&cluster.cli(), &format!("key delete {id} --yes")).map(|_| format!("key erasure {id}"))
+    };
+    let attested = wait_open(&auditor, &purge("first")?, &[])?;
+    ensure(attested["passes"] == json!([]), || attested.to_string())?;
+    let open = wait_open(&auditor, &purge("second")?, &[1])?;
+    ensure(open["passes"][0]["step"] == "waiting", || open.to_string())
+}
+
+#[test]
 fn backups_are_listed_or_replaced() -> Result<()> {
     for mode in ["list", "replace"] {
         let (cluster, auditor) =

@@ -18,7 +18,7 @@ use crate::wait::wait_until;
 
 /// How many sets of shares are tried, counted from the newest.
 const SETS_TRIED: usize = 4;
-/// After this time the nodes themselves call an erasure overdue. Passes run at low priority, so a busy machine delays them.
+/// After this time the nodes themselves call a receipt late. Passes run at low priority, so a busy machine delays them.
 const ERASES_WITHIN: Duration = Duration::from_secs(5 * 60);
 
 pub(super) fn run(

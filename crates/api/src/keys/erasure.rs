@@ -1,4 +1,4 @@
-//! RPCs that read erasures and their receipts.
+//! RPCs that read erasures, their receipts, and the progress of the nodes that have none yet.
 
 use super::KeysService;
 use conclave_core::access::Resource;
@@ -14,9 +14,59 @@ use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate::{self, KeySelector};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 impl KeysService {
     pub(super) async fn get_erasure(
+        &self,
+        call: &CallContext,
+        request: v1::GetErasureRequest,
+    ) -> Result<v1::ErasureAnswer, ApiError> {
+        let answer = self.read_erasure(call, request).await?;
+        let passes = self.awaited_passes(call, answer.erasure.as_slice()).await;
+        Ok(v1::ErasureAnswer { passes, ..answer })
+    }
+
+    pub(super) async fn list_erasures(
+        &self,
+        call: &CallContext,
+        request: v1::ListErasuresRequest,
+    ) -> Result<v1::ListErasuresAnswer, ApiError> {
+        let answer = self.read_page_of_erasures(call, request).await?;
+        let passes = self.awaited_passes(call, &answer.erasures).await;
+        Ok(v1::ListErasuresAnswer { passes, ..answer })
+    }
+
+    /// Returns the progress of the nodes that can still attest one of `erasures`. The caller must hold no snapshot of the
+    /// state, because this waits for the other members.
+    async fn awaited_passes(
+        &self,
+        call: &CallContext,
+        erasures: &[v1::Erasure],
+    ) -> Vec<v1::ErasurePass> {
+        let mut awaited = BTreeSet::new();
+        for v1::Erasure { open, removed, replaced, .. } in erasures {
+            let can_attest = |node: &u32| !removed.contains(node) && !replaced.contains(node);
+            awaited.extend(open.iter().copied().filter(can_attest));
+        }
+        if awaited.is_empty() {
+            return Vec::new();
+        }
+        // A member that hangs must not cost the caller the receipts of the others.
+        let reports = tokio::time::timeout(
+            call.deadline.remaining() / 2,
+            self.health.reports(Duration::ZERO),
+        );
+        let reports = reports.await.unwrap_or_default();
+        let passes = reports.iter().filter_map(|(member, report)| {
+            let pass = report.as_ref().ok()?.erasure_pass.as_ref()?;
+            awaited.contains(&member.node_id).then(|| render::erasure_pass(member.node_id, pass))
+        });
+        passes.collect()
+    }
+
+    async fn read_erasure(
         &self,
         call: &CallContext,
         request: v1::GetErasureRequest,
@@ -49,10 +99,11 @@ impl KeysService {
         Ok(v1::ErasureAnswer {
             erasure: Some(v1::Erasure { receipts, ..render::erasure(&erasure, &status) }),
             statement: Some(v1::SignedText { text, node_key, signature }),
+            passes: Vec::new(),
         })
     }
 
-    pub(super) async fn list_erasures(
+    async fn read_page_of_erasures(
         &self,
         call: &CallContext,
         request: v1::ListErasuresRequest,
@@ -84,7 +135,12 @@ impl KeysService {
         members.sort_by_key(|member| member.node_id);
         let node_keys =
             members.iter().map(|it| v1::NodeKey { node: it.node_id, key: it.node_key.to_vec() });
-        Ok(v1::ListErasuresAnswer { erasures, next_cursor, node_keys: node_keys.collect() })
+        Ok(v1::ListErasuresAnswer {
+            erasures,
+            next_cursor,
+            node_keys: node_keys.collect(),
+            passes: Vec::new(),
+        })
     }
 }
 

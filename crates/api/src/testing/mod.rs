@@ -6,6 +6,7 @@
 mod actor;
 mod ceremonies;
 mod cluster;
+mod eraser;
 mod node;
 mod router;
 
@@ -14,6 +15,7 @@ pub use cluster::FakeCluster;
 pub use conclave_service::testing::FakeJournal;
 pub use conclave_service::testing::SeededEntropy;
 pub use conclave_service::testing::{ManualClock, START_MS};
+pub use eraser::SlowEraser;
 pub use node::FakeNode;
 
 use prost_types::Timestamp;

@@ -1,7 +1,7 @@
 //! `conclave erasure …` and `conclave key erasure`.
 
 pub(crate) mod bundle;
-mod render;
+pub(crate) mod render;
 
 use crate::access::ed25519_key_file;
 use crate::globals::GlobalArgs;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 /// Verbs of `erasure`.
 #[derive(Debug, Subcommand)]
 pub enum ErasureSubcommand {
-    /// List the latest erasures, newest first, and the nodes that have not attested them
+    /// List the latest erasures, newest first, and the progress of the nodes that have not attested them
     List {
         /// Maximum number of erasures, 1 to 1000
         #[arg(long, value_name = "N", default_value_t = 100)]
@@ -77,7 +77,7 @@ pub(crate) async fn show(
     if let Some(path) = &to.bundle {
         bundle::write(&answer, path)?;
     }
-    Ok(render::erasure(&answer.erasure.unwrap_or_default()))
+    Ok(render::erasure(&answer.erasure.unwrap_or_default(), &answer.passes))
 }
 
 async fn node_keys(client: &Client) -> CliResult {

@@ -7,11 +7,12 @@ use conclave_client::v1;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 
-/// Shows an erasure with its receipts.
-pub(super) fn erasure(erasure: &v1::Erasure) -> CommandOutput {
+/// Shows an erasure with its receipts, and the progress of the nodes that have none yet.
+pub(super) fn erasure(erasure: &v1::Erasure, passes: &[v1::ErasurePass]) -> CommandOutput {
     let mut json = summary_json(erasure);
     json["versions_below"] = json!((erasure.versions_below > 0).then_some(erasure.versions_below));
     json["receipts"] = erasure.receipts.iter().map(receipt_json).collect();
+    json["passes"] = passes.iter().map(pass_json).collect();
     let total = erasure.attested.len() + erasure.open.len();
     let mut text = table::fields(&[
         ("erasure of", subject(erasure)),
@@ -24,13 +25,19 @@ pub(super) fn erasure(erasure: &v1::Erasure) -> CommandOutput {
     });
     let open = erasure.open.iter().map(|node| {
         let state = if erasure.removed.contains(node) {
-            "open: the node was removed and cannot attest; wipe its disk"
+            "open: the node was removed and cannot attest; wipe its disk".to_owned()
         } else if erasure.replaced.contains(node) {
-            "open: the node was replaced before it attested; wipe its former disk"
+            "open: the node was replaced before it attested; wipe its former disk".to_owned()
         } else {
-            "open"
+            match passes.iter().find(|pass| pass.node == *node) {
+                Some(pass) if (1..erasure.log_index).contains(&pass.log_index) => {
+                    format!("open: an earlier pass must finish first ({})", pass.text)
+                }
+                Some(pass) => format!("open: {}", pass.text),
+                None => "open".to_owned(),
+            }
         };
-        (*node, state.to_owned())
+        (*node, state)
     });
     let mut nodes: Vec<_> = attested.chain(open).collect();
     nodes.sort();
@@ -69,7 +76,29 @@ pub(super) fn list(answer: &v1::ListErasuresAnswer) -> CommandOutput {
     if let Some(cursor) = answer.next_cursor {
         text.push_str(&format!("more: --cursor {cursor}\n"));
     }
-    CommandOutput::new(json!({"erasures": erasures, "next_cursor": answer.next_cursor}), text)
+    text.extend(answer.passes.iter().map(pass_line));
+    let passes: Vec<Value> = answer.passes.iter().map(pass_json).collect();
+    let json = json!({"erasures": erasures, "next_cursor": answer.next_cursor, "passes": passes});
+    CommandOutput::new(json, text)
+}
+
+/// Formats a node's pass as a line of text.
+pub(crate) fn pass_line(pass: &v1::ErasurePass) -> String {
+    let started = time_text(pass.started_at).map(|at| format!(" (started {at})"));
+    format!("erasure pass, node {}: {}{}\n", pass.node, pass.text, started.unwrap_or_default())
+}
+
+/// Formats a node's pass as JSON.
+pub(crate) fn pass_json(pass: &v1::ErasurePass) -> Value {
+    json!({
+        "node": pass.node,
+        "step": pass.step,
+        "percent": pass.percent,
+        "text": pass.text,
+        "log_index": (pass.log_index > 0).then_some(pass.log_index),
+        "started_at": time_json(pass.started_at),
+        "idle_s": pass.idle_s,
+    })
 }
 
 /// Formats node ids as a list.
@@ -126,4 +155,42 @@ fn receipt_json(receipt: &v1::ErasureReceipt) -> Value {
         "kept": receipt.kept.iter().map(kept).collect::<Vec<_>>(),
         "signature": receipt.signed.as_ref().map(|signed| BASE64.encode(&signed.signature)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pass(node: u32, log_index: u64) -> v1::ErasurePass {
+        v1::ErasurePass {
+            node,
+            step: "copy_state".to_owned(),
+            percent: Some(40),
+            text: "copying the state file, 40%".to_owned(),
+            log_index,
+            started_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            idle_s: 2,
+        }
+    }
+
+    #[test]
+    fn an_open_node_shows_its_progress_and_whether_its_pass_covers_the_erasure() {
+        let open = v1::Erasure { log_index: 9, open: vec![1, 2, 3], ..Default::default() };
+        let (json, text) = erasure(&open, &[pass(1, 9), pass(2, 8)]).into_forms();
+        let rows = "1     open: copying the state file, 40%\n\
+                    2     open: an earlier pass must finish first (copying the state file, 40%)\n\
+                    3     open\n";
+        assert!(text.ends_with(rows), "{text}");
+        let expected = json!({"node": 1, "step": "copy_state", "percent": 40, "text": "copying the state file, 40%",
+            "log_index": 9, "started_at": "2026-11-21T10:00:00Z", "idle_s": 2});
+        assert_eq!(json["passes"][0], expected);
+
+        let passes = vec![pass(1, 9)];
+        let page = v1::ListErasuresAnswer { erasures: vec![open], passes, ..Default::default() };
+        let (json, text) = list(&page).into_forms();
+        let line =
+            "erasure pass, node 1: copying the state file, 40% (started 2026-11-21T10:00:00Z)\n";
+        assert!(text.ends_with(line), "{text}");
+        assert_eq!(json["passes"], json!([expected]));
+    }
 }

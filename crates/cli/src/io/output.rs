@@ -29,6 +29,14 @@ pub(crate) struct CommandOutput {
 /// The result of running a CLI command.
 pub(crate) type CliResult = Result<CommandOutput, CliError>;
 
+#[cfg(test)]
+impl CommandOutput {
+    /// Returns the JSON and the human-readable form.
+    pub(crate) fn into_forms(self) -> (Value, String) {
+        (self.json.unwrap_or_default(), self.text)
+    }
+}
+
 impl CommandOutput {
     /// Creates a successful result from its JSON and human-readable forms.
     pub(crate) fn new(json: Value, text: impl Into<String>) -> Self {

@@ -4,12 +4,14 @@ use super::{BackupWriter, SUFFIX, begun_at_ms, own_files, prefix, remove_unfinis
 use conclave_config::ErasedBackups;
 use conclave_core::erasure::receipt::KeptFile;
 use conclave_core::machine::model::BackupSchedule;
+use conclave_core::ports::eraser::{ErasureActivity, ErasureProgress};
 use conclave_service::backup::BackupManager;
 use conclave_service::erasure::OtherFilesReport;
-use conclave_storage::erasure::DoomedFile;
+use conclave_storage::erasure::{DoomedFile, DoomedFiles};
 use conclave_storage::{Disk, FsDisk};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 impl BackupWriter<'_> {
     /// Lists or replaces the backups in the schedule's folder. A node that cannot write a new backup only lists them.
@@ -17,8 +19,9 @@ impl BackupWriter<'_> {
         &self,
         backups: &BackupManager,
         mode: ErasedBackups,
+        progress: Arc<dyn ErasureProgress>,
     ) -> Result<OtherFilesReport, String> {
-        let mut report = self.erase_own(backups, mode).await?;
+        let mut report = self.erase_own(backups, mode, progress).await?;
         if let Some(BackupSchedule { folder, .. }) = backups.schedule() {
             let (name, own) =
                 (self.identity.current().cluster_name.clone(), prefix(&self.identity));
@@ -33,6 +36,7 @@ impl BackupWriter<'_> {
         &self,
         backups: &BackupManager,
         mode: ErasedBackups,
+        progress: Arc<dyn ErasureProgress>,
     ) -> Result<OtherFilesReport, String> {
         let mut current = self.current.lock().await;
         let Some(schedule) = backups.schedule() else { return Ok(OtherFilesReport::default()) };
@@ -58,20 +62,31 @@ impl BackupWriter<'_> {
         });
         let (doomed, disk) = opened.await?;
         *current = None;
-        let new = self.begin(backups, &schedule, now_ms).await?;
+        let of_backup = progress.clone();
+        let on_written =
+            move |done, total| of_backup.advance(ErasureActivity::WriteBackup, done, total);
+        on_written(0, 0);
+        let new = self.begin(backups, &schedule, now_ms, on_written).await?;
         backups.note(Some(new.written.clone()));
         let new_path = new.written.file.clone();
         *current = Some(new);
-        let overwritten = self.in_thread(move || {
+        let removed = self.in_thread(move || {
             for name in own_files(&disk, &prefix)? {
                 if !Path::new(&new_path).ends_with(&name) {
                     disk.remove(&name).map_err(text)?;
                 }
             }
             disk.sync_dir("").map_err(text)?;
-            doomed.into_iter().try_for_each(DoomedFile::overwrite).map_err(text)
+            DoomedFiles::new(doomed).map_err(text)
         });
-        overwritten.await?;
+        // Each part is a write of its own, so that a large folder does not raise the alarm for a write that hangs.
+        let mut doomed = removed.await?;
+        while !doomed.is_done() {
+            let part = self.in_thread(move || Ok((doomed.overwrite_part().map_err(text)?, doomed)));
+            let ((done, total), rest) = part.await?;
+            progress.advance(ErasureActivity::OverwriteBackups, done, total);
+            doomed = rest;
+        }
         let erased = names.iter().map(|name| path(&folder, name)).collect();
         Ok(OtherFilesReport { erased, kept: Vec::new() })
     }

@@ -122,16 +122,18 @@ impl BackupWriter<'_> {
                 BackupStep::Whole => {}
             }
         }
-        self.begin(backups, schedule, now_ms).await
+        self.begin(backups, schedule, now_ms, |_, _| ()).await
     }
 
     /// Writes a full backup. An existing file of the same period (from before a restart, for example) is replaced, so
-    /// that only the schedule determines how far back the retained files reach.
+    /// that only the schedule determines how far back the retained files reach. `on_written` gets the bytes written so
+    /// far, and their total.
     async fn begin(
         &self,
         backups: &BackupManager,
         schedule: &BackupSchedule,
         now_ms: u64,
+        on_written: impl Fn(u64, u64) + Send + 'static,
     ) -> Result<CurrentBackupFile, String> {
         let (folder, data_dir) = (schedule.folder.clone(), self.data_dir.to_owned());
         let disk = self.in_thread(move || open_folder(&folder, &data_dir)).await?;
@@ -146,7 +148,7 @@ impl BackupWriter<'_> {
         let end = whole.end.clone();
         let (to, new, keep) = (disk.clone(), name.clone(), schedule.keep);
         let file = self.in_thread(move || {
-            let written = copy(&whole, &to, &new).and_then(|file| {
+            let written = copy(&whole, &to, &new, on_written).and_then(|file| {
                 let names = own_files(&*to, &prefix)?;
                 surplus(&names, keep).iter().try_for_each(|name| to.remove(name)).map_err(text)?;
                 Ok(file)
@@ -278,12 +280,18 @@ fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
 
 /// Writes a full backup to a temporary file and renames it into place. Each part is synced before the next is written,
 /// because one large sync would stall a Raft log on the same disk.
-fn copy(whole: &FullBackup, disk: &FsDisk, name: &str) -> Result<AppendOnlyFile, String> {
+fn copy(
+    whole: &FullBackup,
+    disk: &FsDisk,
+    name: &str,
+    on_written: impl Fn(u64, u64),
+) -> Result<AppendOnlyFile, String> {
     require_space(disk, whole.length()).map_err(text)?;
     let mut file = AppendOnlyFile::replace(disk, name, "").map_err(text)?;
     while file.length() < whole.length() {
         file.append(whole.read(file.length()).map_err(text)?).map_err(text)?;
         file.sync().map_err(text)?;
+        on_written(file.length(), whole.length());
     }
     file.put_in_place(disk).map_err(text)?;
     Ok(file)

@@ -6,6 +6,7 @@ use crate::restore::revocation_log::{LEDGER_FILE, RevocationLogObserver};
 use conclave_config::Config;
 use conclave_core::erasure::receipt::KeptFile;
 use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::ErasureProgress;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
 use conclave_service::node::Services;
 use conclave_storage::erasure::{DataFileKind, files_in};
@@ -23,7 +24,10 @@ pub(super) struct NodeFiles<'a> {
 }
 
 impl OtherFiles for NodeFiles<'_> {
-    fn erase(&self) -> BoxFuture<'_, io::Result<OtherFilesReport>> {
+    fn erase(
+        &self,
+        progress: Arc<dyn ErasureProgress>,
+    ) -> BoxFuture<'_, io::Result<OtherFilesReport>> {
         Box::pin(async move {
             self.services.prune_stored_keys(self.hardware).await?;
             let ledger = self.ledger.clone();
@@ -31,7 +35,8 @@ impl OtherFiles for NodeFiles<'_> {
                 tokio::task::spawn_blocking(move || ledger.erase_removed_registrations()).await??;
             let data_dir = self.config.node.data_dir.clone();
             let strays = tokio::task::spawn_blocking(move || strays(&data_dir)).await??;
-            let backups = self.writer.erase(self.services.backups(), self.config.erasure.backups);
+            let backups =
+                self.writer.erase(self.services.backups(), self.config.erasure.backups, progress);
             let mut report = backups.await.map_err(io::Error::other)?;
             report.kept.splice(..0, strays);
             report.erased.extend(has_replaced_ledger.then(|| LEDGER_FILE.to_owned()));

@@ -4,7 +4,7 @@ use super::background::{Wait, in_background, throttled};
 use crate::local::LocalMember;
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::limits::REMOVED_RUNS_PER_RECORD;
-use conclave_core::ports::eraser::ErasureHooks;
+use conclave_core::ports::eraser::{ErasureActivity, ErasureHooks, ErasureProgress};
 use conclave_core::state::State;
 use std::io;
 use std::sync::Arc;
@@ -21,10 +21,15 @@ pub(super) async fn drop_history(
     hooks: &dyn ErasureHooks,
 ) -> io::Result<Vec<String>> {
     // The state comes first, or its records could be copied to a file that has already been searched.
-    let runs = in_background(local, async move |local| find_in_state(&local).await).await?;
+    let progress = hooks.progress();
+    let runs =
+        in_background(local, async move |local| find_in_state(&local, &*progress).await).await?;
     document(local, hooks, &RemovedRecords { journal: None, runs }).await?;
     let mut names = Vec::new();
-    for file in local.deps.audit.all_files() {
+    let files = local.deps.audit.all_files();
+    let total = files.len() as u64;
+    for (done, file) in (0..).zip(files) {
+        hooks.progress().advance(ErasureActivity::RemoveHistory, done, total);
         let found = in_background(local, async move |local| {
             let find = || local.deps.audit.find_dropped(file, &State(&local.state.read()));
             throttled(&local, MAX_FILE_PAUSE, find).await
@@ -43,7 +48,11 @@ pub(super) async fn drop_history(
     Ok(names)
 }
 
-async fn find_in_state(local: &LocalMember) -> io::Result<Vec<RemovedRun>> {
+async fn find_in_state(
+    local: &LocalMember,
+    progress: &dyn ErasureProgress,
+) -> io::Result<Vec<RemovedRun>> {
+    let first = State(&local.state.read()).machine().audit_begins();
     let (mut runs, mut next, end) = (Vec::new(), 0, local.applier.newest().next_audit());
     while next < end {
         let search = || {
@@ -54,6 +63,8 @@ async fn find_in_state(local: &LocalMember) -> io::Result<Vec<RemovedRun>> {
             Ok(page.last().map_or(end, |last| last.seq + 1))
         };
         next = throttled(local, MAX_FILE_PAUSE, search).await?;
+        let (done, total) = (next.saturating_sub(first), end.saturating_sub(first));
+        progress.advance(ErasureActivity::SearchHistory, done, total);
     }
     Ok(runs)
 }

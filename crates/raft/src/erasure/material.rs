@@ -3,21 +3,28 @@
 use super::background::{MAX_STEP_PAUSE, Wait, in_background, throttled};
 use crate::adapter::types::io_error;
 use crate::local::LocalMember;
-use conclave_core::ports::eraser::ErasureHooks;
-use conclave_storage::erasure::{DataFileKind, DoomedFile};
+use conclave_core::ports::eraser::{ErasureActivity, ErasureHooks, ErasureProgress};
+use conclave_storage::erasure::{DataFileKind, DoomedFile, DoomedFiles};
 use conclave_storage::{LOG_DIRECTORY, SNAPSHOT_DIRECTORY};
 use std::io;
 use std::sync::Arc;
 
 /// See [`conclave_core::ports::eraser::FileEraser::rewrite_state`].
-pub(super) async fn rewrite_state(local: &Arc<LocalMember>) -> io::Result<Vec<String>> {
+pub(super) async fn rewrite_state(
+    local: &Arc<LocalMember>,
+    hooks: &dyn ErasureHooks,
+) -> io::Result<Vec<String>> {
     // The copy is made from the synced state, which must include the erasures.
     sync_state(local, local.applied().unwrap_or(0)).await?;
+    let progress = hooks.progress();
     in_background(local, async move |local| {
         // These go first, because the copy may need their space.
-        overwrite_replaced(&local).await?;
+        overwrite_replaced(&local, &*progress).await?;
         let mut rewrite = local.state.begin_rewrite()?;
-        while throttled(&local, MAX_STEP_PAUSE, || rewrite.copy_batch()).await? {}
+        while throttled(&local, MAX_STEP_PAUSE, || rewrite.copy_batch()).await? {
+            let (copied, records) = rewrite.progress();
+            progress.advance(ErasureActivity::CopyState, copied, records);
+        }
         let wait = Wait::new(&local, "a pause between two syncs of the state");
         let replaced = loop {
             match rewrite.try_switch()? {
@@ -27,17 +34,23 @@ pub(super) async fn rewrite_state(local: &Arc<LocalMember>) -> io::Result<Vec<St
         };
         local.applier.refresh_view();
         local.state.keep_replaced(replaced);
-        overwrite_replaced(&local).await
+        overwrite_replaced(&local, &*progress).await
     })
     .await
 }
 
 /// Overwrites the state files that a rewrite or a snapshot has replaced. One that is still read is kept for a retry.
-async fn overwrite_replaced(local: &LocalMember) -> io::Result<Vec<String>> {
+async fn overwrite_replaced(
+    local: &LocalMember,
+    progress: &dyn ErasureProgress,
+) -> io::Result<Vec<String>> {
     let (wait, mut names) = (Wait::new(local, "the readers of the old state file"), Vec::new());
     while let Some(replaced) = local.state.take_replaced() {
         match replaced.try_close() {
-            Ok(old) => names = overwrite(local, vec![old]).await?,
+            Ok(old) => {
+                names =
+                    overwrite(local, vec![old], progress, ErasureActivity::OverwriteState).await?
+            }
             Err(in_use) => {
                 local.state.keep_replaced(in_use);
                 wait.pause().await?;
@@ -74,12 +87,13 @@ pub(super) async fn erase_log(
     // Repeating the purge also deletes segments that have no entries.
     let purged = local.log.purged_index().ok_or_else(|| io_error("the log is empty"))?;
     local.log.purge_to(purged, Vec::new()).await?;
+    let progress = hooks.progress();
     in_background(local, async move |local| {
         if let Some(segment) = first_existing(&local, &segments)? {
             return Err(io_error(format!("{segment} was not deleted")));
         }
         local.deps.disk.sync_dir(LOG_DIRECTORY)?;
-        overwrite(&local, segments).await
+        overwrite(&local, segments, &*progress, ErasureActivity::OverwriteLog).await
     })
     .await
 }
@@ -99,10 +113,11 @@ pub(super) async fn erase_snapshots(
         hooks.release_snapshots();
         wait.pause().await?;
     }
+    let progress = hooks.progress();
     in_background(local, async move |local| {
         local.deps.disk.sync_dir(SNAPSHOT_DIRECTORY)?;
         local.deps.disk.sync_dir("")?;
-        overwrite(&local, snapshots).await
+        overwrite(&local, snapshots, &*progress, ErasureActivity::EraseSnapshots).await
     })
     .await
 }
@@ -133,11 +148,17 @@ async fn purge_log(local: &LocalMember, last: u64) -> io::Result<()> {
     Ok(())
 }
 
-async fn overwrite(local: &LocalMember, files: Vec<DoomedFile>) -> io::Result<Vec<String>> {
-    let mut names = Vec::new();
-    for mut file in files {
-        while throttled(local, MAX_STEP_PAUSE, || file.overwrite_part()).await? {}
-        names.push(file.name().to_owned());
+async fn overwrite(
+    local: &LocalMember,
+    files: Vec<DoomedFile>,
+    progress: &dyn ErasureProgress,
+    activity: ErasureActivity,
+) -> io::Result<Vec<String>> {
+    let names = files.iter().map(|file| file.name().to_owned()).collect();
+    let mut files = DoomedFiles::new(files)?;
+    while !files.is_done() {
+        let (done, total) = throttled(local, MAX_STEP_PAUSE, || files.overwrite_part()).await?;
+        progress.advance(activity, done, total);
     }
     Ok(names)
 }

@@ -25,8 +25,8 @@ impl FileEraser for MemberFileEraser {
         Box::pin(history::drop_history(&self.0, hooks))
     }
 
-    fn rewrite_state(&self) -> ErasedFiles<'_> {
-        Box::pin(material::rewrite_state(&self.0))
+    fn rewrite_state<'a>(&'a self, hooks: &'a dyn ErasureHooks) -> ErasedFiles<'a> {
+        Box::pin(material::rewrite_state(&self.0, hooks))
     }
 
     fn erase_log<'a>(&'a self, hooks: &'a dyn ErasureHooks) -> ErasedFiles<'a> {

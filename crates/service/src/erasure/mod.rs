@@ -1,6 +1,7 @@
 //! This node's erasure passes: when one runs, the order of its steps, and the receipt. See [`conclave_core::erasure`].
 
 pub(crate) mod overdue;
+pub(crate) mod progress;
 pub(crate) mod relay;
 pub mod render;
 
@@ -14,10 +15,11 @@ use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::machine::command::{AttestErasure, Command, DropHistory};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::BoxFuture;
-use conclave_core::ports::eraser::{ErasureHooks, FileEraser};
+use conclave_core::ports::eraser::{ErasureActivity, ErasureHooks, ErasureProgress, FileEraser};
 use conclave_core::state::State;
 use conclave_crypto::identity::node_key::NodeKey;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -29,7 +31,10 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The files outside the state, the log and the audit logs that may hold erased data, such as backups.
 pub trait OtherFiles: Sync {
     /// Erases those of the files that may be erased, and lists the rest.
-    fn erase(&self) -> BoxFuture<'_, io::Result<OtherFilesReport>>;
+    fn erase(
+        &self,
+        progress: Arc<dyn ErasureProgress>,
+    ) -> BoxFuture<'_, io::Result<OtherFilesReport>>;
 }
 
 /// The result of [`OtherFiles::erase`].
@@ -56,7 +61,8 @@ impl Step {
     const ORDER: [Self; 5] =
         [Self::History, Self::State, Self::Log, Self::Snapshots, Self::OtherFiles];
 
-    fn activity(self) -> &'static str {
+    /// What the step does, for log lines and the alarm.
+    fn purpose(self) -> &'static str {
         match self {
             Self::History => "remove audit records",
             Self::State => "rewrite the state file",
@@ -77,6 +83,20 @@ struct Pass {
     begun: Instant,
 }
 
+impl Pass {
+    /// The activity with which the next step begins.
+    fn next_activity(&self) -> ErasureActivity {
+        match self.steps.first() {
+            Some(Step::History) => ErasureActivity::SearchHistory,
+            Some(Step::State) => ErasureActivity::CopyState,
+            Some(Step::Log) => ErasureActivity::PurgeLog,
+            Some(Step::Snapshots) => ErasureActivity::EraseSnapshots,
+            Some(Step::OtherFiles) => ErasureActivity::CheckOtherFiles,
+            None => ErasureActivity::CommitReceipt,
+        }
+    }
+}
+
 /// Runs this node's erasure passes.
 pub(crate) struct ErasureJob<'a> {
     pub(crate) ctx: &'a NodeContext,
@@ -92,7 +112,7 @@ impl ErasureJob<'_> {
     pub(crate) async fn keep_erasing(&self) {
         let ctx = self.ctx;
         let Some(eraser) = ctx.replica().eraser() else { return std::future::pending().await };
-        sleep(self.rest_of_interval()).await;
+        self.wait(self.rest_of_interval()).await;
         loop {
             sleep(POLL_INTERVAL).await;
             // The barrier keeps a node that is catching up from starting a pass that misses later purges.
@@ -101,15 +121,23 @@ impl ErasureJob<'_> {
             }
             let Some(mut pass) = self.due() else { continue };
             tracing::info!(log_index = pass.covers, "erasure pass started");
+            ctx.erasure_pass.start_pass(pass.covers, pass.next_activity());
             while let Err(error) = self.run(eraser, &mut pass).await {
+                ctx.erasure_pass.fail_step();
                 self.report(&pass, &error);
                 sleep(ctx.config.erasure_interval.min(MAX_RETRY_DELAY)).await;
             }
             self.alarms.clear(AlarmKind::ErasureFails);
             let ms = u64::try_from(pass.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!(log_index = pass.covers, ms, "erasure attested");
-            sleep(ctx.config.erasure_interval.saturating_sub(pass.begun.elapsed())).await;
+            self.wait(ctx.config.erasure_interval.saturating_sub(pass.begun.elapsed())).await;
         }
+    }
+
+    /// Waits until the next pass may start.
+    async fn wait(&self, delay: Duration) {
+        self.ctx.erasure_pass.wait(delay);
+        sleep(delay).await;
     }
 
     /// Returns how much of the interval since the last receipt remains after a restart.
@@ -143,18 +171,19 @@ impl ErasureJob<'_> {
         while let [step, rest @ ..] = pass.steps {
             let erased = match step {
                 Step::History => eraser.drop_history(self).await?,
-                Step::State => eraser.rewrite_state().await?,
+                Step::State => eraser.rewrite_state(self).await?,
                 Step::Log => eraser.erase_log(self).await?,
                 Step::Snapshots => eraser.erase_snapshots(self).await?,
                 Step::OtherFiles => {
-                    let report = self.other_files.erase().await?;
+                    let report = self.other_files.erase(self.progress()).await?;
                     pass.files.kept = report.kept;
                     report.erased
                 }
             };
-            tracing::debug!(step = step.activity(), "erasure step finished");
+            tracing::debug!(step = step.purpose(), "erasure step finished");
             pass.files.erased.extend(erased);
             pass.steps = rest;
+            self.ctx.erasure_pass.next_step(pass.next_activity());
         }
         self.attest(pass).await
     }
@@ -190,26 +219,28 @@ impl ErasureJob<'_> {
 
     /// Raises the alarm, unless the pass only waits for the cluster. Other alarms report that.
     fn report(&self, pass: &Pass, error: &io::Error) {
-        let activity = pass.steps.first().map_or("commit its receipt", |step| step.activity());
+        let purpose = pass.steps.first().map_or("commit its receipt", |step| step.purpose());
         if error.kind() == io::ErrorKind::Interrupted {
-            return tracing::info!(%error, "the erasure pass cannot {activity} yet");
+            return tracing::info!(%error, "the erasure pass cannot {purpose} yet");
         }
         let next = match error.kind() {
             io::ErrorKind::StorageFull => "free disk space; the node retries automatically",
             _ => "check the node's disk and log; the node retries automatically",
         };
-        let text = format!("the node's erasure pass cannot {activity}: {error}");
+        let text = format!("the node's erasure pass cannot {purpose}: {error}");
         self.alarms.raise(AlarmKind::ErasureFails, text, next, self.ctx.clock.wall_ms());
     }
 }
 
 impl ErasureHooks for ErasureJob<'_> {
     fn document(&self, removed: RemovedRecords) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(relay::commit(
-            self.ctx,
-            self.mutations,
-            Command::DropHistory(DropHistory(removed)),
-        ))
+        Box::pin(async move {
+            let command = Command::DropHistory(DropHistory(removed));
+            relay::commit(self.ctx, self.mutations, command).await?;
+            // A long history in one audit file takes many commands.
+            self.ctx.erasure_pass.note_work();
+            Ok(())
+        })
     }
 
     fn before_log_purge(&self, index: u64) -> BoxFuture<'_, ()> {
@@ -218,5 +249,9 @@ impl ErasureHooks for ErasureJob<'_> {
 
     fn release_snapshots(&self) {
         self.backups.release_idle_download();
+    }
+
+    fn progress(&self) -> Arc<dyn ErasureProgress> {
+        self.ctx.erasure_pass.clone()
     }
 }

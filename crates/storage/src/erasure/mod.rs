@@ -6,6 +6,6 @@ pub(crate) mod overwrite;
 
 pub use file_kinds::{
     AUTO_UNSEAL_FILE, DataFileKind, IDENTITY_FILE, KEY_FILE, LEDGER_FILE, QUARANTINE_DIRECTORY,
-    REPAIR_MARKER_FILE, RESTORE_MARKER_FILE, files_in,
+    REJECTED_PINS_FILE, REPAIR_MARKER_FILE, RESTORE_MARKER_FILE, files_in,
 };
-pub use overwrite::{DoomedFile, overwrite_and_remove};
+pub use overwrite::{DoomedFile, DoomedFiles, overwrite_and_remove};

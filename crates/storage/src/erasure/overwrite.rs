@@ -8,6 +8,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::limits::UNSYNCED_BYTES;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
+use std::collections::VecDeque;
 use std::path::Path;
 use std::{fs, io};
 
@@ -37,10 +38,7 @@ impl DoomedFile {
     }
 
     /// Durably overwrites the next part with zeros. Returns whether more remains.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn overwrite_part(&mut self) -> io::Result<bool> {
+    fn overwrite_part(&mut self) -> io::Result<bool> {
         let left = self.file.len()?.saturating_sub(self.overwritten);
         let mut part = vec![0; left.min(UNSYNCED_BYTES) as usize];
         self.file.read(self.overwritten, &mut part)?;
@@ -62,6 +60,45 @@ impl DoomedFile {
     pub fn overwrite(mut self) -> io::Result<()> {
         while self.overwrite_part()? {}
         Ok(())
+    }
+}
+
+/// Files that are overwritten one after the other, a part at a time.
+pub struct DoomedFiles {
+    left: VecDeque<DoomedFile>,
+    done_bytes: u64,
+    total_bytes: u64,
+}
+
+impl DoomedFiles {
+    /// Measures files that have been unlinked or replaced.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn new(files: Vec<DoomedFile>) -> io::Result<Self> {
+        let total_bytes = files.iter().map(|it| it.file.len()).sum::<Result<u64, _>>()?;
+        Ok(Self { left: files.into(), done_bytes: 0, total_bytes })
+    }
+
+    /// Whether all files have been overwritten.
+    pub fn is_done(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    /// Durably overwrites the next part, and closes a file after its last. Returns the bytes done so far, and their total.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn overwrite_part(&mut self) -> io::Result<(u64, u64)> {
+        if let Some(file) = self.left.front_mut() {
+            let before = file.overwritten;
+            let has_more = file.overwrite_part()?;
+            self.done_bytes += file.overwritten - before;
+            if !has_more {
+                self.left.pop_front();
+            }
+        }
+        Ok((self.done_bytes, self.total_bytes))
     }
 }
 

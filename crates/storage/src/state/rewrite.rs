@@ -30,6 +30,8 @@ pub(super) struct StateCopy {
     /// The cursor: a position in [`tables::file_tables`], and the last redb key copied from that table.
     table: usize,
     after: Option<Vec<u8>>,
+    /// The number of records that the batches have copied.
+    copied: u64,
     /// Why the copy is unusable. A failed write to it never stops the node.
     failure: Option<String>,
 }
@@ -69,6 +71,7 @@ impl StateCopy {
         if !records.is_empty() {
             write::write_unsynced(&self.target.database, definition, &records)?;
         }
+        self.copied += records.len() as u64;
         self.after =
             records.pop().map(|(place, ..)| place).filter(|_| bytes >= REWRITE_BATCH_BYTES);
         self.table += usize::from(self.after.is_none());
@@ -132,7 +135,15 @@ impl StateFile {
                 .inspect_err(|_| drop(disk.remove(&redb_open::unfinished(REWRITTEN))))
                 .map_err(io::Error::other)?;
         let base = version.base.clone();
-        *copy = Some(StateCopy { source, base, target, table: 0, after: None, failure: None });
+        *copy = Some(StateCopy {
+            source,
+            base,
+            target,
+            table: 0,
+            after: None,
+            copied: 0,
+            failure: None,
+        });
         Ok(StateRewrite { state: self.clone(), old: Some(old) })
     }
 }
@@ -145,6 +156,15 @@ impl StateRewrite {
     pub fn copy_batch(&mut self) -> io::Result<bool> {
         require_space(&*self.state.shared.disk, REWRITE_BATCH_BYTES as u64)?;
         self.usable(&mut self.state.shared.copy.lock())?.copy_batch().map_err(io::Error::other)
+    }
+
+    /// Returns the number of records copied so far, and of those in the state. The latter changes during the copy.
+    pub fn progress(&self) -> (u64, u64) {
+        self.state.shared.copy.lock().as_ref().map_or((0, 0), |copy| {
+            // Tables that share a redb table have its length.
+            let distinct = tables::file_tables().into_iter().filter_map(|(_, mut all)| all.pop());
+            (copy.copied, distinct.map(|table| copy.base.len(table)).sum())
+        })
     }
 
     /// After the last batch, durably replaces the state file with the copy. Returns `None` while a sync is running. A

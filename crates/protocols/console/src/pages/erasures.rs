@@ -18,6 +18,7 @@ struct ErasureListPage {
     frame: PageLayout,
     erasures: Vec<v1::Erasure>,
     next_cursor: Option<u64>,
+    passes: Vec<v1::ErasurePass>,
 }
 
 #[derive(Template)]
@@ -25,14 +26,15 @@ struct ErasureListPage {
 struct ErasurePage {
     frame: PageLayout,
     erasure: v1::Erasure,
+    passes: Vec<v1::ErasurePass>,
 }
 
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let request = v1::ListErasuresRequest { limit: 0, cursor: visit.query("cursor").parse().ok() };
     let (frame, found) =
         try_join!(PageLayout::of(visit, "erasures"), visit.call::<rpc::ListErasures>(request))?;
-    let (erasures, next_cursor) = (found.erasures, found.next_cursor);
-    Ok(ConsoleResponse::page(&ErasureListPage { frame, erasures, next_cursor }))
+    let v1::ListErasuresAnswer { erasures, next_cursor, passes, .. } = found;
+    Ok(ConsoleResponse::page(&ErasureListPage { frame, erasures, next_cursor, passes }))
 }
 
 pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
@@ -42,7 +44,8 @@ pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
     };
     let (frame, found) =
         try_join!(PageLayout::of(visit, "erasures"), visit.call::<rpc::GetErasure>(request))?;
-    Ok(ConsoleResponse::page(&ErasurePage { frame, erasure: found.erasure.unwrap_or_default() }))
+    let (erasure, passes) = (found.erasure.unwrap_or_default(), found.passes);
+    Ok(ConsoleResponse::page(&ErasurePage { frame, erasure, passes }))
 }
 
 /// Returns the last segment of an erasure's URL, if it has a page.
@@ -79,4 +82,21 @@ fn progress(erasure: &v1::Erasure) -> String {
     let open: Vec<String> = erasure.open.iter().map(u32::to_string).collect();
     let counts = format!("{} of {}", erasure.attested.len(), erasure.attested.len() + open.len());
     if open.is_empty() { counts } else { format!("{counts}; open: node {}", open.join(", ")) }
+}
+
+/// Says why `node` has no receipt for an erasure.
+fn open_state(erasure: &v1::Erasure, passes: &[v1::ErasurePass], node: &u32) -> String {
+    if erasure.removed.contains(node) {
+        return "Open: the node was removed and cannot attest. Wipe its disk.".to_owned();
+    }
+    if erasure.replaced.contains(node) {
+        return "Open: the node was replaced before it attested. Wipe its former disk.".to_owned();
+    }
+    match passes.iter().find(|pass| pass.node == *node) {
+        Some(pass) if (1..erasure.log_index).contains(&pass.log_index) => {
+            format!("Open: an earlier pass must finish first ({})", pass.text)
+        }
+        Some(pass) => format!("Open: {}", pass.text),
+        None => "Open".to_owned(),
+    }
 }

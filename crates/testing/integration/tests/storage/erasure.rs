@@ -8,6 +8,7 @@ use conclave_core::audit::journal::{DataPlaneLog, DataPlaneRecord, Operation};
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::audit::removal::AuditFileId;
+use conclave_storage::erasure::DoomedFiles;
 use conclave_storage::{AuditLogFiles, JournalConfig, STATE_FILE, StateFile};
 use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
 
@@ -104,6 +105,25 @@ fn a_full_disk_fails_the_rewrite_but_not_the_state() {
     disk.set_full(false);
     rewrite(&state, &mut 0).unwrap();
     assert_eq!(dump(&state.read()), dump(&model(applied(&state))));
+}
+
+#[test]
+fn the_progress_of_a_copy_and_of_an_overwrite_ends_at_its_total() {
+    let disk = SimDisk::default();
+    let state = with_deleted_secret(&disk);
+    let mut copy = state.begin_rewrite().unwrap();
+    let records = dump(&state.read()).len() as u64;
+    assert_eq!(copy.progress(), (0, records));
+    while copy.copy_batch().unwrap() {}
+    assert_eq!(copy.progress(), (records, records));
+
+    let old = copy.try_switch().unwrap().unwrap().try_close().ok().unwrap();
+    let (mut files, mut reports) = (DoomedFiles::new(vec![old]).unwrap(), Vec::new());
+    while !files.is_done() {
+        reports.push(files.overwrite_part().unwrap());
+    }
+    let &(done, total) = reports.last().unwrap();
+    assert!(done == total && total > 0 && reports.is_sorted_by(|a, b| a.0 < b.0), "{reports:?}");
 }
 
 fn open_audit(disk: &SimDisk) -> AuditLogFiles {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use conclave_core::machine::entry::Proposal;
 use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::ErasurePassReport;
 use conclave_core::ports::replica::{ApplyObserver, MemberIncarnation, PeerSealHandler};
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::record_store::RecordsRead;
@@ -67,6 +68,10 @@ impl PeerSealHandler for ServicesLink {
 
     fn is_sealed(&self) -> bool {
         self.services().is_none_or(|services| services.seal.is_sealed())
+    }
+
+    fn erasure_pass(&self) -> Option<ErasurePassReport> {
+        self.services()?.seal.erasure_pass()
     }
 
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {
