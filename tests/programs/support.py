@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import glob
 import http.server
 import json
 import os
@@ -19,6 +20,8 @@ CONCLAVE = os.environ["CONCLAVE_BIN"]
 ENVIRONMENT = {"PATH": os.environ["PATH"]}
 # The scripts have deadlines of their own, so this one only ends a script that hangs.
 SCRIPT_TIMEOUT_S = 900
+# Not the command `faketime`, which fails if a killed process with its ID has left a semaphore behind.
+[LIBFAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 
 
 def wait(what, look, seconds=90):
@@ -151,6 +154,15 @@ class Site:
         self.init()
         self.unseal_all()
         self.run("key", "create", "orders")
+
+    def replace_ca(self):
+        """Restarts the nodes with certificates from a new CA in `pki`, and unseals them."""
+        (self.directory / "pki").rename(self.directory / "old-pki")
+        self.run("pki", "init", "--dir", "pki", "--cluster", "test")
+        for node in self.nodes:
+            self.issue(node, self.ip(node), self.host)
+        self.start()
+        self.unseal_all()
 
     def development_cluster(self, *options):
         """Starts `conclave dev`, which must stop cleanly after the test, and returns its directory."""

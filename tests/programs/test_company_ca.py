@@ -1,12 +1,8 @@
 """Certificate chains that OpenSSL makes, as a company's CA would."""
 
-import glob
-
 import pytest
-from support import read, wait
+from support import LIBFAKETIME, read, wait
 
-# Not the command `faketime`, which fails if a killed process with its ID has left a semaphore behind.
-[LIBFAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 CA = "basicConstraints = critical, CA:true\nkeyUsage = critical, keyCertSign\n"
 USAGES = "extendedKeyUsage = serverAuth, clientAuth\n"
 

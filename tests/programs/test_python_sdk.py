@@ -9,6 +9,7 @@ import os
 import pickle
 import random
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -285,6 +286,29 @@ def test_a_replaced_token_file_is_read_again(site):
     site.run("token", "create", "app", "--token-out", "new.token")
     file.write_text((site.directory / "new.token").read_text().strip() + "\r\n", encoding="utf-16")
     assert client.encrypt("orders", b"")
+
+
+def test_a_replaced_ca_file_and_client_certificate_are_read_again(site):
+    site.cluster()
+    add_principal(site, "app", "Reader")
+    site.run("principal", "credential", "add", "app", "--cert-san", "conclave://test/principal/app")
+    site.run("pki", "issue", "--dir", "pki", "--principal", "app")
+    own = shutil.copytree(site.directory / "pki", site.directory / "own")
+    files = {"ca_cert": own / "ca.pem", "client_cert": own / "app.pem", "client_key": own / "app.key"}
+    client = site.cleanup.enter_context(conclave.Client(site.environment["CONCLAVE_ADDR"], **files))
+    ciphertext = client.encrypt("orders", b"data")
+    site.replace_ca()
+    with pytest.raises(conclave.UnreachableError):
+        client.decrypt(ciphertext)
+    shutil.copy(site.directory / "pki/ca.pem", own)
+    with pytest.raises(errors.UnauthenticatedError):
+        client.decrypt(ciphertext)
+    site.run("pki", "issue", "--dir", "pki", "--principal", "app")
+    shutil.copytree(site.directory / "pki", own, dirs_exist_ok=True)
+    assert client.decrypt(ciphertext) == b"data"
+    (own / "ca.pem").write_text("half a file")
+    client.close()
+    assert client.decrypt(ciphertext) == b"data"
 
 
 def test_bad_settings_and_dead_nodes_are_named(site):

@@ -53,6 +53,7 @@ impl ClientBuilder {
     }
 
     /// Sets the PEM certificate of the CA that issued the nodes' certificates. Required; no other CA is trusted.
+    /// The file is read again whenever a TLS handshake fails, so the CA may be replaced while the client runs.
     pub fn ca_cert(mut self, path: impl AsRef<Path>) -> Self {
         self.ca_cert = Some(path.as_ref().to_owned());
         self

@@ -77,6 +77,26 @@ impl Client {
         Client { timeout, ..self.clone() }
     }
 
+    /// Reads the token, the CA certificates and the client certificate from their files now, and returns whether any has
+    /// changed. Otherwise the client reads them again only when they stop working. A pipe is not read again.
+    ///
+    /// # Errors
+    /// As for [`ClientBuilder::build`]. An unusable token file leaves the token unchanged, and an unusable certificate or
+    /// key leaves all certificates unchanged.
+    pub fn reload_credentials(&self) -> Result<bool, Error> {
+        self.inner.caller.credentials.reload()
+    }
+
+    /// Returns the CA certificates that the client trusts, in DER.
+    pub fn ca_certificates(&self) -> Vec<Vec<u8>> {
+        self.inner.caller.credentials.current().tls.ca.iter().map(|der| der.to_vec()).collect()
+    }
+
+    /// Returns the client certificate in use and its intermediates, in DER. The list is empty if there is none.
+    pub fn client_certificates(&self) -> Vec<Vec<u8>> {
+        self.inner.caller.credentials.current().tls.chain.iter().map(|der| der.to_vec()).collect()
+    }
+
     /// Returns the highest log index seen in any response. Later calls by this client require a state at least this
     /// recent, whichever node serves them.
     pub fn seen_index(&self) -> u64 {

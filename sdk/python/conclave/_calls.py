@@ -3,6 +3,7 @@
 import enum
 import json
 import os
+import ssl
 import time
 import uuid
 from dataclasses import dataclass, field
@@ -45,17 +46,18 @@ class Cluster:
     """What a client and its copies share."""
 
     nodes: list[Node]
+    tls: _settings.TlsFiles
     token: str | None
     token_file: _settings.StrPath | None
     preferred: int = 0
     index: int = 0
     """The log index of the latest response."""
 
-    def reread_token(self, refused: str | None) -> bool:
-        """Returns whether there is a token other than the one that was refused."""
+    def reread_credentials(self, token: str | None, context: ssl.SSLContext) -> bool:
+        """Returns whether there is a token or a certificate other than those that were refused."""
         if self.token_file:
             self.token = _settings.token_in(self.token_file)
-        return self.token != refused
+        return self.tls.reread() is not context or self.token != token
 
 
 @dataclass
@@ -164,6 +166,7 @@ class Call:
     def _send(self, node: Node, method: str, body: bytes, seen: int | None, shares: int) -> Response:
         while True:
             token, timeout = self._cluster.token, max(self._deadline - time.monotonic(), 0.01) / shares
+            context = self._cluster.tls.context
             headers = {"content-type": "application/json", "connect-timeout-ms": str(int(timeout * 1_000) + 1)}
             headers |= {"user-agent": USER_AGENT} | self._caller.headers
             headers |= {"authorization": f"Bearer {token}"} if token else {}
@@ -171,7 +174,7 @@ class Call:
             try:
                 response = node.post(method, body, headers, timeout, reuse=self._effect is not Effect.ONCE)
             except CREDENTIAL_ERRORS:
-                if time.monotonic() < self._deadline and self._cluster.reread_token(token):
+                if time.monotonic() < self._deadline and self._cluster.reread_credentials(token, context):
                     continue
                 raise
             self._cluster.index = response.index or self._cluster.index

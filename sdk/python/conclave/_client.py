@@ -46,14 +46,14 @@ class Client:
         if token is None and not token_file and not client_cert:
             token_file = os.environ.get("CONCLAVE_TOKEN_FILE")
             client_cert, client_key = os.environ.get("CONCLAVE_CLIENT_CERT"), os.environ.get("CONCLAVE_CLIENT_KEY")
-        tls = _settings.tls(ca_cert or os.environ.get("CONCLAVE_CA_CERT"), client_cert, client_key)
+        tls = _settings.TlsFiles(ca_cert or os.environ.get("CONCLAVE_CA_CERT"), client_cert, client_key)
         nodes = [Node(host, port, tls) for host, port in addresses]
         if token is not None:
-            cluster = Cluster(nodes, _settings.checked_token(token), None)
+            cluster = Cluster(nodes, tls, _settings.checked_token(token), None)
         elif token_file:
-            cluster = Cluster(nodes, _settings.token_in(token_file), os.path.abspath(token_file))
+            cluster = Cluster(nodes, tls, _settings.token_in(token_file), os.path.abspath(token_file))
         else:
-            cluster = Cluster(nodes, None, None)
+            cluster = Cluster(nodes, tls, None, None)
         instance = instance or os.environ.get("CONCLAVE_INSTANCE")
         self._attach(Caller(cluster, timeout, {"x-conclave-instance": instance} if instance else {}))
 

@@ -3,13 +3,13 @@
 import http.client
 import json
 import os
-import ssl
 import threading
 from dataclasses import dataclass
 from typing import Any
 
 from . import errors
 from ._error import ConclaveError, UnreachableError
+from ._settings import TlsFiles
 
 BY_REASON = {kind.reason: kind for kind in ConclaveError.__subclasses__() if kind.__module__ == errors.__name__}
 MAX_IDLE_CONNECTIONS = 16
@@ -26,7 +26,7 @@ class Response:
 
 
 class Node:
-    def __init__(self, host: str, port: int, tls: ssl.SSLContext) -> None:
+    def __init__(self, host: str, port: int, tls: TlsFiles) -> None:
         self._host, self._port, self._tls = host, port, tls
         self._idle: list[http.client.HTTPSConnection] = []
         self._lock = threading.Lock()
@@ -61,7 +61,7 @@ class Node:
             connection.close()
 
     def _connect(self, timeout: float) -> http.client.HTTPSConnection:
-        connection = http.client.HTTPSConnection(self._host, self._port, timeout=timeout, context=self._tls)
+        connection = http.client.HTTPSConnection(self._host, self._port, timeout=timeout, context=self._tls.reread())
         try:
             connection.connect()
         except OSError as error:
@@ -74,7 +74,13 @@ class Node:
         if self._process != os.getpid():
             self._idle, self._lock, self._process = [], threading.Lock(), os.getpid()
         with self._lock:
-            return self._idle.pop() if self._idle else None
+            while self._idle:
+                connection = self._idle.pop()
+                # An older connection would still present the replaced client certificate.
+                if getattr(connection.sock, "context", None) is self._tls.context:
+                    return connection
+                connection.close()
+        return None
 
     def _give_back(self, connection: http.client.HTTPSConnection) -> None:
         with self._lock:

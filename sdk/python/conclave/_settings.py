@@ -1,6 +1,8 @@
 """Reads the client's settings and credential files."""
 
 import codecs
+import contextlib
+import hashlib
 import os
 import re
 import ssl
@@ -33,7 +35,32 @@ def addresses(given: str | Iterable[str] | None) -> list[tuple[str, int]]:
     return found
 
 
-def tls(ca_cert: StrPath | None, client_cert: StrPath | None, client_key: StrPath | None) -> ssl.SSLContext:
+class TlsFiles:
+    """The TLS context, which is replaced when its files change."""
+
+    def __init__(self, ca_cert: StrPath | None, client_cert: StrPath | None, client_key: StrPath | None) -> None:
+        self._paths = [os.path.abspath(path) if path else None for path in (ca_cert, client_cert, client_key)]
+        self._digests = self._read_digests()
+        self.context = _tls_context(ca_cert, client_cert, client_key)
+
+    def reread(self) -> ssl.SSLContext:
+        """Returns the context for the files' present content. Missing or invalid files leave it unchanged."""
+        digests = self._read_digests()
+        if digests and digests != self._digests:
+            with contextlib.suppress(ConfigurationError):
+                self.context, self._digests = _tls_context(*self._paths), digests
+        return self.context
+
+    def _read_digests(self) -> list[bytes] | None:
+        """Returns `None` unless all are regular files, because a pipe can be read only once."""
+        paths = [Path(path) for path in self._paths if path]
+        with contextlib.suppress(OSError):
+            if all(path.is_file() for path in paths):
+                return [hashlib.sha256(path.read_bytes()).digest() for path in paths]
+        return None
+
+
+def _tls_context(ca_cert: StrPath | None, client_cert: StrPath | None, client_key: StrPath | None) -> ssl.SSLContext:
     """Trusts only `ca_cert`, or the system's CAs if there is none."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3

@@ -19,7 +19,7 @@ use tonic::{Code, Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::connection::TransportError;
+use super::connection::{TLS_FAILURE, TransportError};
 use super::credentials::{CredentialStore, Credentials};
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{ConnectionHandle, NodeEndpoint};
@@ -58,7 +58,7 @@ pub(crate) struct AttemptTimeouts {
 
 /// Sends single attempts. Holds the state they share: credentials, headers and the log indexes seen.
 pub(crate) struct AttemptSender {
-    credentials: CredentialStore,
+    pub(crate) credentials: CredentialStore,
     instance: Option<HeaderValue>,
     /// The highest log index seen in a response.
     index: AtomicU64,
@@ -79,7 +79,7 @@ impl AttemptSender {
 
     /// The TLS configuration for new connections.
     pub(crate) fn tls(&self) -> Arc<ClientConfig> {
-        self.credentials.current().tls.clone()
+        self.credentials.current().tls.config.clone()
     }
 
     /// The highest log index seen so far.
@@ -129,7 +129,7 @@ impl AttemptSender {
     }
 
     /// Makes one attempt, requiring the node's state to be at least at `min_index`, and sets `is_sent` before the request
-    /// goes out. Repeats the attempt if the node refuses credentials whose files have changed.
+    /// goes out. Repeats the attempt if the handshake fails or the node refuses the credentials, and their files have changed.
     pub(crate) async fn attempt(
         &self,
         node: &NodeEndpoint,
@@ -143,9 +143,17 @@ impl AttemptSender {
         loop {
             is_sent.store(false, Ordering::Relaxed);
             let credentials = self.credentials.current();
-            let tls = &credentials.tls;
+            let tls = &credentials.tls.config;
             let wire = match timeout_at(start + budget.connection, node.wire(tls)).await {
                 Ok(Ok(wire)) => wire,
+                // The node's certificate may come from a CA that has been added to the file.
+                Ok(Err(why))
+                    if why.starts_with(TLS_FAILURE)
+                        && std::mem::take(&mut may_renew)
+                        && self.credentials.renew(&credentials) =>
+                {
+                    continue;
+                }
                 Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
                 Err(_) => {
                     let why = format!("no connection within {}", seconds(budget.connection));

@@ -28,6 +28,9 @@ use super::tls::ALPN_H2;
 const AGENT: HeaderValue =
     HeaderValue::from_static(concat!("conclave-client/", env!("CARGO_PKG_VERSION")));
 
+/// Starts the description of a failed TLS handshake.
+pub(super) const TLS_FAILURE: &str = "TLS: ";
+
 /// An open connection; clones share it.
 #[derive(Clone)]
 pub(crate) struct Connection {
@@ -89,7 +92,7 @@ async fn tls_stream(
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             "the connection was closed during the TLS handshake; a load balancer does that if no node is ready".to_owned()
         }
-        _ => format!("TLS: {error}"),
+        _ => format!("{TLS_FAILURE}{error}"),
     })
 }
 

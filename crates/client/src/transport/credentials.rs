@@ -1,13 +1,12 @@
-//! The client's TLS configuration and token, which are read again from their files when a node refuses them.
+//! The client's TLS configuration and token, which are read again from their files when they stop working.
 
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use conclave_formats::text::is_stream;
 use http::HeaderValue;
-use rustls::ClientConfig;
 
-use super::tls::{self, ClientIdentity};
+use super::tls::{self, ClientIdentity, TlsSettings};
 use super::token;
 use crate::error::Error;
 
@@ -21,10 +20,8 @@ pub(crate) struct CredentialFiles {
 
 /// The content of [`CredentialFiles`] at one time.
 pub(crate) struct Credentials {
-    pub(crate) tls: Arc<ClientConfig>,
+    pub(crate) tls: TlsSettings,
     pub(crate) bearer: Option<HeaderValue>,
-    /// The client certificate chain, to tell whether it has changed.
-    chain: Vec<Vec<u8>>,
 }
 
 /// The credentials in use, and the files that they came from.
@@ -35,47 +32,57 @@ pub(crate) struct CredentialStore {
 
 impl CredentialStore {
     pub(crate) fn open(files: CredentialFiles) -> Result<Self, Error> {
-        let (tls, chain) = files.tls()?;
+        let tls = files.tls()?;
         let bearer = files.token.as_deref().map(token::bearer_from_file).transpose()?;
-        Ok(Self { files, current: RwLock::new(Arc::new(Credentials { tls, bearer, chain })) })
+        Ok(Self { files, current: RwLock::new(Arc::new(Credentials { tls, bearer })) })
     }
 
     pub(crate) fn current(&self) -> Arc<Credentials> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Reads the files again after `refused` was rejected. Returns whether other credentials are now in use. A pipe is not
-    /// read again, and a file that is missing or invalid leaves its credential unchanged.
-    pub(crate) fn renew(&self, refused: &Arc<Credentials>) -> bool {
+    /// Reads the files again after an attempt with `failed`. Returns whether other credentials are now in use.
+    pub(crate) fn renew(&self, failed: &Arc<Credentials>) -> bool {
+        if Arc::ptr_eq(&self.current(), failed) {
+            // The caller reports the attempt's own error.
+            self.reload().ok();
+        }
+        !Arc::ptr_eq(&self.current(), failed)
+    }
+
+    /// See [`crate::Client::reload_credentials`].
+    pub(crate) fn reload(&self) -> Result<bool, Error> {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        if !Arc::ptr_eq(&current, refused) {
-            return true;
+        let token = self.files.token.as_deref().filter(|path| !is_stream(path));
+        let bearer = token.map(token::bearer_from_file).transpose();
+        let tls = self.files.can_reread_tls().then(|| self.files.tls()).transpose();
+        let mut is_changed = false;
+        if let Ok(Some(bearer)) = &bearer
+            && Some(bearer) != current.bearer.as_ref()
+        {
+            *current =
+                Arc::new(Credentials { tls: current.tls.clone(), bearer: Some(bearer.clone()) });
+            is_changed = true;
         }
-        let CredentialFiles { ca, identity, token } = &self.files;
-        let token = token.as_deref().filter(|path| !is_stream(path));
-        let bearer = token.and_then(|path| token::bearer_from_file(path).ok());
-        let bearer = bearer.filter(|bearer| Some(bearer) != current.bearer.as_ref());
-        let are_files =
-            |(cert, key): &&(PathBuf, PathBuf)| ![ca, cert, key].iter().any(|it| is_stream(it));
-        let tls = identity.as_ref().filter(are_files).and_then(|_| self.files.tls().ok());
-        let tls = tls.filter(|(_, chain)| *chain != current.chain);
-        if bearer.is_none() && tls.is_none() {
-            return false;
+        // A new configuration replaces every connection, so equal certificates keep the old one.
+        if let Ok(Some(tls)) = &tls
+            && (tls.ca != current.tls.ca || tls.chain != current.tls.chain)
+        {
+            *current = Arc::new(Credentials { tls: tls.clone(), bearer: current.bearer.clone() });
+            is_changed = true;
         }
-        let (tls, chain) = tls.unwrap_or_else(|| (current.tls.clone(), current.chain.clone()));
-        let bearer = bearer.or_else(|| current.bearer.clone());
-        *current = Arc::new(Credentials { tls, bearer, chain });
-        true
+        bearer.and(tls).map(|_| is_changed)
     }
 }
 
 impl CredentialFiles {
-    fn tls(&self) -> Result<(Arc<ClientConfig>, Vec<Vec<u8>>), Error> {
+    fn tls(&self) -> Result<TlsSettings, Error> {
         let identity = self.identity.as_ref().map(|(cert, key)| ClientIdentity { cert, key });
-        let tls = tls::client_config(&self.ca, identity)?;
-        let schemes = tls.crypto_provider().signature_verification_algorithms.supported_schemes();
-        let own = tls.client_auth_cert_resolver.resolve(&[], &schemes);
-        let chain = own.iter().flat_map(|own| &own.cert).map(|der| der.to_vec()).collect();
-        Ok((tls, chain))
+        tls::client_config(&self.ca, identity)
+    }
+
+    fn can_reread_tls(&self) -> bool {
+        let identity = self.identity.iter().flat_map(|(cert, key)| [cert, key]);
+        !identity.chain([&self.ca]).any(|path| is_stream(path))
     }
 }

@@ -19,33 +19,43 @@ pub(crate) struct ClientIdentity<'a> {
     pub(crate) key: &'a Path,
 }
 
+/// A TLS configuration, and the certificates in it.
+#[derive(Clone, Debug)]
+pub(crate) struct TlsSettings {
+    pub(crate) config: Arc<ClientConfig>,
+    pub(crate) ca: Vec<CertificateDer<'static>>,
+    /// The client certificate and its intermediates; empty if there is none.
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+}
+
 /// Builds a configuration that trusts only `ca`, allows only TLS 1.3, and presents `identity`, if any, as the client
 /// certificate.
 pub(crate) fn client_config(
     ca: &Path,
     identity: Option<ClientIdentity<'_>>,
-) -> Result<Arc<ClientConfig>, Error> {
-    let mut roots = RootCertStore::empty();
-    for cert in certificates(ca, "CA certificate")? {
-        roots.add(cert).map_err(|error| unusable(ca, "CA certificate", &error))?;
+) -> Result<TlsSettings, Error> {
+    let (mut roots, trusted) = (RootCertStore::empty(), certificates(ca, "CA certificate")?);
+    for cert in &trusted {
+        roots.add(cert.clone()).map_err(|error| unusable(ca, "CA certificate", &error))?;
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| Error::new(Reason::InvalidArgument, format!("TLS: {error}"), ""))?
         .with_root_certificates(roots);
+    let mut chain = Vec::new();
     let mut config = match identity {
         None => builder.with_no_client_auth(),
         Some(identity) => {
-            let chain = certificates(identity.cert, "client certificate")?;
+            chain = certificates(identity.cert, "client certificate")?;
             let key = private_key(identity.key)?;
             builder
-                .with_client_auth_cert(chain, key)
+                .with_client_auth_cert(chain.clone(), key)
                 .map_err(|error| unusable(identity.cert, "client certificate", &error))?
         }
     };
     config.alpn_protocols = vec![ALPN_H2.to_vec()];
-    Ok(Arc::new(config))
+    Ok(TlsSettings { config: Arc::new(config), ca: trusted, chain })
 }
 
 fn certificates(path: &Path, what: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
