@@ -19,7 +19,20 @@ spec:
   containers:
     - name: plugin
       image: localhost/conclave:0.2.0
-      args: [kms-plugin, --socket, /run/conclave-kms/kms.sock, --key, kubernetes]
+      args:
+        - kms-plugin
+        - --socket=/run/conclave-kms/kms.sock
+        - --key=kubernetes
+        - --state-file=/var/lib/conclave-kms/key-ids
+        - --health-listen=127.0.0.1:7405
+      # This does not depend on Conclave, because a restart would not end an outage.
+      livenessProbe:
+        httpGet: {host: 127.0.0.1, port: 7405, path: /healthz}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      readinessProbe:
+        httpGet: {host: 127.0.0.1, port: 7405, path: /readyz}
+        timeoutSeconds: 5
       env:
         - name: CONCLAVE_ADDR
           value: kms-1.example.org:7400,kms-2.example.org:7400,kms-3.example.org:7400
@@ -39,6 +52,8 @@ spec:
       volumeMounts:
         - name: socket
           mountPath: /run/conclave-kms
+        - name: state
+          mountPath: /var/lib/conclave-kms
         - name: credentials
           mountPath: /etc/conclave-kms
           readOnly: true
@@ -46,6 +61,10 @@ spec:
     - name: socket
       hostPath:
         path: /run/conclave-kms
+        type: DirectoryOrCreate
+    - name: state
+      hostPath:
+        path: /var/lib/conclave-kms
         type: DirectoryOrCreate
     - name: credentials
       hostPath:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from api_server import ApiServer
-from support import CONCLAVE, Site, wait
+from support import CONCLAVE, Site, stop, wait
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 HEALTH = "/healthz/kms-providers"
@@ -83,3 +83,28 @@ def test_every_secret_is_read_after_rotation_failover_seal_and_restart(site, pro
     check_all()
     server.start(config)
     check_all()
+
+
+def test_only_a_change_of_the_key_makes_a_secret_stale(site):
+    site.cluster()
+    site.run("key", "create", "other")
+    socket, config = site.directory / "kms.sock", site.directory / "encryption.yaml"
+    config.write_text(ENCRYPTION.read_text().replace("/run/conclave-kms/kms.sock", str(socket)))
+    server = ApiServer(site.directory / "kubernetes", site.host, os.environ["KUBE_APISERVERS"].split(":")[0])
+    site.cleanup.callback(server.stop)
+    revisions = []
+    # Nothing writes the Secret while the key is `other`, so it still has the first ID when `orders` returns.
+    for key in "orders", "orders", "other", "orders", "orders":
+        command = [CONCLAVE, "kms-plugin", "--socket", socket, "--key", key]
+        plugin = site.spawn("plugin", *command, environment=site.environment)
+        if key == "other":
+            wait("the other key is used", lambda: (site.directory / "plugin.log").read_text().count("is usable") == 3)
+        else:
+            server.start(config)
+            server.send("POST", SECRETS, {"metadata": {"name": "kept"}, "data": {"password": b64("hunter2")}})
+            # The server skips a write that changes nothing, unless the stored key ID is outdated.
+            status, body = server.send("PUT", f"{SECRETS}/kept", json.loads(server.send("GET", f"{SECRETS}/kept")[1]))
+            assert status == 200 and json.loads(body)["data"] == {"password": b64("hunter2")}, body
+            revisions.append(json.loads(body)["metadata"]["resourceVersion"])
+        stop(plugin)
+    assert revisions[0] == revisions[1] != revisions[2] == revisions[3]

@@ -1,6 +1,18 @@
 # shellcheck shell=bash
 # Hidden steps of docs/clients/kubernetes.md.
 
+# Creates an Administrator and a Manager as the access guide does, and disables `admin`, which has both roles.
+separate-roles() {
+    local name
+    for name in carol dave; do
+        conclave principal create $name
+        conclave token create $name --token-out $name.token
+    done
+    conclave role bind Administrator --principal carol
+    conclave role bind Manager --principal dave --scope instance:default
+    conclave --token-file carol.token principal disable admin
+}
+
 # Stores a Secret in plain form, and then restarts the API server with the provider.
 use-plugin() {
     kubectl create --dry-run=server --validate=strict -f deploy/kubernetes/kms-plugin.yaml

@@ -1,8 +1,10 @@
 //! The three calls of a KMS v2 provider.
 
+use crate::key_ids::KeyIds;
 use crate::messages::{
     DecryptRequest, DecryptResponse, EncryptRequest, EncryptResponse, StatusResponse,
 };
+use crate::metrics::Metrics;
 use conclave_client::{Client, Error, Reason};
 use conclave_proto::dispatch::{Handler, Handlers, typed, untyped};
 use parking_lot::Mutex;
@@ -18,14 +20,29 @@ const ASSOCIATED_DATA: &[u8] = b"kubernetes-kms-v2";
 const PROBE: &[u8] = b"status";
 /// The part of a call's time that may be spent on the cluster. The rest is for the response to arrive.
 const USABLE_TIME: f64 = 0.9;
+/// How long a check's result serves the health port. The API server checks every minute, so probes add no key uses.
+const SUCCESS_LIFETIME: Duration = Duration::from_secs(75);
+const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
+/// The timeout of a check for the health port. It is below that of the static pod's probes.
+const OWN_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub(crate) struct Provider {
     client: Client,
     key: String,
+    key_ids: Arc<KeyIds>,
     default_timeout: Duration,
-    /// The last key ID or error of `Status`, so that only changes are logged.
-    last_status: Arc<Mutex<String>>,
+    last_check: Arc<Mutex<Option<Check>>>,
+    /// Held during a check for the health port, so that concurrent requests share it.
+    own_check: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) metrics: Metrics,
+}
+
+/// The key ID or the error that a check of the key has found.
+#[derive(Clone)]
+struct Check {
+    at: Instant,
+    result: Result<String, Arc<Error>>,
 }
 
 impl Handlers for Provider {
@@ -39,12 +56,18 @@ impl Handlers for Provider {
             },
             "Encrypt" => |provider, request| {
                 Box::pin(async move {
-                    provider.encrypt(typed(request)?).await.map(Response::new).map(untyped)
+                    let start = Instant::now();
+                    let result = provider.encrypt(typed(request)?).await;
+                    provider.metrics.count("Encrypt", result.is_ok(), start.elapsed());
+                    result.map(Response::new).map(untyped)
                 })
             },
             "Decrypt" => |provider, request| {
                 Box::pin(async move {
-                    provider.decrypt(typed(request)?).await.map(Response::new).map(untyped)
+                    let start = Instant::now();
+                    let result = provider.decrypt(typed(request)?).await;
+                    provider.metrics.count("Decrypt", result.is_ok(), start.elapsed());
+                    result.map(Response::new).map(untyped)
                 })
             },
             _ => return None,
@@ -53,12 +76,37 @@ impl Handlers for Provider {
 }
 
 impl Provider {
-    pub(crate) fn new(client: Client, key: String, default_timeout: Duration) -> Self {
-        Self { client, key, default_timeout, last_status: Arc::default() }
+    pub(crate) fn new(
+        client: Client,
+        key: String,
+        key_ids: Arc<KeyIds>,
+        default_timeout: Duration,
+    ) -> Self {
+        let (last_check, own_check) = (Arc::default(), Arc::default());
+        Self {
+            client,
+            key,
+            key_ids,
+            default_timeout,
+            last_check,
+            own_check,
+            metrics: Metrics::new(),
+        }
     }
 
-    pub(crate) async fn check_at_start(self) {
-        self.status(Instant::now() + self.default_timeout).await;
+    /// Returns the key ID or the error of the last check, and checks first if the API server has not done so lately.
+    pub(crate) async fn recent_check(&self) -> Result<String, Arc<Error>> {
+        let _turn = self.own_check.lock().await;
+        let last = self.last_check.lock().clone();
+        match last {
+            Some(Check { at, result })
+                if at.elapsed()
+                    < if result.is_ok() { SUCCESS_LIFETIME } else { FAILURE_LIFETIME } =>
+            {
+                result
+            }
+            _ => self.check(Instant::now() + self.default_timeout.min(OWN_CHECK_TIMEOUT)).await,
+        }
     }
 
     fn deadline<T>(&self, request: &Request<T>) -> Instant {
@@ -71,41 +119,59 @@ impl Provider {
         self.client.with_timeout(deadline.saturating_duration_since(Instant::now()))
     }
 
-    /// Encrypts and decrypts a probe, so the result covers the quorum, the seal, the key's state and the credential.
     async fn status(&self, deadline: Instant) -> StatusResponse {
-        let probe = async {
-            let encrypt = self.client_until(deadline);
-            let made = encrypt.encrypt(&self.key, PROBE.to_vec(), ASSOCIATED_DATA.to_vec()).await?;
-            self.client_until(deadline)
-                .decrypt(made.ciphertext, ASSOCIATED_DATA.to_vec(), None)
-                .await?;
-            Ok(key_id(&made.key_id, made.version))
-        };
-        let result = probe.await.map_err(|error| describe(&error));
-        let (Ok(text) | Err(text)) = &result;
-        if std::mem::replace(&mut *self.last_status.lock(), text.clone()) != *text {
-            match &result {
-                Ok(key_id) => tracing::info!(key_id, "the key is usable"),
-                Err(error) => tracing::warn!(key = self.key, error, "the key is not usable"),
-            }
-        }
+        let start = Instant::now();
+        let result = self.check(deadline).await;
+        self.metrics.count("Status", result.is_ok(), start.elapsed());
         // An API server that gets a key ID keeps writing with its cached seed, even if the status is unhealthy.
         let (healthz, key_id) = match result {
             Ok(key_id) => (HEALTHY.to_owned(), key_id),
-            Err(error) => (error, String::new()),
+            Err(error) => (describe(&error), String::new()),
         };
         StatusResponse { version: "v2".to_owned(), healthz, key_id }
     }
 
+    /// Returns the key ID if the key is usable, and logs the result if it has changed.
+    async fn check(&self, deadline: Instant) -> Result<String, Arc<Error>> {
+        let result = self.probe(deadline).await.map_err(Arc::new);
+        let check = Check { at: Instant::now(), result: result.clone() };
+        let last = self.last_check.lock().replace(check).map(|last| last.result);
+        match (&result, last) {
+            (Ok(key_id), Some(Ok(last))) if *key_id == last => {}
+            (Ok(key_id), _) => tracing::info!(key_id, "the key is usable"),
+            (Err(error), Some(Err(last))) if describe(error) == describe(&last) => {}
+            (Err(error), _) => {
+                tracing::warn!(key = self.key, error = describe(error), "the key is not usable")
+            }
+        }
+        result
+    }
+
+    /// Encrypts and decrypts a probe, so the result covers the quorum, the seal, the key's state and the credential.
+    async fn probe(&self, deadline: Instant) -> Result<String, Error> {
+        loop {
+            let (changes, encrypt) = (self.key_ids.changes(), self.client_until(deadline));
+            let made = encrypt.encrypt(&self.key, PROBE.to_vec(), ASSOCIATED_DATA.to_vec()).await?;
+            self.client_until(deadline)
+                .decrypt(made.ciphertext, ASSOCIATED_DATA.to_vec(), None)
+                .await?;
+            if let Some(key_id) = self.key_ids.assign(&made.key_id, made.version, changes) {
+                return Ok(key_id);
+            }
+        }
+    }
+
     async fn encrypt(&self, request: Request<EncryptRequest>) -> Result<EncryptResponse, Status> {
-        let client = self.client_until(self.deadline(&request));
+        let deadline = self.deadline(&request);
         let EncryptRequest { plaintext, uid } = request.into_inner();
-        let made = client.encrypt(&self.key, plaintext, ASSOCIATED_DATA.to_vec()).await;
-        let made = made.map_err(|error| failed("Encrypt", &uid, &error))?;
-        Ok(EncryptResponse {
-            key_id: key_id(&made.key_id, made.version),
-            ciphertext: made.ciphertext,
-        })
+        loop {
+            let (changes, client) = (self.key_ids.changes(), self.client_until(deadline));
+            let made = client.encrypt(&self.key, plaintext.clone(), ASSOCIATED_DATA.to_vec()).await;
+            let made = made.map_err(|error| failed("Encrypt", &uid, &error))?;
+            if let Some(key_id) = self.key_ids.assign(&made.key_id, made.version, changes) {
+                return Ok(EncryptResponse { key_id, ciphertext: made.ciphertext });
+            }
+        }
     }
 
     /// Decrypts with the key that the ciphertext names, so that Secrets stay readable after a change of `--key`.
@@ -115,16 +181,11 @@ impl Provider {
         let opened = client.decrypt(ciphertext, ASSOCIATED_DATA.to_vec(), None).await;
         let opened = opened.map_err(|error| failed("Decrypt", &uid, &error))?;
         // The API server relies on the stored key ID to tell which objects must be encrypted again.
-        if claimed != key_id(&opened.key_id, opened.version) {
+        if !self.key_ids.accept(&claimed, &opened.key_id, opened.version) {
             return Err(Status::invalid_argument("the key ID is not that of the ciphertext"));
         }
         Ok(DecryptResponse { plaintext: opened.plaintext })
     }
-}
-
-/// Returns the ID that Kubernetes stores with each object. It changes with every rotation, and is never reused.
-fn key_id(key: &str, version: u32) -> String {
-    format!("{key}/{version}")
 }
 
 /// Parses the header `grpc-timeout`: up to eight digits and a unit.
@@ -142,7 +203,7 @@ pub fn parse_timeout(text: &str) -> Option<Duration> {
     Some(unit * digits.parse().ok()?)
 }
 
-fn describe(error: &Error) -> String {
+pub(crate) fn describe(error: &Error) -> String {
     format!("{}: {}; {}", error.reason, error.message, error.next)
 }
 

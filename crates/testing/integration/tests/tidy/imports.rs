@@ -21,7 +21,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("aws-kms", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
-    ("kms-plugin", &["client", "proto"]),
+    ("kms-plugin", &["client", "formats", "proto"]),
     // The Python SDK has an exception for each error reason.
     ("protogen", &["formats"]),
     ("bench", &["client", "formats", "git-commit", "proto", "version"]),

@@ -103,11 +103,12 @@ pub const SYNCING: TidyRule = TidyRule {
     name: "syncing",
     why: "only storage makes bytes durable",
     applies: |path| {
-        // Exceptions: the CLI syncs its output files, a benchmark measures fsync latency, and the test kit's simulated
-        // disk does not really sync.
+        // Exceptions: the CLI and the Kubernetes plugin sync their own files, a benchmark measures fsync latency, and
+        // the test kit's simulated disk does not really sync.
         let elsewhere = [
             "crates/storage/",
             "crates/cli/",
+            "crates/protocols/kms-plugin/src/key_ids.rs",
             "crates/bench/src/baseline/fsync.rs",
             "crates/testing/testkit/",
             "jepsen-like/",
