@@ -9,6 +9,9 @@ if [ -d /run/systemd/system ]; then
     if systemctl --quiet is-active conclave.service; then
         echo "conclave: the node still runs the previous release. Restart one node at a time: systemctl restart conclave"
     fi
+    if systemctl --quiet is-active conclave-kms-plugin.service; then
+        echo "conclave: the plugin still runs the previous release. Run: systemctl restart conclave-kms-plugin"
+    fi
 fi
 for file in /usr/local/bin/conclave /usr/local/lib/systemd/system/conclave* /etc/systemd/system/conclave.service; do
     if [ -f "$file" ]; then

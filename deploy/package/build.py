@@ -44,10 +44,10 @@ TOOLS = {"deb": ("dpkg-deb", "dpkg"), "rpm": ("rpmbuild", "rpm"), "image": ("dpk
 def main() -> int:
     """Builds the artifacts, and publishes them only once all have succeeded."""
     options = parse_arguments()
-    release = describe(options)
-    os.environ["SOURCE_DATE_EPOCH"] = str(release.time)
     os.umask(0o022)
     with tempfile.TemporaryDirectory() as work:
+        release = describe(options, Path(work))
+        os.environ["SOURCE_DATE_EPOCH"] = str(release.time)
         files = [BUILDERS[kind](release, Path(tempfile.mkdtemp(dir=work))) for kind in options.only]
         if not options.out:
             shutil.rmtree(DEFAULT_OUT, ignore_errors=True)
@@ -90,8 +90,8 @@ def parse_arguments() -> argparse.Namespace:
     return options
 
 
-def describe(options: argparse.Namespace) -> Release:
-    """Builds the program if necessary, and checks that it may be packaged."""
+def describe(options: argparse.Namespace, work: Path) -> Release:
+    """Builds the program if necessary, checks that it may be packaged, and strips a copy in `work`."""
     is_tagged = options.tag is not None
     if is_tagged:
         tag.check_checkout(options.tag)
@@ -101,6 +101,7 @@ def describe(options: argparse.Namespace) -> Release:
         raise SystemExit(f"error: {program.path} is a debug build, which is not for production; {advice}")
     if is_tagged:
         tag.check_program(program)
+    program = program.stripped(work)
     seconds = int(os.environ.get("SOURCE_DATE_EPOCH") or commit_time())
     return Release(program, is_tagged, options.revision, options.homepage.rstrip("/"), options.maintainer, seconds)
 

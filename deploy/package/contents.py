@@ -8,7 +8,7 @@ from pathlib import Path
 from dependencies import license_text
 from release import ROOT, Release, run, set_version, write
 
-UNITS = ["conclave.service", "conclave-unseal.socket", "conclave-unseal@.service"]
+UNITS = ["conclave.service", "conclave-unseal.socket", "conclave-unseal@.service", "conclave-kms-plugin.service"]
 COMPLETIONS = {
     "bash": "share/bash-completion/completions/conclave",
     "zsh": "share/zsh/vendor-completions/_conclave",
@@ -43,7 +43,9 @@ def install(release: Release, directory: Path, prefix: str) -> None:
         write(directory / path, run(program, "completions", shell))
     run(program, "man-pages", "--dir", directory / "share/man/man1")
     for page in list((directory / "share/man/man1").iterdir()):
-        write(page.with_name(f"{page.name}.gz"), gzip.compress(page.read_bytes(), mtime=0))
+        # groff cannot justify a synopsis with many long options, and warns.
+        roff = re.sub(rb"(?m)^\.TH .*", rb"\g<0>\n.ad l", page.read_bytes())
+        write(page.with_name(f"{page.name}.gz"), gzip.compress(roff, mtime=0))
         page.unlink()
     # Not under doc/, which minimal systems leave out.
     install_shared(release, directory / "share/conclave")

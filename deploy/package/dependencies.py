@@ -2,9 +2,11 @@
 
 import functools
 import json
+import platform
 import re
 import shutil
 import tomllib
+import uuid
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
@@ -16,15 +18,35 @@ from release import ROOT, VERSION, Release, metadata, run, sha256, write
 IMAGE_PACKAGES = ["libc6", "libgcc-s1", "ca-certificates"]
 LICENSE_FILE = re.compile(r"(un)?licen[cs]e|copying|notice", re.IGNORECASE)
 RULE = "=" * 100
+# The program's reference in the bill of materials. That of every other component is its package URL.
+PROGRAM = "conclave"
+
+
+@functools.cache
+def crate_graph() -> dict[str, set[str]]:
+    """Returns the direct dependencies of the program and of each crate in it. The project's crates are the program."""
+    tree = run("cargo", "tree", "--locked", "-p", "conclave-server", "--edges=normal,no-proc-macro", "--prefix=depth")
+    foreign = {(it["name"], it["version"]): crate_url(it) for it in metadata()["packages"] if it["source"]}
+    graph: dict[str, set[str]] = {}
+    path: list[str] = []
+    for depth, name, version in re.findall(r"^(\d+)(\S+) v(\S+)", tree, re.MULTILINE):
+        crate = foreign.get((name, version), PROGRAM)
+        path[int(depth) :] = [crate]
+        graph.setdefault(crate, set())
+        if crate != PROGRAM:
+            graph[path[-2]].add(crate)
+    return graph
+
+
+def crate_url(crate: dict[str, Any]) -> str:
+    """Returns a crate's package URL."""
+    return f"pkg:cargo/{crate['name']}@{quote(crate['version'])}"
 
 
 @functools.cache
 def crates() -> list[dict[str, Any]]:
     """Returns Cargo's description of each crate that is linked into the program, other than the project's own."""
-    tree = run("cargo", "tree", "--locked", "-p", "conclave-server", "--edges=normal,no-proc-macro", "--prefix=none")
-    linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
-    packages = metadata()["packages"]
-    found = [it for it in packages if it["source"] and (it["name"], f"v{it['version']}") in linked]
+    found = [it for it in metadata()["packages"] if crate_url(it) in crate_graph()]
     return sorted(found, key=lambda it: (it["name"], it["version"]))
 
 
@@ -53,18 +75,24 @@ def sbom(release: Release, work: Path) -> Path:
     """Writes the bill of materials."""
     program = {
         "type": "application",
+        "bom-ref": PROGRAM,
         "name": "conclave",
         "version": f"{VERSION}-{release.revision}",
         "licenses": [{"expression": "Apache-2.0"}],
         "hashes": [{"alg": "SHA-256", "content": sha256(release.program.path)}],
     }
+    packages = image_components(release) if shutil.which("dpkg-query") else []
+    graph = crate_graph() | {PROGRAM: crate_graph()[PROGRAM] | {it["bom-ref"] for it in packages}}
     document = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
-        "metadata": {"component": program},
-        "components": crate_components() + (image_components() if shutil.which("dpkg-query") else []),
+        "metadata": {"timestamp": release.timestamp, "component": program},
+        "components": [*crate_components(), *packages],
+        "dependencies": [{"ref": name, "dependsOn": sorted(graph[name])} for name in sorted(graph)],
     }
+    # Derived from the content, so that a repeated build gives the same file, and any other build another number.
+    document["serialNumber"] = uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(document)).urn
     return write(work / f"{release.name}.cdx.json", json.dumps(document, indent=2) + "\n")
 
 
@@ -75,9 +103,10 @@ def crate_components() -> list[dict[str, object]]:
     return [
         {
             "type": "library",
+            "bom-ref": crate_url(crate),
             "name": crate["name"],
             "version": crate["version"],
-            "purl": f"pkg:cargo/{crate['name']}@{quote(crate['version'])}",
+            "purl": crate_url(crate),
             # Old manifests separate alternatives with a slash.
             "licenses": [{"expression": re.sub(r" */ *", " OR ", crate["license"])}],
             "hashes": [{"alg": "SHA-256", "content": checksums[crate["name"], crate["version"]]}],
@@ -86,16 +115,20 @@ def crate_components() -> list[dict[str, object]]:
     ]
 
 
-def image_components() -> list[dict[str, object]]:
+def image_packages(release: Release) -> list[str]:
+    """Names the Debian packages in the image with their architecture, since the machine may have them for several."""
+    lines = run("dpkg-query", "--show", "--showformat=${Package}:${Architecture}\n", *IMAGE_PACKAGES).splitlines()
+    return [line for line in lines if line.endswith((f":{release.architecture}", ":all"))]
+
+
+def image_components(release: Release) -> list[dict[str, str]]:
     """Describes the Debian packages in the image."""
-    lines = run("dpkg-query", "--show", "--showformat=${Package} ${Version}\n", *IMAGE_PACKAGES).splitlines()
-    return [
-        {
-            "type": "library",
-            "name": name,
-            "version": version,
-            "purl": f"pkg:deb/debian/{name}@{quote(version)}",
-            "description": "Only in the container image.",
-        }
-        for name, version in map(str.split, dict.fromkeys(lines))
-    ]
+    system = platform.freedesktop_os_release()
+    distribution = f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}"
+    lines = run("dpkg-query", "--show", "--showformat=${Package} ${Version}\n", *image_packages(release))
+    components = []
+    for name, version in map(str.split, lines.splitlines()):
+        url = f"pkg:deb/{system['ID']}/{name}@{quote(version)}?distro={distribution}"
+        component = {"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url}
+        components.append(component | {"description": "Only in the container image."})
+    return components

@@ -2,11 +2,10 @@
 
 import hashlib
 import json
-import time
 from pathlib import Path
 
-from dependencies import IMAGE_PACKAGES, license_text
-from release import ROOT_CERTIFICATES, SUMMARY, Release, write
+from dependencies import IMAGE_PACKAGES, image_packages, license_text
+from release import ROOT_CERTIFICATES, SUMMARY, Release, run, write
 
 USER = 65532
 STATE = "var/lib/conclave"
@@ -59,6 +58,9 @@ def fill(release: Release, root: Path) -> None:
     texts = [Path("/usr/share/common-licenses", name) for name in ("GPL-2", "GPL-3", "LGPL-2.1", "MPL-2.0")]
     for path in notices + texts:
         write(root / path.relative_to("/"), path.read_bytes())
+    # Vulnerability scanners match the package database against the advisories of the distribution.
+    write(root / "var/lib/dpkg/status", run("dpkg-query", "--status", *image_packages(release)))
+    write(root / "etc/os-release", Path("/etc/os-release").read_text())
     (root / "etc/conclave").mkdir()
     (root / STATE).mkdir(mode=0o700, parents=True)
 
@@ -73,7 +75,7 @@ def configuration(release: Release, layer_digest: str) -> dict[str, object]:
         "source": release.homepage,
     }
     return {
-        "created": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(release.time)),
+        "created": release.timestamp,
         "architecture": release.architecture,
         "os": "linux",
         "config": {

@@ -12,7 +12,7 @@ import subprocess
 import tarfile
 import time
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +42,13 @@ class Program:
             raise SystemExit(f"error: {path} reports {first!r}, but Cargo.toml has {VERSION}; build it again")
         return cls(path, found[1], "debug build" in others)
 
+    def stripped(self, directory: Path) -> "Program":
+        """Returns a copy in `directory` without symbols. A debug build keeps them, for the backtraces of tests."""
+        if self.is_debug:
+            return self
+        run("strip", "--remove-section=.comment", "-o", directory / "conclave", self.path)
+        return replace(self, path=directory / "conclave")
+
     @functools.cached_property
     def libraries(self) -> list[Path]:
         """The shared libraries that the program loads."""
@@ -70,8 +77,14 @@ class Release:
         """The packages' revision. Untagged builds sort by time, and below the release of their version."""
         if self.is_tagged:
             return self.chosen_revision or "1"
-        order = self.chosen_revision or time.strftime("0.%Y%m%d.%H%M%S", time.gmtime(self.time))
-        return ".".join(filter(None, [order, self.program.commit, "debug" if self.program.is_debug else None]))
+        order = self.chosen_revision or time.strftime("0.%Y%m%d%H%M%S", time.gmtime(self.time))
+        # In a Debian revision, further dots would mark an upload by someone other than the maintainer.
+        return "+".join(filter(None, [order, self.program.commit, "debug" if self.program.is_debug else None]))
+
+    @property
+    def timestamp(self) -> str:
+        """`time` in RFC 3339."""
+        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(self.time))
 
     @property
     def name(self) -> str:

@@ -33,7 +33,7 @@ Summary: {SUMMARY}
 License: Apache-2.0
 URL: {release.homepage}
 Packager: {release.maintainer}
-Requires: systemd >= 250, /bin/kill
+Requires: /usr/bin/systemd-sysusers, /bin/kill
 
 %description
 {DESCRIPTION}

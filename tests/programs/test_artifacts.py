@@ -1,9 +1,12 @@
 """The tools of each format accept the release artifacts in target/dist, and the image runs a node."""
 
+import datetime
+import hashlib
 import json
 import os
 import re
 import shutil
+import sys
 import tarfile
 import tomllib
 import zipfile
@@ -62,8 +65,14 @@ def test_the_checksums_cover_all_artifacts(site):
 def test_a_package_has_the_program_and_what_belongs_to_it(site, pattern, unpack, prefix):
     site.execute("sh", "-ec", unpack, artifact(pattern))
     root = site.directory / prefix
-    assert (root / "bin/conclave").read_bytes() == Path(CONCLAVE).read_bytes()
-    for unit in "conclave", "conclave-unseal@":
+    program = Path(CONCLAVE)
+    if "debug build" not in site.run("--version").stdout:
+        program = site.directory / "stripped"
+        site.execute("strip", "--remove-section=.comment", "-o", program, CONCLAVE)
+    assert (root / "bin/conclave").read_bytes() == program.read_bytes()
+    [listed] = json.loads(artifact("*.cdx.json").read_text())["metadata"]["component"]["hashes"]
+    assert listed["content"] == hashlib.sha256(program.read_bytes()).hexdigest()
+    for unit in "conclave", "conclave-unseal@", "conclave-kms-plugin":
         assert f"ExecStart=/{prefix}/bin/conclave " in read(root / f"lib/systemd/system/{unit}.service")
     assert "u conclave" in read(root / "lib/sysusers.d/conclave.conf")
     assert "[auto_unseal]" in read(root / "share/conclave/conclave.example.toml")
@@ -74,6 +83,14 @@ def test_a_package_has_the_program_and_what_belongs_to_it(site, pattern, unpack,
     assert "--algorithm" in page.stdout and not page.stderr
     script = f". {root}/share/bash-completion/completions/conclave; complete -p conclave"
     assert "_conclave" in site.execute("bash", "-ec", script).stdout
+
+
+def test_the_packages_require_no_particular_systemd(site):
+    depends = site.execute("dpkg-deb", "--field", artifact("*.deb"), "Depends").stdout.strip().split(", ")
+    [alternatives] = [it.split(" | ") for it in depends if "systemd" in it]
+    assert {"systemd", "systemd-standalone-sysusers"} <= set(alternatives)
+    requires = site.execute("rpm", "--query", "--requires", artifact("*.rpm")).stdout.splitlines()
+    assert [it for it in requires if "systemd" in it] == ["/usr/bin/systemd-sysusers"]
 
 
 def test_rpm_installs_and_erases_the_package_without_owning_any_data(site):
@@ -100,10 +117,41 @@ def test_the_bill_of_materials_is_valid_and_names_every_crate_in_the_program():
     assert all(" ".join(re.split(r"-(?=\d+\.\d+\.)", name, maxsplit=1)) in licenses for name in linked)
 
 
+def test_the_bill_of_materials_has_a_graph_that_reaches_every_component():
+    document = json.loads(artifact("*.cdx.json").read_text())
+    graph = {it["ref"]: set(it["dependsOn"]) for it in document["dependencies"]}
+    program, refs = (
+        document["metadata"]["component"]["bom-ref"],
+        {it["name"]: it["bom-ref"] for it in document["components"]},
+    )
+    assert refs["rustls-webpki"] in graph[refs["rustls"]] - graph[program] and refs["rustls"] in graph[program]
+    reached, waiting = set(), {program}
+    while waiting:
+        reached |= waiting
+        waiting = {it for ref in waiting for it in graph.get(ref, ())} - reached
+    assert reached == {program, *(it["bom-ref"] for it in document["components"])}
+
+
+def test_the_bill_of_materials_is_reproducible_and_another_build_has_another_serial_number(site):
+    text = artifact("*.cdx.json").read_text()
+    seconds = int(datetime.datetime.fromisoformat(json.loads(text)["metadata"]["timestamp"]).timestamp())
+    built = []
+    for epoch in seconds, seconds + 1:
+        command = [sys.executable, ROOT / "deploy/package/build.py", "--bin", CONCLAVE, "--allow-debug", "--only=sbom"]
+        site.execute(*command, "--out", epoch, env=os.environ | {"SOURCE_DATE_EPOCH": str(epoch)})
+        built += [it.read_text() for it in site.directory.glob(f"{epoch}/*.cdx.json")]
+    assert built[0] == text and json.loads(built[1])["serialNumber"] != json.loads(text)["serialNumber"]
+
+
 def test_the_image_runs_a_node_with_a_read_only_root_and_no_capabilities(site):
     bundle, etc, volume = (site.directory / name for name in ("image", "etc", "volume"))
     container.unpack(artifact("*.oci.tar"), bundle)
     assert [it.name for it in (bundle / "rootfs").glob("**/bin/*")] == ["conclave"]
+    # A scanner finds the versions of the libraries, and the distribution.
+    query = ["dpkg-query", "--show", "--showformat=${Package} ${Version}\n"]
+    listed = site.execute(*query, f"--admindir={bundle}/rootfs/var/lib/dpkg").stdout.splitlines()
+    assert set(listed) == set(site.execute(*query, "libc6", "libgcc-s1", "ca-certificates").stdout.splitlines())
+    assert "ID=debian" in read(bundle / "rootfs/etc/os-release")
     site.configure()
     shutil.copytree(site.directory / "pki", etc / "pki", ignore=shutil.ignore_patterns("ca.key"))
     text = read(site.directory / "1.toml").replace(f"{site.directory}/data-1", "/var/lib/conclave/data")
