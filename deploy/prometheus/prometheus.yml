@@ -5,7 +5,7 @@ scrape_configs:
   - job_name: conclave        # the alerts look for this name
     scheme: https
     tls_config:
-      ca_file: conclave/hosts.pem
+      ca_file: conclave/ca.pem
       cert_file: conclave/prometheus.pem
       key_file: conclave/prometheus.key
     static_configs:

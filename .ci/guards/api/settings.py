@@ -51,6 +51,7 @@ SAMPLES = {
     "console.sso_client_secret_file": ['"secret"'],
     "console.sso_issuer": ['"sso"'],
     "console.sso_scopes": ['"email groups"'],
+    "metrics.listen": ['"0.0.0.0:7403"'],
     "notice.allow": ['["10.0.0.0/8", "hooks.example.org"]'],
     "notice.smtp.password_file": ['"password"'],
     "notice.smtp.user": ['"conclave"'],

@@ -24,6 +24,13 @@ pub enum OfflineTask {
         /// Path of the backup file.
         file: PathBuf,
     },
+    /// Write the revocation ledger of the state in a backup that was just saved and verified.
+    WriteLedger {
+        /// Path of the backup file.
+        file: PathBuf,
+        /// Where to write the ledger.
+        out: std::fs::File,
+    },
     /// Restore a backup into a data directory from which a new cluster starts.
     Restore {
         /// Path of the backup file.

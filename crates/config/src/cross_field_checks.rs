@@ -123,11 +123,12 @@ fn clock_rate(config: &Config) -> Option<ConfigError> {
 }
 
 fn listeners(config: &Config) -> Vec<ConfigError> {
-    let all = [
+    let mut all = vec![
         ("api.listen", &config.api.listen),
         ("peer.listen", &config.peer.listen),
         ("local.listen", &config.local.listen),
     ];
+    all.extend(config.metrics.listen.iter().map(|address| ("metrics.listen", address)));
     let mut errors = Vec::new();
     for (at, (field, address)) in all.iter().enumerate() {
         if let Some((other, _)) = all[..at].iter().find(|(_, taken)| taken == address) {

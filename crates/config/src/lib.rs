@@ -48,6 +48,8 @@ settings! {
         pub peer: PeerListenerConfig,
         /// The loopback listener for health probes and metrics.
         pub local: HealthListenerConfig,
+        /// The listener for Prometheus on another host.
+        pub metrics: MetricsListenerConfig,
         /// The node's TLS certificate, private key and trusted CA.
         pub tls: TlsFilesConfig,
         /// Web console settings.
@@ -155,6 +157,14 @@ settings! {
         pub listen: String = "127.0.0.1:7402".to_owned() => Loopback,
     }
 
+    /// The `[metrics]` configuration section: the listener for Prometheus on another host.
+    pub struct MetricsListenerConfig {
+        /// Where `/metrics` is served over TLS, `IP:PORT`. Default: none, which leaves only `local.listen`.
+        pub listen: Option<String> = None => Listen,
+        /// Whether a client needs a principal's or an operator's certificate. Default: true.
+        pub require_client_cert: bool = true => Flag,
+    }
+
     /// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
     pub struct TlsFilesConfig {
         /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
@@ -164,6 +174,8 @@ settings! {
         pub key: PathBuf => Path,
         /// The cluster's CA certificate in PEM, which is the only trust root for both clients and peers. Required.
         pub ca: PathBuf => Path,
+        /// Whether the node reloads the three files within seconds after one of them has changed. Default: false.
+        pub reload_on_change: bool = false => Flag,
     }
 
     /// The `[console]` configuration section: the web console.

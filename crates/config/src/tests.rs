@@ -46,6 +46,8 @@ fn defaults_are_those_of_the_documentation() {
     assert_eq!(config.api.listen, "0.0.0.0:7400");
     assert_eq!(config.peer.listen, "0.0.0.0:7401");
     assert_eq!(config.local.listen, "127.0.0.1:7402");
+    assert!(config.metrics.listen.is_none() && config.metrics.require_client_cert);
+    assert!(!config.tls.reload_on_change);
     assert_eq!(config.api_advertise(), "kms-1.example.org:7400");
     assert_eq!(config.peer_advertise(), "kms-1.example.org:7401");
     assert_eq!((config.log.format, config.log.level.as_str()), (LogFormat::Json, "info"));

@@ -27,7 +27,7 @@ mod tls;
 pub use auto_unseal::helper as unseal_helper;
 pub use exit_error::ExitError;
 pub use node::{command, data_dir, repair};
-pub use tls::NodeTls;
+pub use tls::{NodeTls, copier as tls_copier};
 
 use process::allocator::ZeroizingAllocator;
 

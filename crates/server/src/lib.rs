@@ -18,7 +18,7 @@ mod restore;
 use conclave_cli::{CliCommand, GlobalArgs};
 use conclave_node::command::{self, ServerArgs};
 use conclave_node::process::logging;
-use conclave_node::{ExitError, unseal_helper};
+use conclave_node::{ExitError, tls_copier, unseal_helper};
 use conclave_version::Build;
 use dev::DevArgs;
 use std::future::Future;
@@ -46,6 +46,9 @@ enum TopLevelCommand {
     /// Use the auto-unseal device on behalf of a node
     #[command(hide = true)]
     UnsealHelper(unseal_helper::HelperArgs),
+    /// Copy a node's certificate, key and CA out of a Kubernetes Secret that has those of all nodes
+    #[command(hide = true)]
+    CopyTls(tls_copier::CopyTlsArgs),
     #[command(flatten)]
     Verb(CliCommand),
 }
@@ -82,6 +85,7 @@ fn run(
             block_on(kms_plugin::run(args, &globals)).and_then(|code| code)
         }
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
+        TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
             verb,
             globals,

@@ -1,7 +1,7 @@
 //! Dispatches the commands that need no running cluster.
 
 use crate::audit::verify;
-use crate::restore::{inspect, recover, restore, survey, verify};
+use crate::restore::{inspect, recover, restore, survey, verify, write_ledger};
 use conclave_cli::offline::{OfflineResult, OfflineTask};
 use conclave_client::{Error, Reason};
 use conclave_crypto::seal::commitment::sign;
@@ -16,6 +16,7 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
         match work {
             OfflineTask::Inspect { file } => inspect(&file),
             OfflineTask::Verify { file } => verify(&file),
+            OfflineTask::WriteLedger { file, out } => write_ledger(&file, out),
             OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
                 restore(&file, &data_dir, &ledgers, accepted_s).await
             }

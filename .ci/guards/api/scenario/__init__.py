@@ -27,6 +27,7 @@ AREAS = ("exit-codes", "http", "json", "metrics")
 NOT_EXERCISED = {
     "conclave dev": "prints no JSON",
     "conclave kms-plugin": "prints no JSON",
+    "conclave copy-tls": "only the Helm chart runs it",
     "conclave server": "prints no JSON",
     "conclave unseal-helper": "only a node runs it",
 }

@@ -64,6 +64,7 @@ def backups(s: Session) -> None:
     """Saves a backup and schedules more."""
     s.ok(f"operator snapshot save --out backup {OPERATOR}")
     s.ok("operator snapshot verify backup")
+    s.ok("operator snapshot copy backup --out copied-backup")
     s.ok(f"operator snapshot schedule --every 6h --keep 2 --to {{to}} {OPERATOR}", to=s.work / "backups")
     s.ok(f"operator snapshot schedule {OPERATOR}")
     s.ok(f"operator snapshot schedule off {OPERATOR}")
@@ -98,6 +99,7 @@ def sealing(s: Session, nodes: list[Node]) -> None:
     s.ok("status --at-index 1")
     # The exit code depends on the machine.
     s.ends(None, f"operator diagnose {OPERATOR}")
+    s.ok(f"operator upcoming --within 400d {OPERATOR}")
     s.ok(f"operator reload {OPERATOR}")
     s.ok(f"operator drill {share(4)}")
     s.ok(f"operator revoke-certificate dev/pki/app.pem --yes {OPERATOR}")

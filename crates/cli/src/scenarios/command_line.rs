@@ -69,6 +69,7 @@ fn help_names_what_exists_and_nothing_else() {
             "snapshot",
             "recover-quorum",
             "diagnose",
+            "upcoming",
             "reload",
             "revoke-certificate",
             "accept-time",
@@ -77,7 +78,10 @@ fn help_names_what_exists_and_nothing_else() {
     );
     let operator = command.find_subcommand("operator").unwrap();
     let snapshot = operator.find_subcommand("snapshot");
-    assert_eq!(names(snapshot.unwrap()), ["save", "inspect", "verify", "schedule", "restore"]);
+    assert_eq!(
+        names(snapshot.unwrap()),
+        ["save", "inspect", "verify", "copy", "schedule", "restore"]
+    );
     let members = operator.find_subcommand("members");
     assert_eq!(names(members.unwrap()), ["list", "add", "promote", "remove", "transfer-leader"]);
     assert_eq!(

@@ -1,4 +1,5 @@
 //! Checks of the host that a node runs on.
 
 pub(crate) mod diagnose;
+pub(crate) mod scrapers;
 pub(crate) mod self_check;

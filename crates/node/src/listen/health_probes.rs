@@ -11,13 +11,10 @@ use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
 use conclave_service::health::readiness::NotReady;
 use conclave_service::node::Services;
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tonic::body::Body;
-
-const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const LIVENESS: &str = "/healthz";
 const READINESS: &str = "/readyz";
@@ -52,18 +49,14 @@ pub async fn serve(
     let router = Router::new()
         .route(LIVENESS, get(async || ALIVE))
         .route(READINESS, get(ready))
-        .route("/metrics", get(metrics))
-        .with_state(services)
+        .with_state(services.clone())
+        .merge(super::metrics::open_router(services))
         .merge(console.unwrap_or_default());
     axum::serve(listener, router).await
 }
 
 async fn ready(State(services): State<Services>) -> impl IntoResponse {
     answer(services.readiness().await)
-}
-
-async fn metrics(State(services): State<Services>) -> impl IntoResponse {
-    ([(CONTENT_TYPE, OPENMETRICS)], services.metrics().await)
 }
 
 fn answer(readiness: Result<(), NotReady>) -> (StatusCode, Json<serde_json::Value>) {

@@ -15,6 +15,7 @@ mod drain;
 pub mod health_probes;
 mod http_handler;
 mod memory_release;
+pub mod metrics;
 mod protocol;
 mod proxies;
 pub(crate) mod proxy_protocol;

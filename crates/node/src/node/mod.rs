@@ -7,6 +7,7 @@ mod front_ends;
 mod join;
 mod preflight;
 mod reload;
+mod removal;
 pub mod repair;
 mod seal_observer;
 
@@ -17,6 +18,7 @@ use crate::backup::BackupWriter;
 use crate::events::{self, NotifierThread};
 use crate::exit_error::ExitError;
 use crate::health::diagnose;
+use crate::health::scrapers::Scrapers;
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::limits::{
     FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
@@ -33,6 +35,7 @@ use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
 use crate::restore::revocation_log::RevocationLogObserver;
 use crate::tls::NodeTls;
+use crate::tls::watch::keep_current as keep_tls_current;
 use crate::{exit, outbound};
 use conclave_config::Config;
 use conclave_core::health::alarms::Alarms;
@@ -56,6 +59,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -101,19 +105,22 @@ fn serve(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     runtime.block_on(live(&files, directory, sockets, build))
 }
 
-/// The node's three listening sockets, bound before the state and log are opened.
+/// The node's listening sockets, bound before the state and log are opened.
 struct ListenerSockets {
     api: TcpListener,
     peer: TcpListener,
     local: TcpListener,
+    metrics: Option<TcpListener>,
 }
 
 impl ListenerSockets {
     fn bind(config: &Config) -> Result<Self, ExitError> {
+        let metrics = config.metrics.listen.as_deref();
         Ok(Self {
             api: listen::bind("api.listen", &config.api.listen)?,
             peer: listen::bind("peer.listen", &config.peer.listen)?,
             local: listen::bind("local.listen", &config.local.listen)?,
+            metrics: metrics.map(|address| listen::bind("metrics.listen", address)).transpose()?,
         })
     }
 }
@@ -136,11 +143,7 @@ async fn live(
     let drain_signal = Arc::new(DrainSignal::new());
     let alarms = Arc::new(Alarms::default());
     let identity = directory.identity.clone();
-    let hardware = HostHardware {
-        config: config.clone(),
-        disk: directory.disk.clone(),
-        rejected_pin: files.rejected_pin.clone(),
-    };
+    let hardware = HostHardware::new(config.clone(), directory.disk.clone());
     let StartedNodeParts { member, services, journals, ledger, _lock } =
         start(files, directory, sockets.peer, &drain_signal, alarms.clone(), build)?;
     let sinks =
@@ -160,6 +163,9 @@ async fn live(
     });
     let trusted_proxies = config.api.trusted_proxies.clone();
     let api = Listener { socket: api, tls: api_tls, trusted_proxies, handlers: handlers.collect() };
+    let scrapers = Arc::new(Scrapers::new(alarms.clone()));
+    let metrics =
+        metrics_listener(files, sockets.metrics, &services, &scrapers, api.handlers.len())?;
     let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
     let console_here =
         refusals.map(routes).map(|routes| front_ends::loopback_console(routes, sso.clone()));
@@ -179,10 +185,17 @@ async fn live(
         hardware: &hardware,
         ledger: &ledger,
     };
-    let check =
-        CertAndDiskMonitor { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
+    let check = CertAndDiskMonitor {
+        alarms: alarms.clone(),
+        tls,
+        data_dir,
+        member: member.node().clone(),
+        uses: journals.files.uses.clone(),
+        has_sink: !config.audit.sinks.is_empty(),
+    };
     let failed = tokio::select! {
         () = api.accept(&workers) => None,
+        Some(()) = OptionFuture::from(metrics.as_ref().map(|it| it.accept(&workers))) => None,
         served = health_probes::serve(local, services.clone(), console_here) => served.err(),
         () = services.keep_rotating() => None,
         () = services.run_alarm_monitor() => None,
@@ -195,16 +208,19 @@ async fn live(
         () = writer.keep_writing(&services) => None,
         () = services.keep_erasing(&other_files, &alarms) => None,
         () = join::keep_finding_members(config, member.node()) => None,
+        () = removal::watch(member.node(), &services, &hardware) => None,
         () = repair::clean_up(data_dir, member.node()) => None,
         () = check.keep_checking() => None,
         () = check.monitor_disk_headroom() => None,
-        () = files.keep_reloading(&check, &mut hangup) => None,
+        () = files.keep_reloading(&check, &services, &mut hangup) => None,
+        () = scrapers.keep_forgetting() => None,
+        () = keep_tls_current(config, tls, || check.certificate()) => None,
         () = stop.asked() => None,
     };
     tracing::info!("stopping");
     notify(NotifyState::Stopping);
     drop((watchdog, notifier));
-    drop(api);
+    drop((api, metrics));
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
         () = stop.asked() => tracing::warn!("second stop signal: aborting in-flight requests"),
@@ -237,6 +253,21 @@ async fn live(
             "check the disk, then start the node again",
         )),
     }
+}
+
+/// Returns the listener on the socket of `metrics.listen`, if that is set.
+fn metrics_listener(
+    files: &ReloadableConfig,
+    socket: Option<TcpListener>,
+    services: &Services,
+    scrapers: &Arc<Scrapers>,
+    workers: usize,
+) -> Result<Option<Listener>, ExitError> {
+    let Some(socket) = socket else { return Ok(None) };
+    let socket = tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?;
+    let scrapers = files.config.metrics.require_client_cert.then(|| scrapers.clone());
+    let tls = files.tls.metrics()?;
+    Ok(Some(listen::metrics::listener(socket, tls, services.clone(), scrapers, workers)))
 }
 
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
@@ -444,6 +475,7 @@ fn ready(config: &Config, build: Build) {
         api = config.api.listen,
         peer = config.peer.listen,
         local = config.local.listen,
+        metrics = config.metrics.listen.as_deref(),
         version = build.node_version(),
         entropy = self_test::entropy_source(),
         "ready"

@@ -6,10 +6,12 @@
 mod cert_resolver;
 mod check;
 mod client_tls;
+pub mod copier;
 pub mod expiry;
 pub mod files;
 pub mod san;
 mod verifiers;
+pub mod watch;
 
 use rustls::server::danger::ClientCertVerifier;
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
-use crate::limits::CERTIFICATE_WARNING;
+use conclave_formats::values::warning_period::warning_start_ms;
 use cert_resolver::NodeCertResolver;
 pub use client_tls::ClientTls;
 use conclave_config::{Config, ConfigErrors};
@@ -34,6 +36,8 @@ use verifiers::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, Reload
 
 /// The ALPN protocols of the client API: HTTP/2 and HTTP/1.1.
 const ALPN_API: [&[u8]; 2] = [b"h2", b"http/1.1"];
+/// The ALPN protocol of the metrics port. With HTTP/1.1, a refusal can close the connection.
+const ALPN_METRICS: [&[u8]; 1] = [b"http/1.1"];
 /// The ALPN protocol for peer connections: HTTP/2 only.
 const ALPN_PEER: [&[u8]; 1] = [b"h2"];
 
@@ -114,7 +118,7 @@ impl NodeTls {
                     "replace the CA: see docs/operations/certificates.md",
                 ));
             }
-            if *ends_s <= now_s + CERTIFICATE_WARNING.as_secs() {
+            if warning_start_ms(None, ends_s.saturating_mul(1_000)) / 1_000 <= now_s {
                 tracing::warn!("{link} will expire at {ends}");
             }
         }
@@ -127,6 +131,15 @@ impl NodeTls {
     /// Fails if rustls rejects the configuration.
     pub fn api(&self) -> Result<Arc<ClientTls>, ConfigErrors> {
         ClientTls::new(self.verifier(false), |it| self.server(it, &ALPN_API)).map(Arc::new)
+    }
+
+    /// Builds the TLS configuration of the metrics listener. The handler checks the client's certificate, so that a
+    /// refusal can give its reason.
+    ///
+    /// # Errors
+    /// As for [`NodeTls::api`].
+    pub fn metrics(&self) -> Result<Arc<ClientTls>, ConfigErrors> {
+        ClientTls::new(self.verifier(false), |it| self.server(it, &ALPN_METRICS)).map(Arc::new)
     }
 
     /// Builds the mutual TLS server and client configurations for peer connections.

@@ -1,11 +1,13 @@
 //! Offline implementation of `conclave operator snapshot` and `recover-quorum`; no running cluster is needed.
 
 mod backup_file;
+mod backup_ledger;
 mod recover_quorum;
 mod summary;
 
 use backup_file::{BackupIncrementReader, CONTENTS_DIFFER, OpenedBackup};
 pub(crate) use backup_file::{inspect, verify};
+pub(crate) use backup_ledger::write_ledger;
 use conclave_formats::values::counted;
 use conclave_node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use conclave_node::repair;

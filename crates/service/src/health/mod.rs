@@ -2,14 +2,16 @@
 
 mod alarm_monitor;
 pub(crate) mod backup_alarm;
+pub mod deadlines;
 pub mod diagnose;
 pub mod member_reports;
 mod metrics_export;
 pub mod readiness;
+mod scrape_access;
 pub mod status;
 
 use crate::audit::journal_writer::DataPlaneLogWriter;
-use crate::erasure::overdue;
+use crate::erasure::overdue::OverdueMonitor;
 use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
 use crate::request::node_context::NodeContext;
@@ -18,9 +20,10 @@ use alarm_monitor::{AlarmConditions, AlarmMonitor};
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
 use conclave_core::audit::journal::DataPlaneLog;
 use conclave_core::health::alarms::{Alarm, AlarmKind};
-use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
+use conclave_core::limits::HOUR_MS;
 use conclave_core::restore::deletion_hold::HeldDeletionCounts;
 use conclave_core::state::State;
+use deadlines::CalendarCache;
 use member_reports::{MemberReports, is_sealed};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -43,12 +46,14 @@ pub struct ClusterHealth {
     pub ctx: Arc<NodeContext>,
     pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) alarm_monitor: AlarmMonitor,
+    erasures: OverdueMonitor,
     /// The monotonic time at which the members were last polled, and their reports.
     pub last_reports: tokio::sync::Mutex<Option<(u64, MemberReports)>>,
     /// The data-plane audit logs of all runtimes that serve clients.
     journals: Mutex<Vec<Arc<dyn DataPlaneLog>>>,
     /// The monotonic time of the last approval policy check, and whether any policy had too few approvers.
     policies_checked: Mutex<Option<(u64, bool)>>,
+    pub(crate) calendar: Mutex<CalendarCache>,
 }
 
 impl ClusterHealth {
@@ -57,9 +62,11 @@ impl ClusterHealth {
             ctx,
             key_use,
             alarm_monitor: AlarmMonitor::default(),
+            erasures: OverdueMonitor::default(),
             last_reports: tokio::sync::Mutex::default(),
             journals: Mutex::default(),
             policies_checked: Mutex::default(),
+            calendar: Mutex::default(),
         }
     }
 
@@ -78,6 +85,14 @@ impl ClusterHealth {
 
     /// Evaluates all alarms from these member reports, and returns them with their node ids.
     pub(crate) fn look(&self, reports: &MemberReports) -> Vec<(u32, Alarm)> {
+        if self.key_use.seal.is_removed() {
+            // Its former peers refuse it, which is no fault of theirs.
+            let node = self.ctx.config.node_id;
+            let text = format!("node {node} was removed from the cluster and has sealed itself");
+            let next = format!("stop node {node} and destroy its disk");
+            let removed = vec![(AlarmKind::NodeRemoved, text, next)];
+            return self.alarm_monitor.look(&Vec::new(), self.ctx.clock.wall_ms(), removed);
+        }
         self.alarm_monitor.look(reports, self.ctx.clock.wall_ms(), self.of_cluster(reports))
     }
 
@@ -107,10 +122,11 @@ impl ClusterHealth {
         }
         let now_ms = self.ctx.local().now.at_ms;
         found.extend(backup_alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
-        found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
+        found.extend([self.recovery(), self.stuck()].into_iter().flatten());
+        found.extend(self.calendar(reports).alarms(self.ctx.local().now));
         found.extend(self.unconfirmed_restore());
         // A sealed cluster cannot commit receipts.
-        found.extend(overdue::alarm(&self.ctx).filter(|_| !is_sealed(reports)));
+        found.extend(self.erasures.alarm(&self.ctx, reports).filter(|_| !is_sealed(reports)));
         found.extend(self.unsatisfiable_policy());
         found
     }
@@ -140,21 +156,6 @@ impl ClusterHealth {
         let next = "restore the keys and reopen the instances that are still needed; then have an \
              Administrator confirm the restore: `ConfirmRestore`";
         Some((AlarmKind::RestoreUnconfirmed, text, next.to_owned()))
-    }
-
-    /// Returns an alarm if possession of some share has not been proven for 180 days.
-    fn unproven(&self) -> Option<(AlarmKind, String, String)> {
-        let since_ms = self.ctx.clock.wall_ms().saturating_sub(PROVEN_WITHIN_MS);
-        let unproven = self.ctx.view.load().seal()?.unproven_since(since_ms);
-        let indexes: Vec<String> = unproven.iter().map(u8::to_string).collect();
-        let (which, has) = match &indexes[..] {
-            [] => return None,
-            [one] => (format!("share {one}"), "has"),
-            all => (format!("shares {}", all.join(", ")), "have"),
-        };
-        let text = format!("{which} {has} not been verified for 180 days and may be lost");
-        let next = "have each custodian verify their share: `Drill`";
-        Some((AlarmKind::ShareUnproven, text, next.to_owned()))
     }
 
     fn recovery(&self) -> Option<(AlarmKind, String, String)> {

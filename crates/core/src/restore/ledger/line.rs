@@ -8,7 +8,7 @@ use crate::state::record_store::Table;
 use uuid::Uuid;
 
 /// The start of the first line in every format version.
-pub(super) const HEADING_START: &str = "conclave-ledger-";
+pub const HEADING_START: &str = "conclave-ledger-";
 
 /// Identifies the state that a ledger describes at the end of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

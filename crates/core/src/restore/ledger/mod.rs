@@ -10,7 +10,7 @@ pub(super) mod v1;
 mod writer;
 
 pub use erase::without_removed_registrations;
-pub use line::LedgerPosition;
+pub use line::{HEADING_START, LedgerPosition};
 pub use writer::{ExistingLedgerAction, LedgerBatch, LedgerWriter};
 
 use super::ledger_fact::LedgerFact;

@@ -45,24 +45,41 @@ impl LedgerWriter {
         cluster: Uuid,
         mut write: impl FnMut(&str) -> Result<(), E>,
     ) -> Result<Self, E> {
-        write(&(line::heading(cluster) + "\n"))?;
+        write(&Self::heading(cluster))?;
         for table in Table::ALL {
-            let Some(derive) = ledger_fact::of_table(table) else { continue };
+            if ledger_fact::of_table(table).is_none() {
+                continue;
+            }
             let mut page = records.range(table, Bound::Unbounded, Bound::Unbounded, PAGE);
             while let Some((last, _)) = page.last() {
                 let mut text = String::new();
                 for (key, value) in &page {
-                    if let Some(fact) = derive(key, value) {
-                        fact_line(table, key, Some(&fact)).append_to(&mut text);
-                    }
+                    Self::append_record(&mut text, table, key, value);
                 }
                 write(&text)?;
                 page = records.range(table, Bound::Excluded(last), Bound::Unbounded, PAGE);
             }
         }
-        let mut writer = Self::resume(LedgerPosition::of(&State(records), index));
+        let mut writer = Self::at(records, index);
         write(&writer.mark(0))?;
         Ok(writer)
+    }
+
+    /// Returns the first line of a new ledger. The lines of all records follow in any order, and then a [mark](Self::mark).
+    pub fn heading(cluster: Uuid) -> String {
+        line::heading(cluster) + "\n"
+    }
+
+    /// Appends the line that a new ledger has for a record, if it has one.
+    pub fn append_record(text: &mut String, table: Table, key: &[u8], value: &[u8]) {
+        if let Some(fact) = ledger_fact::of_table(table).and_then(|derive| derive(key, value)) {
+            fact_line(table, key, Some(&fact)).append_to(text);
+        }
+    }
+
+    /// Continues a ledger that has the lines of the state at `index`. Reads only [`Table::Meta`].
+    pub fn at(records: &dyn RecordsRead, index: u64) -> Self {
+        Self::resume(LedgerPosition::of(&State(records), index))
     }
 
     /// Continues a ledger that ends at `position`.

@@ -1,0 +1,67 @@
+//! `conclave operator snapshot copy`. It copies only backups and ledgers, so that it cannot print a node's private keys.
+
+use std::io::{self, Read};
+use std::path::PathBuf;
+
+use super::newest::backup_at;
+use super::save::backup_output;
+use crate::error::CliError;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::OverwritePolicy;
+use crate::io::value_formats::counted;
+use crate::offline::{OfflineRunner, OfflineTask};
+use clap::Args;
+use conclave_client::{Error, Reason};
+use conclave_core::backup::MAGIC;
+use conclave_core::restore::ledger::HEADING_START;
+use serde_json::json;
+
+/// Arguments of `operator snapshot copy`.
+#[derive(Debug, Args)]
+pub struct CopyArgs {
+    /// Backup file, revocation ledger, a directory of scheduled backups for its newest file, or `-` for stdin
+    file: PathBuf,
+    /// Where to write the copy (mode 0600), or `-` for stdout. A backup is verified if it goes to a file
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
+    let path = backup_at(args.file)?;
+    let out = backup_output(&args.out)?;
+    let target = out.handle()?;
+    let mut input = conclave_formats::text::open(&path)
+        .map_err(|error| CliError::file(&path, "read", &error))?;
+    // On a thread, so that Ctrl-C works while stdin is silent.
+    let copied = tokio::task::spawn_blocking(move || copy(&mut input, target));
+    let copied = copied.await.map_err(io::Error::other).flatten();
+    let copied = copied.map_err(|error| CliError::file(&path, "copied", &error))?;
+    let Some((kind, bytes)) = copied else {
+        let problem = format!("{} is neither a backup nor a revocation ledger", path.display());
+        let next = "name a backup, or the file `ledger` of a data directory";
+        return Err(Error::new(Reason::LocalFile, problem, next).into());
+    };
+    if let Some((temporary, _)) = out.paths().filter(|_| kind == BACKUP) {
+        offline(OfflineTask::Verify { file: temporary.to_owned() }).await?;
+    }
+    let file = out.finish(OverwritePolicy::Replace)?.display().to_string();
+    let text = format!("copied the {kind} to {file} ({})", counted(bytes, "byte"));
+    Ok(CommandOutput::new(json!({"copy": {"kind": kind, "file": file, "bytes": bytes}}), text))
+}
+
+const BACKUP: &str = "backup";
+
+/// Returns the kind of file and its length. Writes nothing, and returns `None`, if it has neither kind.
+fn copy(
+    input: &mut dyn Read,
+    mut target: std::fs::File,
+) -> io::Result<Option<(&'static str, u64)>> {
+    let mut start = Vec::new();
+    (&mut *input).take(HEADING_START.len() as u64).read_to_end(&mut start)?;
+    let kind = match &start[..] {
+        start if start.starts_with(MAGIC) => BACKUP,
+        start if start == HEADING_START.as_bytes() => "ledger",
+        _ => return Ok(None),
+    };
+    Ok(Some((kind, io::copy(&mut start.as_slice().chain(input), &mut target)?)))
+}
