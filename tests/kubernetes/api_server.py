@@ -67,6 +67,25 @@ class ApiServer:
         self.spawn("server", self.program, *(f"--{flag}" for flag in flags))
         self.wait(until, lambda: self.send("GET", until)[0] == 200)
 
+    def start_controllers(self):
+        """Starts the controllers that create pods and claims, and that enforce quotas and disruption budgets."""
+        program = self.program.replace("kube-apiserver", "kube-controller-manager")
+        controllers = "statefulset,job,garbagecollector,resourcequota,disruption,pvc-protection"
+        flags = ["kubeconfig=kubeconfig", "leader-elect=false", "secure-port=0", f"controllers={controllers}"]
+        self.spawn("controllers", program, *(f"--{flag}" for flag in flags))
+
+    def define_prometheus_kinds(self):
+        """Defines PodMonitor and PrometheusRule without a schema: no package has the operator's own definitions."""
+        for kind in "PodMonitor", "PrometheusRule":
+            plural, group = f"{kind.lower()}s", "monitoring.coreos.com"
+            schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+            spec = {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}}
+            spec["versions"] = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+            definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
+            status, body = self.send("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+            assert status == 201, body
+            self.wait(kind, lambda path=f"/apis/{group}/v1/{plural}": self.send("GET", path)[0] == 200)
+
     def wait(self, what, look):
         deadline = time.monotonic() + 120
         while not look():

@@ -1,3 +1,9 @@
+# For a parent chart. If false, the chart renders nothing.
+enabled: true
+# The name of the StatefulSet and the start of all other names. Default: the name of the release. This file writes
+# RELEASE for it. It cannot be changed after the installation.
+fullnameOverride: ""
+
 image:
   # Where you have pushed the image that deploy/package/build.py makes, without a tag.
   repository: localhost/conclave
@@ -6,16 +12,20 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The cluster's name, as in its certificates. Default: the name of the release.
+# The cluster's name, as in its certificates. Default: RELEASE.
 clusterName: ""
-# The number of nodes that the cluster starts with. Change it only for a restore.
+# The number of nodes that the cluster starts with. It cannot be changed after the installation.
 initialNodes: 3
-# Nodes that join later, with the IDs that follow. Each reads join-N.token from the Secret RELEASE-join.
+# Nodes that you add later, with the IDs that follow. Each reads join-ID.token from the Secret RELEASE-join.
 addedNodes: 0
+# The node ID of each pod, in the pods' order. With [1, 4, 3], the pod RELEASE-2 runs node 4 in place of the removed
+# node 2. If set, this list replaces initialNodes and addedNodes. Default: pod N runs node N.
+nodeIds: []
 # The operators who may initialize the cluster. Empty allows every operator certificate.
 operators: []
 
-# The Secret with ca.pem, and node-N.pem and node-N.key for each node. Default: RELEASE-tls.
+# The Secret with ca.pem, and node-ID.pem and node-ID.key for each node. Default: RELEASE-tls. Nodes follow its changes
+# without a restart.
 tlsSecret: ""
 # TOML to append to each node's configuration, in sections other than [cluster], [node] and [tls].
 # It starts with a section header, for example: "[seal]\nreadmission = true".
@@ -30,6 +40,7 @@ data:
 # Each node writes backups to a volume of its own. A Job sets the schedule once its Secret exists.
 backups:
   enabled: true
+  # From 1m to 365d.
   every: 6h
   keep: 28
   size: 20Gi
@@ -37,19 +48,82 @@ backups:
   # The Secret with the key `token`: a token of an Operator. Default: RELEASE-operator.
   tokenSecret: ""
 
+# While a restore is enabled, the release has the Job RELEASE-restore instead of nodes.
+restore:
+  enabled: false
+  # The number of the pod whose data volume the Job writes.
+  pod: 1
+  # The backup: "-" to send it with `kubectl attach`, or the path of a file or a directory of scheduled backups.
+  backup: ""
+  # The revocation ledger: "-" to send it with `kubectl attach`, or a path.
+  ledger: ""
+  # For a restore without a ledger: the time that the failed Job has printed. All keys come back Disabled.
+  acceptLedgerAsOf: ""
+  # Instead of restoring a backup, start a new cluster from the data that the pod still has.
+  recoverQuorum: false
+  # Volumes with the files, as in a pod. Each is mounted read-only at /from/NAME.
+  volumes: []
+
+# Every pod serves /metrics over TLS on the port 7403, also while it is sealed.
+metrics:
+  # If false, anyone who reaches the port can read the metrics. Set networkPolicy.metricsFrom then.
+  requireClientCert: true
+  # These two need the Prometheus operator. Their labels must match the selectors of your Prometheus.
+  podMonitor:
+    enabled: false
+    labels: {}
+    # Default: that of Prometheus.
+    interval: ""
+    # A Secret of the type kubernetes.io/tls with Prometheus' client certificate. Default: RELEASE-prometheus.
+    clientCertSecret: ""
+    # A host name that all node certificates have. Default: RELEASE.NAMESPACE.svc.
+    serverName: ""
+  # The alerts cover all clusters that one Prometheus watches, so enable them in one release only.
+  prometheusRule:
+    enabled: false
+    labels: {}
+
 service:
   type: ClusterIP
   annotations: {}
 
+# Admits only nodes to the peer port. Outgoing connections are not restricted.
+networkPolicy:
+  enabled: false
+  # Who else may reach the API port, as in the `from` of a NetworkPolicy. Default: anyone.
+  apiFrom: []
+  # Who may reach the metrics port. Default: anyone.
+  metricsFrom: []
+
+# No pod gets the account's token.
+serviceAccount:
+  create: false
+  # Default: RELEASE if the chart creates the account, otherwise the namespace's default account.
+  name: ""
+  annotations: {}
+# The user and group of all containers and volumes. "auto" leaves them to a platform that assigns them, such as OpenShift.
+runAsUser: 65532
+
 # "required" never puts two nodes on one machine. "preferred" is for trials on fewer machines than nodes.
 antiAffinity: required
-# A node that is killed for its memory use comes back sealed, so no limit is set.
+# For a node and for the restore. A node that is killed for its memory use comes back sealed, so no limit is set.
 resources:
   requests:
     cpu: 250m
     memory: 512Mi
-podAnnotations: {}
+# For the containers that copy files or set the backup schedule. Default: requests of 10m CPU and 32Mi of memory.
+helperResources: {}
+
+# For all pods.
+podLabels: {}
 nodeSelector: {}
 tolerations: []
+# For the nodes' pods.
+podAnnotations: {}
 topologySpreadConstraints: []
 priorityClassName: ""
+extraVolumes: []
+extraContainers: []
+# For the node's container, for example [{name: HTTPS_PROXY, value: "http://proxy:3128"}].
+extraEnv: []
+extraVolumeMounts: []

@@ -1,8 +1,9 @@
+{{- if include "conclave.enabled" . }}
 # Gives each node its name. A sealed node is not ready, but its peers and the custodians must reach it.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ include "conclave.name" . }}-nodes
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -16,7 +17,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ include "conclave.name" . | quote }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
@@ -24,3 +25,4 @@ spec:
   selector: {{- include "conclave.selector" . | nindent 4 }}
   ports:
     - {name: api, port: 7400}
+{{- end }}

@@ -1,12 +1,48 @@
+{{/* The variables of the containers that read the node's configuration. */}}
+{{- define "conclave.env" -}}
+- name: POD_INDEX
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+{{- $host := include "conclave.host" (list . "$(POD_INDEX)") }}
+- {name: CONCLAVE__API__ADVERTISE, value: "{{ $host }}:7400"}
+- {name: CONCLAVE__PEER__ADVERTISE, value: "{{ $host }}:7401"}
+- {name: CONCLAVE__METRICS__LISTEN, value: "0.0.0.0:7403"}
+- {name: CONCLAVE__METRICS__REQUIRE_CLIENT_CERT, value: {{ include "conclave.metricsRequireClientCert" . | quote }}}
+- {name: CONCLAVE__TLS__CERT, value: /etc/conclave/tls/node.pem}
+- {name: CONCLAVE__TLS__KEY, value: /etc/conclave/tls/node.key}
+- {name: CONCLAVE__TLS__CA, value: /etc/conclave/tls/ca.pem}
+- {name: CONCLAVE__TLS__RELOAD_ON_CHANGE, value: "true"}
+{{- range .Values.extraEnv }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/*
+A container that copies the pod's own files out of the Secret. The node's container must not mount the Secret: with all
+keys, one compromised node could act as a majority.
+*/}}
+{{- define "conclave.tlsCopier" -}}
+{{ include "conclave.helperContainer" . }}
+env: {{- include "conclave.env" . | nindent 2 }}
+volumeMounts:
+  - {name: config, mountPath: /etc/conclave/config, readOnly: true}
+  - {name: tls, mountPath: /etc/conclave/secret, readOnly: true}
+  - {name: own-tls, mountPath: /etc/conclave/tls}
+{{- end }}
+
+{{- if and (include "conclave.enabled" .) (not (.Values.restore).enabled) }}
+{{- $name := include "conclave.name" . }}
+{{- $config := "/etc/conclave/config/node-$(POD_INDEX).toml" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name | quote }}
+  name: {{ $name | quote }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
-  replicas: {{ include "conclave.nodes" . }}
-  # A pod's number is its node ID.
+  serviceName: {{ $name }}-nodes
+  replicas: {{ include "conclave.podCount" . }}
+  # A pod's number is its node ID, unless nodeIds gives it another.
   ordinals:
     start: 1
   # No node is ready until all are running and unsealed.
@@ -21,8 +57,8 @@ spec:
     matchLabels: {{- include "conclave.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "conclave.selector" . | nindent 8 }}
-      annotations: {{ toJson .Values.podAnnotations }}
+      labels: {{ include "conclave.podLabels" (list . "node") }}
+      annotations: {{ merge (dict "kubectl.kubernetes.io/default-container" "conclave") (.Values.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "conclave.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
@@ -40,21 +76,19 @@ spec:
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $term }}}]
           {{- end }}
+      initContainers:
+        - name: copy-tls
+          args: [copy-tls, --config, {{ $config }}, --from, /etc/conclave/secret]
+          {{- include "conclave.tlsCopier" . | nindent 10 }}
       containers:
         - name: conclave
           {{- include "conclave.container" . | nindent 10 }}
-          args: [server, --config, /etc/conclave/config/node-$(NODE_ID).toml]
-          env:
-            - name: NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            {{- $host := include "conclave.host" (list . "$(NODE_ID)") }}
-            - {name: CONCLAVE__API__ADVERTISE, value: "{{ $host }}:7400"}
-            - {name: CONCLAVE__PEER__ADVERTISE, value: "{{ $host }}:7401"}
+          args: [server, --config, {{ $config }}]
+          env: {{- include "conclave.env" . | nindent 12 }}
           ports:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}
+            - {name: metrics, containerPort: 7403}
           # Replaying the log can take minutes. Being sealed or without a quorum never causes a restart.
           startupProbe:
             httpGet: {path: /healthz, port: api, scheme: HTTPS}
@@ -78,25 +112,41 @@ spec:
             {{- end }}
             - {name: config, mountPath: /etc/conclave/config, readOnly: true}
             - {name: join, mountPath: /etc/conclave/join, readOnly: true}
-            # A pod gets only its own key. With all of them, one stolen pod could act as a majority.
-            - {name: tls, mountPath: /etc/conclave/ca.pem, subPath: ca.pem, readOnly: true}
-            - {name: tls, mountPath: /etc/conclave/node.pem, subPathExpr: node-$(NODE_ID).pem, readOnly: true}
-            - {name: tls, mountPath: /etc/conclave/node.key, subPathExpr: node-$(NODE_ID).key, readOnly: true}
+            - {name: own-tls, mountPath: /etc/conclave/tls, readOnly: true}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+        - name: watch-tls
+          args: [copy-tls, --config, {{ $config }}, --from, /etc/conclave/secret, --watch]
+          {{- include "conclave.tlsCopier" . | nindent 10 }}
+        {{- range .Values.extraContainers }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         - name: config
           configMap:
-            name: {{ .Release.Name | quote }}
+            name: {{ $name | quote }}
         - name: join
           secret:
-            secretName: {{ .Release.Name }}-join
+            secretName: {{ $name }}-join
             defaultMode: 0440
             optional: true
         - name: tls
           secret:
             secretName: {{ include "conclave.tlsSecret" . }}
             defaultMode: 0440
+        - name: own-tls
+          emptyDir: {medium: Memory, sizeLimit: 8Mi}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
-    {{- include "conclave.claim" (list "data" .Values.data) | nindent 4 }}
+    - metadata:
+        name: data
+      spec: {{- include "conclave.claim" .Values.data | nindent 8 }}
     {{- if .Values.backups.enabled }}
-    {{- include "conclave.claim" (list "backups" .Values.backups) | nindent 4 }}
+    - metadata:
+        name: backups
+      spec: {{- include "conclave.claim" .Values.backups | nindent 8 }}
     {{- end }}
+{{- end }}

@@ -1,0 +1,87 @@
+"""What the Helm chart renders and refuses without a cluster. `.ci/run kubernetes` runs it."""
+
+import json
+import tomllib
+from pathlib import Path
+
+import pytest
+import yaml
+
+ROOT = Path(__file__).parents[2]
+CHART = ROOT / "deploy/helm/conclave"
+
+
+@pytest.fixture
+def helm(site):
+    def template(values, name="conclave", chart=CHART, **options):
+        options |= {"input": json.dumps(values), "env": site.environment | {"HOME": str(site.directory)}}
+        return site.execute("helm", "template", name, chart, "-n", "kms", "-f", "-", **options)
+
+    return template
+
+
+def by_kind(rendered):
+    return {it["kind"]: it for it in yaml.safe_load_all(rendered.stdout) if it}
+
+
+def test_the_source_and_the_archive_have_the_shipped_alerts(helm):
+    shipped = yaml.safe_load((ROOT / "deploy/prometheus/conclave.rules.yml").read_text())
+    [archive] = (ROOT / "target/dist").glob("*.tgz")
+    for chart in CHART, archive:
+        rendered = helm({"metrics": {"prometheusRule": {"enabled": True}}}, chart=chart)
+        assert by_kind(rendered)["PrometheusRule"]["spec"] == shipped
+
+
+def test_no_node_can_start_a_cluster_without_the_others(helm):
+    for values, ids in [
+        ({"initialNodes": 1, "addedNodes": 2}, [1, 2, 3]),
+        ({"nodeIds": [4_000_000_000, 2, 3]}, [4_000_000_000, 2, 3]),
+        ({"initialNodes": 9, "addedNodes": 1}, list(range(1, 11))),
+    ]:
+        files = by_kind(helm(values))["ConfigMap"]["data"]
+        for pod, node in enumerate(ids, 1):
+            config = tomllib.loads(files[f"node-{pod}.toml"])
+            assert config["node"]["id"] == node
+            listed = [it["id"] for it in config["cluster"].get("initial_members", [])]
+            assert (listed, "join" in config["cluster"]) == ((ids[:9], False) if pod <= 9 else ([], True))
+
+
+def test_the_ordinary_values_reach_the_pods(helm):
+    proxy, volume = {"name": "HTTPS_PROXY", "value": "http://proxy:3128"}, {"name": "siem", "emptyDir": {}}
+    mount, sidecar = {"name": "siem", "mountPath": "/siem"}, {"name": "agent", "image": "agent"}
+    values = {"extraEnv": [proxy], "extraVolumes": [volume], "extraVolumeMounts": [mount], "extraContainers": [sidecar]}
+    values["podLabels"] = {"team": "security", "app.kubernetes.io/component": "other"}
+    values |= {"serviceAccount": {"create": True}, "runAsUser": "auto", "fullnameOverride": "kms"}
+    values["metrics"] = {"requireClientCert": False, "podMonitor": {"enabled": True}}
+    found = by_kind(helm(values))
+    for kind, component in ("StatefulSet", "node"), ("Job", "backup-schedule"):
+        labels, spec = (template := found[kind]["spec"]["template"])["metadata"]["labels"], template["spec"]
+        assert (labels["team"], labels["app.kubernetes.io/component"]) == ("security", component)
+        assert spec["serviceAccountName"] == found["ServiceAccount"]["metadata"]["name"] == "kms"
+        assert not {"runAsUser", "runAsGroup", "fsGroup"} & spec["securityContext"].keys()
+    spec = found["StatefulSet"]["spec"]["template"]["spec"]
+    node = spec["containers"][0]
+    assert proxy in node["env"] and mount in node["volumeMounts"]
+    assert volume in spec["volumes"] and sidecar in spec["containers"]
+    assert {"name": "CONCLAVE__METRICS__REQUIRE_CLIENT_CERT", "value": "false"} in node["env"]
+    assert found["PodMonitor"]["spec"]["podMetricsEndpoints"][0]["tlsConfig"].keys() == {"ca", "serverName"}
+    assert by_kind(helm(values | {"enabled": False})) == {}
+
+
+def test_values_that_cannot_work_are_refused(helm):
+    for values, message in [
+        *(({"backups": {"every": it}}, "every") for it in ("banana", "6", "0s", "-6h", "1y", "59s", "366d")),
+        ({"nodeIds": [1, 2, 2]}, "nodeIds"),
+        ({"runAsUser": 0}, "runAsUser"),
+        ({"extraConfig": '[seal]\n[tls]\nca = "a"'}, "the section [tls]"),
+        ({"restore": {"enabled": True}}, "set either restore.backup"),
+        ({"restore": {"enabled": True, "backup": "-", "pod": 4}}, "choose a pod from 1 to 3"),
+    ]:
+        refused = helm(values, check=False)
+        assert refused.returncode != 0 and message in refused.stderr, values
+    assert "more than 52" in helm({}, name="k" * 53, check=False).stderr
+
+
+def test_every_spelling_of_an_interval_stays_valid(helm):
+    for every in "1m", "365d", "1h30m", "1.5h", "1 hour and 30 minutes", "1 day, 12 hours", "01:30:00", "PT6H", "P1D":
+        assert f"--every={every}" in helm({"backups": {"every": every}}).stdout
