@@ -1,4 +1,5 @@
-//! The bounds on role bindings, and the removal of orphaned ones: bindings on an object that no longer exists.
+//! The bounds on role bindings, and the removal of expired and orphaned ones. An orphan is a binding on an object that no
+//! longer exists.
 
 use super::grant::{Grant, Scope, Subject};
 use super::model::BindingRecord;
@@ -93,7 +94,24 @@ pub(crate) fn remove_orphans(step: &mut ApplyContext) -> u32 {
     u32::try_from(limits::BINDINGS_PER_TICK - left).unwrap_or(u32::MAX)
 }
 
-/// Builds the index when the cluster reaches [`feature_levels::TENANT_BOUNDS`], and removes the orphans that older releases
+/// Removes a bounded number of bindings that expired long ago, and returns how many. They would count towards the bounds
+/// for ever.
+pub(crate) fn remove_expired(step: &mut ApplyContext) -> u32 {
+    let expired = step.read().long_expired_grants(step.time.unscaled_ms, limits::BINDINGS_PER_TICK);
+    expired.iter().for_each(|grant| step.state.delete_binding(grant));
+    u32::try_from(expired.len()).unwrap_or(u32::MAX)
+}
+
+/// Builds the index by expiry when the cluster has reached [`feature_levels::BINDING_EXPIRIES`].
+pub(crate) fn build_expiry_index(step: &mut ApplyContext) {
+    // Writes of bindings read the stored level, and a restore continues with them in the same step.
+    step.state.put_machine(step.machine);
+    for binding in step.read().bindings(usize::MAX) {
+        step.state.index_expiry(&binding);
+    }
+}
+
+/// Builds the index by scope when the cluster reaches [`feature_levels::TENANT_BOUNDS`], and removes the orphans that older releases
 /// kept. An instance that is above its bound keeps all other bindings.
 pub(crate) fn build_index(step: &mut ApplyContext) {
     for BindingRecord { grant, .. } in step.read().bindings(usize::MAX) {

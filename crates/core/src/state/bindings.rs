@@ -1,6 +1,7 @@
-//! Role bindings, and their index by scope.
+//! Role bindings, and their indexes by scope and by expiry.
 //!
-//! The index exists from [`feature_levels::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
+//! The index by scope exists from [`feature_levels::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster. The
+//! index by expiry exists from [`feature_levels::BINDING_EXPIRIES`] on.
 
 use super::record_store::Table;
 use super::table_keys::{binding_key, prefix_end, subject_prefix};
@@ -8,8 +9,8 @@ use super::{State, StateMut};
 use crate::access::grant::{Grant, Scope, Subject};
 use crate::access::model::BindingRecord;
 use crate::codec::Encodable;
-use crate::feature_levels;
 use crate::ids::InstanceId;
+use crate::{feature_levels, limits};
 use minicbor::{Decode, Encode};
 use std::ops::Bound;
 use uuid::Uuid;
@@ -74,13 +75,28 @@ impl State<'_> {
         let entries: Vec<ScopeBindingEntry> = self.page(Table::ScopeBindings, from, to, limit);
         entries.into_iter().map(|entry| entry.grant).collect()
     }
+
+    /// At most `limit` grants whose bindings expired [`limits::EXPIRED_BINDING_MS`] or more before `now_ms`.
+    pub(crate) fn long_expired_grants(&self, now_ms: u64, limit: usize) -> Vec<Grant> {
+        let end = now_ms.saturating_sub(limits::EXPIRED_BINDING_MS - 1).to_be_bytes();
+        let found =
+            self.0.range(Table::BindingExpiries, Bound::Unbounded, Bound::Excluded(&end), limit);
+        let binding =
+            |key: &[u8]| self.read::<BindingRecord>(Table::Bindings, key.get(end.len()..)?);
+        found.iter().filter_map(|(key, _)| Some(binding(key)?.grant)).collect()
+    }
 }
 
 impl StateMut<'_> {
     /// Writes a role binding.
     pub fn put_binding(&mut self, binding: &BindingRecord) {
+        let level = self.read().machine().feature_level();
+        if level >= feature_levels::BINDING_EXPIRIES {
+            self.unindex_expiry(&binding.grant);
+            self.index_expiry(binding);
+        }
         self.put(Table::Bindings, &binding_key(&binding.grant), binding);
-        if self.read().machine().feature_level() >= feature_levels::TENANT_BOUNDS
+        if level >= feature_levels::TENANT_BOUNDS
             && let Some(instance) = self.read().instance_containing(binding.grant.scope)
         {
             self.index_binding(instance, &binding.grant);
@@ -89,6 +105,7 @@ impl StateMut<'_> {
 
     /// Removes a role binding.
     pub fn delete_binding(&mut self, grant: &Grant) {
+        self.unindex_expiry(grant);
         self.0.delete(Table::Bindings, &binding_key(grant));
         if let Some((instance, key)) = self.read().binding_counts_in(grant).zip(index_key(grant)) {
             self.0.delete(Table::ScopeBindings, &key);
@@ -99,7 +116,21 @@ impl StateMut<'_> {
         }
     }
 
-    /// Adds a binding to the index, unless it is there already.
+    /// Adds a binding to the index by expiry, if it expires.
+    pub(crate) fn index_expiry(&mut self, binding: &BindingRecord) {
+        if let Some(key) = expiry_key(binding) {
+            self.0.put(Table::BindingExpiries, &key, Vec::new());
+        }
+    }
+
+    fn unindex_expiry(&mut self, grant: &Grant) {
+        let key = self.read().binding(grant).and_then(|stored| expiry_key(&stored));
+        if let Some(key) = key.filter(|key| self.0.get(Table::BindingExpiries, key).is_some()) {
+            self.0.delete(Table::BindingExpiries, &key);
+        }
+    }
+
+    /// Adds a binding to the index by scope, unless it is there already.
     pub(crate) fn index_binding(&mut self, instance: InstanceId, grant: &Grant) {
         let Some(key) = index_key(grant) else { return };
         if self.0.get(Table::ScopeBindings, &key).is_none() {
@@ -112,6 +143,10 @@ impl StateMut<'_> {
             self.put(Table::ScopeBindings, instance.bytes(), &count);
         }
     }
+}
+
+fn expiry_key(binding: &BindingRecord) -> Option<Vec<u8>> {
+    Some([&binding.until_ms?.to_be_bytes()[..], &binding_key(&binding.grant)].concat())
 }
 
 fn index_key(grant: &Grant) -> Option<Vec<u8>> {

@@ -126,6 +126,8 @@ crate::named_enum::named_enum! {
     CredentialUses = 51 => "credential_uses",
     /// Instance id (16 bytes), kind (1), key id and document id (16 bytes each) -> grant or access policy.
     AccessDocuments = 52 => "access_documents",
+    /// Time in ms (u64 big endian), then the key of a role binding -> nothing: when the binding expires.
+    BindingExpiries = 53 => "binding_expiries",
 }
 
 impl Table {

@@ -10,6 +10,7 @@ use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{LimitKind, ObjectKind, Refusal};
 use conclave_core::state::StateMut;
 use conclave_core::state::digest::DigestTrackingRecords;
+use conclave_core::state::record_store::Table;
 use conclave_core::{feature_levels, limits};
 
 /// A cluster with the instance `shop`, whose keys can be purged at once.
@@ -106,6 +107,41 @@ fn orphaned_bindings_are_removed_after_a_day() {
     script.admin().send(create_token("admin", "later", 30 * DAY)).unwrap();
     script.by_token("admin", "later").send(delete_instance("shop")).unwrap();
     assert_eq!(after(&mut script, limits::ORPHANED_BINDING_MS), 0);
+}
+
+#[test]
+fn expired_bindings_are_removed_after_30_days() {
+    let level = feature_levels::BINDING_EXPIRIES;
+    let mut script = cluster_at(level - 1);
+    let end_ms = script.now_ms + DAY;
+    let bind_until = |script: &mut ScriptedCluster, group: &str, until_ms| {
+        script.admin().send(bind(reader(group, shop()), until_ms)).unwrap();
+    };
+    // The removal of this binding waits for the upgrade.
+    let long_ago_ms = script.now_ms - 30 * DAY;
+    bind_until(&mut script, "long-ago", Some(long_ago_ms));
+    for group in ["old", "extended", "permanent", "rebound"] {
+        bind_until(&mut script, group, Some(end_ms));
+    }
+    script.tick();
+    assert_eq!(in_shop(&script), 5);
+    raise(&mut script, level);
+    bind_until(&mut script, "new", Some(end_ms));
+    bind_until(&mut script, "extended", Some(end_ms + DAY));
+    bind_until(&mut script, "permanent", None);
+    script.admin().send(unbind(reader("rebound", shop()))).unwrap();
+    bind_until(&mut script, "rebound", None);
+    for (wait_ms, left) in [(0, 5), (31 * DAY - 1, 5), (1, 3), (DAY, 2), (365 * DAY, 2)] {
+        script.wait_ms(wait_ms);
+        script.tick();
+        assert_eq!(
+            in_shop(&script),
+            left,
+            "{} ms after the expiry",
+            script.now_ms.abs_diff(end_ms)
+        );
+    }
+    assert!(script.machine.dump().iter().all(|(table, _)| *table != Table::BindingExpiries));
 }
 
 #[test]
