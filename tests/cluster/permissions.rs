@@ -253,6 +253,10 @@ rules! { |client, world|
         }).await
     };
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
+    SetVersionLimit => client.set_version_limit(v1::SetVersionLimitRequest {
+        max_versions: 500,
+        ..of_orders!(SetVersionLimitRequest)
+    });
     LockKeyExport => client.lock_key_export(of_key());
     ReplaceKey => async {
         let new = v1::CreateKeyRequest { ring: "till".into(), ..Default::default() };
@@ -461,6 +465,10 @@ rules! { |client, world|
             .expect("the cluster can be unsealed");
         Ok(sealed)
     };
+    VoteAutoUnseal => {
+        let device = Some(v1::UnsealDevice { tpm_pcrs: vec![7], ..Default::default() });
+        client.vote_auto_unseal(v1::VoteAutoUnsealRequest { device, ..Default::default() })
+    };
     DisableAutoUnseal => client.disable_auto_unseal(v1::DisableAutoUnsealRequest::default());
     Status => client.status(None);
     AddMember => client.add_member(v1::AddMemberRequest { node: 1, ..Default::default() });
@@ -508,6 +516,7 @@ rules! { |client, world|
         folder: "/nonexistent".to_owned(),
     });
     Diagnose => client.diagnose();
+    ListDeadlines => client.deadlines(std::time::Duration::from_secs(60));
     Reload => client.reload();
 }
 

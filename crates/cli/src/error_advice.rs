@@ -28,7 +28,8 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 59] = [
+const CLI_EQUIVALENTS: [(&str, &str); 62] = [
+    ("ListDeadlines", "conclave operator upcoming"),
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -65,6 +66,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 59] = [
     ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
+    ("SetVersionLimit", "conclave key policy KEY --max-versions N"),
     ("Status", "conclave status"),
     ("StopRecovery", "conclave operator recover stop"),
     ("SubmitShare", "conclave operator unseal"),
@@ -88,6 +90,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 59] = [
     ("timeout", "--timeout"),
     ("token_file", "--token-file"),
     ("usage_limit", "conclave key policy KEY --max-uses N"),
+    ("allow_failing_nodes", "--allow-failing-nodes"),
 ];
 
 /// Replaces the API names in advice from a node or the SDK with the equivalent commands and options.

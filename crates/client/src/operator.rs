@@ -61,6 +61,12 @@ impl Client {
         /// Only the [common errors](crate#common-errors).
         fn seal(SealRequest) -> SealAnswer = change(Seal);
 
+        /// Has every node try a device, and counts a share's vote to enable auto-unseal with it. Needs no credentials.
+        ///
+        /// # Errors
+        /// As for [`Client::drill`]; `INVALID_ARGUMENT` if the device does not work where it must.
+        fn vote_auto_unseal(VoteAutoUnsealRequest) -> VoteAutoUnsealAnswer = call(VoteAutoUnseal);
+
         /// Disables auto-unseal: every node erases its stored keys, and needs custodians after its next restart.
         ///
         /// # Errors
@@ -190,7 +196,20 @@ impl Client {
         self.call_as::<rpc::Diagnose>(RetryKind::LongRead, v1::DiagnoseRequest {}).await
     }
 
-    /// Makes the responding node reload its certificate and its trusted CAs.
+    /// Lists what will expire or run out `within` this time, soonest first, each with the command that prevents it.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for more than ten years.
+    pub async fn deadlines(
+        &self,
+        within: std::time::Duration,
+    ) -> Result<v1::ListDeadlinesAnswer, Error> {
+        // Zero would select the server's default.
+        let request = v1::ListDeadlinesRequest { within_s: within.as_secs().max(1), limit: 5_000 };
+        self.call::<rpc::ListDeadlines>(request).await
+    }
+
+    /// Makes the responding node reload its certificate and its trusted CAs, and check its auto-unseal device.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` if the new files are unusable; the node then keeps its current ones.

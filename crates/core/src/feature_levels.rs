@@ -127,3 +127,15 @@ pub const CREDENTIALS_AUDITED: u32 = 14;
 
 /// From this level on, a key can have access documents: the grants and the key policy of AWS KMS.
 pub const ACCESS_DOCUMENTS: u32 = 14;
+
+/// From this level on, votes for the auto-unseal device in use are counted, and make the nodes store their keys again.
+pub const REPEATED_DEVICE_VOTES: u32 = 14;
+
+/// From this level on, expired role bindings are removed.
+pub const BINDING_EXPIRIES: u32 = 14;
+
+/// From this level on, deadlines raise events, and the state records the validity of the client certificates in use.
+pub const DEADLINES: u32 = 14;
+
+/// From this level on, each key has a version limit of its own, and a schedule that has stopped at it resumes.
+pub const VERSION_LIMITS: u32 = 14;

@@ -600,6 +600,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetKeyExpiry";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SetVersionLimit`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetVersionLimit;
+impl Rpc for SetVersionLimit {
+type Request = crate::v1::SetVersionLimitRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetVersionLimit";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/TrimKey`.
 #[derive(Clone, Copy, Debug)]
 pub struct TrimKey;
@@ -707,6 +716,7 @@ remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
+set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
@@ -1175,6 +1185,15 @@ type Answer = crate::v1::SealAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/Seal";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Operator/VoteAutoUnseal`.
+#[derive(Clone, Copy, Debug)]
+pub struct VoteAutoUnseal;
+impl Rpc for VoteAutoUnseal {
+type Request = crate::v1::VoteAutoUnsealRequest;
+type Answer = crate::v1::VoteAutoUnsealAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/VoteAutoUnseal";
+const EFFECT: Effect = Effect::Once;
+}
 /// `conclave.v1.Operator/DisableAutoUnseal`.
 #[derive(Clone, Copy, Debug)]
 pub struct DisableAutoUnseal;
@@ -1301,6 +1320,15 @@ type Answer = crate::v1::DiagnoseAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/Diagnose";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Operator/ListDeadlines`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListDeadlines;
+impl Rpc for ListDeadlines {
+type Request = crate::v1::ListDeadlinesRequest;
+type Answer = crate::v1::ListDeadlinesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/ListDeadlines";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Operator/Reload`.
 #[derive(Clone, Copy, Debug)]
 pub struct Reload;
@@ -1323,6 +1351,7 @@ rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer: RotateWrappingK
 end_renewal(EndRenewalRequest) -> CeremonyAnswer: EndRenewal;
 stop_recovery(StopRecoveryRequest) -> CeremonyAnswer: StopRecovery;
 seal(SealRequest) -> SealAnswer: Seal;
+vote_auto_unseal(VoteAutoUnsealRequest) -> VoteAutoUnsealAnswer: VoteAutoUnseal;
 disable_auto_unseal(DisableAutoUnsealRequest) -> DisableAutoUnsealAnswer: DisableAutoUnseal;
 status(StatusRequest) -> StatusAnswer: Status;
 add_member(AddMemberRequest) -> AddMemberAnswer: AddMember;
@@ -1337,6 +1366,7 @@ schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackup
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;
 preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
+list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
@@ -1723,6 +1753,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetVersionEnabledRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetVersionLimitRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SignInRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1812,6 +1845,7 @@ remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
+set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
@@ -1867,6 +1901,7 @@ rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer: RotateWrappingK
 end_renewal(EndRenewalRequest) -> CeremonyAnswer: EndRenewal;
 stop_recovery(StopRecoveryRequest) -> CeremonyAnswer: StopRecovery;
 seal(SealRequest) -> SealAnswer: Seal;
+vote_auto_unseal(VoteAutoUnsealRequest) -> VoteAutoUnsealAnswer: VoteAutoUnseal;
 disable_auto_unseal(DisableAutoUnsealRequest) -> DisableAutoUnsealAnswer: DisableAutoUnseal;
 status(StatusRequest) -> StatusAnswer: Status;
 add_member(AddMemberRequest) -> AddMemberAnswer: AddMember;
@@ -1881,6 +1916,7 @@ schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackup
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;
 preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
+list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;

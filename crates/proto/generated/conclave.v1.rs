@@ -4144,7 +4144,7 @@ pub struct Key {
     /// Name of the principal that created the key.
     #[prost(string, tag = "12")]
     pub created_by: ::prost::alloc::string::String,
-    /// Sorted by version number, ascending.
+    /// Sorted by version number, ascending. `GetKey` returns all versions, and every other call the newest 100.
     #[prost(message, repeated, tag = "13")]
     pub versions: ::prost::alloc::vec::Vec<KeyVersion>,
     /// Increases by one with every change to the key.
@@ -4194,6 +4194,12 @@ pub struct Key {
     /// Whether the key is permanently locked against export. See `LockKeyExport`.
     #[prost(bool, tag = "29")]
     pub export_locked: bool,
+    /// How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100.
+    #[prost(uint32, tag = "30")]
+    pub max_versions: u32,
+    /// How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases.
+    #[prost(uint32, tag = "31")]
+    pub version_count: u32,
 }
 /// The settings that keys have in Vault's transit engine.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4279,6 +4285,18 @@ pub struct SetKeyExpiryRequest {
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetVersionLimitRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// From the key's `version_count` to 10000.
+    #[prost(uint32, tag = "3")]
+    pub max_versions: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimKeyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -4341,6 +4359,10 @@ pub struct KeyOptions {
     /// and its approvals. Earlier releases ignore this field, and then bind nothing.
     #[prost(message, optional, tag = "6")]
     pub access_policy: ::core::option::Option<AccessPolicy>,
+    /// How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key. Check `Key.max_versions` in
+    /// the response: earlier releases ignore this field.
+    #[prost(uint32, tag = "7")]
+    pub max_versions: u32,
 }
 /// Limits the number of encryptions, signatures or MACs per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4372,7 +4394,7 @@ pub struct Rotation {
     pub every_s: u64,
     #[prost(message, optional, tag = "2")]
     pub next_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// False if scheduled rotation has stopped because the key has the maximum number of versions.
+    /// False if scheduled rotation has stopped at the version limit. It resumes when the key has room for a version.
     #[prost(bool, tag = "3")]
     pub on: bool,
 }
@@ -5052,6 +5074,36 @@ pub struct ErasureAnswer {
     /// The responding node's statement of what was erased at which log index, and which nodes have to attest it.
     #[prost(message, optional, tag = "2")]
     pub statement: ::core::option::Option<SignedText>,
+    /// What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond or runs an
+    /// older release is missing.
+    #[prost(message, repeated, tag = "3")]
+    pub passes: ::prost::alloc::vec::Vec<ErasurePass>,
+}
+/// The progress of the pass in which a node erases its files, as the node reports it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasurePass {
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    /// "waiting" if no pass is running. Otherwise, in the order of a pass: "search_history", "remove_history", "copy_state",
+    /// "overwrite_state", "purge_log", "overwrite_log", "erase_snapshots", "check_other_files", "write_backup",
+    /// "overwrite_backups" or "commit_receipt". "unknown" stands for a step of a later release.
+    #[prost(string, tag = "2")]
+    pub step: ::prost::alloc::string::String,
+    /// How much of the step is done, 0 to 100. Unset if the step cannot be measured.
+    #[prost(uint32, optional, tag = "3")]
+    pub percent: ::core::option::Option<u32>,
+    /// The step and its progress for people, such as "copying the state file, 40%".
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+    /// The pass covers the erasures up to this log index; later ones need the next pass. 0 if no pass is running.
+    #[prost(uint64, tag = "5")]
+    pub log_index: u64,
+    /// Unset if no pass is running.
+    #[prost(message, optional, tag = "6")]
+    pub started_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Seconds since the pass last advanced. 0 if no pass is running.
+    #[prost(uint64, tag = "7")]
+    pub idle_s: u64,
 }
 /// The removal of secret data from the state, which every node repeats in its files.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5145,6 +5197,9 @@ pub struct ListErasuresAnswer {
     /// The keys with which the present members sign, ascending by node ID.
     #[prost(message, repeated, tag = "3")]
     pub node_keys: ::prost::alloc::vec::Vec<NodeKey>,
+    /// As in `ErasureAnswer`, for the erasures of this page.
+    #[prost(message, repeated, tag = "4")]
+    pub passes: ::prost::alloc::vec::Vec<ErasurePass>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeKey {
@@ -5935,6 +5990,29 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyExpiry"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes how many versions a key may have. Requires the permission `SetKeyPolicy`. A rotation schedule that has stopped
+        /// at the former limit resumes.
+        pub async fn set_version_limit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetVersionLimitRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetVersionLimit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetVersionLimit"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
         /// after the key's grace period and restore window; until then, a lower number takes the call back.
         pub async fn trim_key(
@@ -6274,6 +6352,12 @@ pub mod keys_server {
         async fn set_key_expiry(
             &self,
             request: tonic::Request<super::SetKeyExpiryRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes how many versions a key may have. Requires the permission `SetKeyPolicy`. A rotation schedule that has stopped
+        /// at the former limit resumes.
+        async fn set_version_limit(
+            &self,
+            request: tonic::Request<super::SetVersionLimitRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
         /// after the key's grace period and restore window; until then, a lower number takes the call back.
@@ -7392,6 +7476,51 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetKeyExpirySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetVersionLimit" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetVersionLimitSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::SetVersionLimitRequest>
+                    for SetVersionLimitSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetVersionLimitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_version_limit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetVersionLimitSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9785,7 +9914,8 @@ pub struct VerifyAnswer {
     /// The version that matched or, if none did, the first one that was tried.
     #[prost(uint32, tag = "3")]
     pub version: u32,
-    /// How many versions were tried. It is 0 from earlier releases, which try only the named or the primary version.
+    /// How many versions were tried, at most 100. It is 0 from earlier releases, which try only the named or the primary
+    /// version.
     #[prost(uint32, tag = "4")]
     pub versions_tried: u32,
 }
@@ -12106,7 +12236,7 @@ pub mod submit_proof_request {
         /// Signs against the recovery with this ID.
         #[prost(string, tag = "7")]
         StopRecovery(::prost::alloc::string::String),
-        /// Votes to enable auto-unseal with this device. A threshold of shares must vote for it within an hour.
+        /// Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result.
         #[prost(message, tag = "8")]
         EnableAutoUnseal(super::UnsealDevice),
     }
@@ -12120,9 +12250,57 @@ pub struct UnsealDevice {
     /// The label of a PKCS #11 token.
     #[prost(string, tag = "2")]
     pub pkcs11_token_label: ::prost::alloc::string::String,
-    /// The label of an AES key on that token.
+    /// The label of an AES key or an RSA private key on that token.
     #[prost(string, tag = "3")]
     pub pkcs11_key_label: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VoteAutoUnsealRequest {
+    /// The same proof as for `SubmitProofRequest.enable_auto_unseal`.
+    #[prost(message, optional, tag = "1")]
+    pub proof: ::core::option::Option<DrillRequest>,
+    #[prost(message, optional, tag = "2")]
+    pub device: ::core::option::Option<UnsealDevice>,
+    /// Counts the vote although some nodes would lose their stored keys, because they are down or cannot use the device.
+    #[prost(bool, tag = "3")]
+    pub allow_failing_nodes: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VoteAutoUnsealAnswer {
+    /// Index of the share.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+    /// One result for each member, ascending by node ID.
+    #[prost(message, repeated, tag = "3")]
+    pub trials: ::prost::alloc::vec::Vec<DeviceTrial>,
+}
+/// A node's attempt to encrypt and decrypt with a device.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceTrial {
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    /// Unset if the node did not try the device, or did not finish in time.
+    #[prost(bool, optional, tag = "2")]
+    pub works: ::core::option::Option<bool>,
+    /// Unless the device works: the cause.
+    #[prost(string, tag = "3")]
+    pub problem: ::prost::alloc::string::String,
+    /// Unless the device works: what to do.
+    #[prost(string, tag = "4")]
+    pub next: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<DeviceWarning>,
+}
+/// Something that an operator should know about a device that works, such as a key that needs no PIN.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeviceWarning {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// What to do.
+    #[prost(string, tag = "2")]
+    pub next: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisableAutoUnsealRequest {
@@ -12403,6 +12581,10 @@ pub struct ReloadAnswer {
     /// When the node's certificate expires.
     #[prost(message, optional, tag = "2")]
     pub certificate_expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether the check of the auto-unseal device has finished, so that `Status` has its result. Unset if auto-unseal is
+    /// disabled.
+    #[prost(bool, optional, tag = "3")]
+    pub device_checked: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadBackupRequest {
@@ -12486,6 +12668,59 @@ pub struct PreviewBackupScheduleAnswer {
     /// Name of the newest of these files. Empty if there are none.
     #[prost(string, tag = "4")]
     pub newest: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDeadlinesRequest {
+    /// How far to look ahead, in seconds, at most ten years. Default: 90 days.
+    #[prost(uint64, tag = "1")]
+    pub within_s: u64,
+    /// Maximum number of items, at most 5,000. Default: 1,000.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDeadlinesAnswer {
+    /// Soonest first. Items that are overdue come first.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<Deadline>,
+    /// The number of further items within the period that `limit` has left out.
+    #[prost(uint32, tag = "2")]
+    pub omitted: u32,
+    /// Set while the responding node has not examined all keys since it started, so that items for keys may be missing.
+    #[prost(bool, tag = "3")]
+    pub incomplete: bool,
+}
+/// The date at which something expires or runs out.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Deadline {
+    #[prost(message, optional, tag = "1")]
+    pub at: ::core::option::Option<::prost_types::Timestamp>,
+    /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
+    /// "node_certificate", "ca_certificate", "share", "key_expiry", "version_limit", "usage_limit", "disk_space" and
+    /// "audit_space". Later releases may add kinds.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// What it is, for people, such as "the key orders".
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    /// The command line that prevents it, possibly with a shell comment. For disk and audit space, an instruction.
+    #[prost(string, tag = "4")]
+    pub next: ::prost::alloc::string::String,
+    /// The ID of the token, access key, key or node, the index of the share, or else the name of the principal or group.
+    #[prost(string, tag = "5")]
+    pub subject_id: ::prost::alloc::string::String,
+    /// The name of the principal that owns the credential or holds the role binding, if any.
+    #[prost(string, tag = "6")]
+    pub principal: ::prost::alloc::string::String,
+    /// Whether the warning period has started, in which alarms and notifications announce the item.
+    #[prost(bool, tag = "7")]
+    pub warning: bool,
+    /// The start of the warning period. Absent for a key that expires but is no longer used.
+    #[prost(message, optional, tag = "8")]
+    pub warns_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether `at` is a forecast from the present rate.
+    #[prost(bool, tag = "9")]
+    pub estimated: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiagnoseRequest {}
@@ -12736,7 +12971,8 @@ pub struct Custodian {
     #[prost(message, optional, tag = "2")]
     pub last_proven_at: ::core::option::Option<::prost_types::Timestamp>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Eq, Hash)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatus {
     #[prost(uint32, tag = "1")]
     pub id: u32,
@@ -12772,6 +13008,15 @@ pub struct NodeStatus {
     /// Whether the node has stored the current wrapping keys under a device that works.
     #[prost(bool, optional, tag = "15")]
     pub can_auto_unseal: ::core::option::Option<bool>,
+    /// The erasure pass that the node is running. Unset if it runs none, or is of an older release.
+    #[prost(message, optional, tag = "16")]
+    pub erasure_pass: ::core::option::Option<ErasurePass>,
+    /// When the node last used its auto-unseal device. If that failed, the node has the alarm `auto_unseal_fails`.
+    #[prost(message, optional, tag = "17")]
+    pub auto_unseal_checked_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// The warnings of that use.
+    #[prost(message, repeated, tag = "18")]
+    pub auto_unseal_warnings: ::prost::alloc::vec::Vec<DeviceWarning>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -13012,7 +13257,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "SubmitShare"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns a challenge to sign with a share, for `Drill` or `SubmitProof`. Requires no authentication.
+        /// Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no
+        /// authentication.
         pub async fn get_challenge(
             &mut self,
             request: impl tonic::IntoRequest<super::GetChallengeRequest>,
@@ -13193,7 +13439,34 @@ pub mod operator_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Operator", "Seal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `SubmitProof`.
+        /// Has every node try a device, and then counts a custodian's vote to enable auto-unseal with it. A threshold of
+        /// shares must vote for the device within an hour. The vote is refused if it would enable a device that works on no
+        /// node, or replace the device of a node that cannot use the new one. Requires no authentication.
+        pub async fn vote_auto_unseal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VoteAutoUnsealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VoteAutoUnsealAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/VoteAutoUnseal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "VoteAutoUnseal"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `VoteAutoUnseal`.
         pub async fn disable_auto_unseal(
             &mut self,
             request: impl tonic::IntoRequest<super::DisableAutoUnsealRequest>,
@@ -13524,7 +13797,8 @@ pub mod operator_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Checks the responding node's host and the other nodes, and returns findings with suggested next steps.
+        /// Checks the responding node's host, its auto-unseal device and the other nodes, and returns findings with suggested
+        /// next steps.
         pub async fn diagnose(
             &mut self,
             request: impl tonic::IntoRequest<super::DiagnoseRequest>,
@@ -13546,7 +13820,34 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Diagnose"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes the responding node reload its certificate and trusted CAs.
+        /// Lists what will expire or run out, soonest first, each with the command that prevents it. Any role permits this call,
+        /// which also works on a sealed node and without a quorum. Operators, Administrators and Auditors see everything. Other
+        /// callers see their own credentials, the nodes, and the keys and role bindings that they may read.
+        pub async fn list_deadlines(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDeadlinesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeadlinesAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/ListDeadlines",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "ListDeadlines"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
         pub async fn reload(
             &mut self,
             request: impl tonic::IntoRequest<super::ReloadRequest>,
@@ -13598,7 +13899,8 @@ pub mod operator_server {
             tonic::Response<super::SubmitShareAnswer>,
             tonic::Status,
         >;
-        /// Returns a challenge to sign with a share, for `Drill` or `SubmitProof`. Requires no authentication.
+        /// Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no
+        /// authentication.
         async fn get_challenge(
             &self,
             request: tonic::Request<super::GetChallengeRequest>,
@@ -13644,7 +13946,17 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::SealRequest>,
         ) -> std::result::Result<tonic::Response<super::SealAnswer>, tonic::Status>;
-        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `SubmitProof`.
+        /// Has every node try a device, and then counts a custodian's vote to enable auto-unseal with it. A threshold of
+        /// shares must vote for the device within an hour. The vote is refused if it would enable a device that works on no
+        /// node, or replace the device of a node that cannot use the new one. Requires no authentication.
+        async fn vote_auto_unseal(
+            &self,
+            request: tonic::Request<super::VoteAutoUnsealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::VoteAutoUnsealAnswer>,
+            tonic::Status,
+        >;
+        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `VoteAutoUnseal`.
         async fn disable_auto_unseal(
             &self,
             request: tonic::Request<super::DisableAutoUnsealRequest>,
@@ -13749,12 +14061,23 @@ pub mod operator_server {
             tonic::Response<super::PreviewBackupScheduleAnswer>,
             tonic::Status,
         >;
-        /// Checks the responding node's host and the other nodes, and returns findings with suggested next steps.
+        /// Checks the responding node's host, its auto-unseal device and the other nodes, and returns findings with suggested
+        /// next steps.
         async fn diagnose(
             &self,
             request: tonic::Request<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::DiagnoseAnswer>, tonic::Status>;
-        /// Makes the responding node reload its certificate and trusted CAs.
+        /// Lists what will expire or run out, soonest first, each with the command that prevents it. Any role permits this call,
+        /// which also works on a sealed node and without a quorum. Operators, Administrators and Auditors see everything. Other
+        /// callers see their own credentials, the nodes, and the keys and role bindings that they may read.
+        async fn list_deadlines(
+            &self,
+            request: tonic::Request<super::ListDeadlinesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeadlinesAnswer>,
+            tonic::Status,
+        >;
+        /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
         async fn reload(
             &self,
             request: tonic::Request<super::ReloadRequest>,
@@ -14264,6 +14587,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/VoteAutoUnseal" => {
+                    #[allow(non_camel_case_types)]
+                    struct VoteAutoUnsealSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::VoteAutoUnsealRequest>
+                    for VoteAutoUnsealSvc<T> {
+                        type Response = super::VoteAutoUnsealAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VoteAutoUnsealRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::vote_auto_unseal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VoteAutoUnsealSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14891,6 +15259,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DiagnoseSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/ListDeadlines" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDeadlinesSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ListDeadlinesRequest>
+                    for ListDeadlinesSvc<T> {
+                        type Response = super::ListDeadlinesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDeadlinesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::list_deadlines(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDeadlinesSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

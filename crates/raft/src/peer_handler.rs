@@ -34,6 +34,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use uuid::Uuid;
 
 /// Timeout for a proposal forwarded to this member. The forwarding member enforces its own deadline.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -64,6 +65,10 @@ pub struct PeerRequestHandler {
 impl PeerHandler for PeerRequestHandler {
     fn refuses(&self, shown: &PeerCertIdentity) -> bool {
         self.local.deps.seal.refuses(shown.node_id, &shown.key_sha256)
+    }
+
+    fn removal_notice(&self, node_id: u32) -> Option<Uuid> {
+        self.local.cluster_id().filter(|_| self.local.desired_members().removed.contains(&node_id))
     }
 
     fn call(
@@ -272,6 +277,7 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
             | Command::AttestErasure(_)
             | Command::DropHistory(_)
             | Command::NoteDeliveries(_)
+            | Command::AnnounceDeadlines(_)
             | Command::TellAlarms(_)
     );
     proposal.caller != Caller::Cluster || is_of_one_member

@@ -251,6 +251,10 @@ class Keys(Service):
         """Changes or removes the expiry time of a key that has not expired. An earlier time needs approval by a second principal if it comes before a deletion's restore window would end, because an expired key cannot be restored."""
         return self._call("Keys/SetKeyExpiry", Effect.CHANGE, v1.SetKeyExpiryRequest(request_id=request_id, key=key, expires_at=expires_at), v1.KeyAnswer)
 
+    def set_version_limit(self, *, request_id: str = "", key: str = "", max_versions: int = 0) -> v1.KeyAnswer:
+        """Changes how many versions a key may have. Requires the permission `SetKeyPolicy`. A rotation schedule that has stopped at the former limit resumes."""
+        return self._call("Keys/SetVersionLimit", Effect.CHANGE, v1.SetVersionLimitRequest(request_id=request_id, key=key, max_versions=max_versions), v1.KeyAnswer)
+
     def trim_key(self, *, request_id: str = "", key: str = "", min_available_version: int = 0) -> v1.KeyAnswer:
         """Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased after the key's grace period and restore window; until then, a lower number takes the call back."""
         return self._call("Keys/TrimKey", Effect.CHANGE, v1.TrimKeyRequest(request_id=request_id, key=key, min_available_version=min_available_version), v1.KeyAnswer)
@@ -446,7 +450,7 @@ class Operator(Service):
         return self._call("Operator/SubmitShare", Effect.ONCE, v1.SubmitShareRequest(share=share, renewal=renewal), v1.SubmitShareAnswer)
 
     def get_challenge(self, *, header: str = "") -> v1.GetChallengeAnswer:
-        """Returns a challenge to sign with a share, for `Drill` or `SubmitProof`. Requires no authentication."""
+        """Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no authentication."""
         return self._call("Operator/GetChallenge", Effect.NONE, v1.GetChallengeRequest(header=header), v1.GetChallengeAnswer)
 
     def drill(self, *, epoch: int = 0, index: int = 0, challenge: builtins.bytes = b"", signature: builtins.bytes = b"") -> v1.DrillAnswer:
@@ -477,8 +481,12 @@ class Operator(Service):
         """Seals the cluster: every node erases its keys from memory."""
         return self._call("Operator/Seal", Effect.CHANGE, v1.SealRequest(request_id=request_id), v1.SealAnswer)
 
+    def vote_auto_unseal(self, *, proof: v1.DrillRequest | None = None, device: v1.UnsealDevice | None = None, allow_failing_nodes: bool = False) -> v1.VoteAutoUnsealAnswer:
+        """Has every node try a device, and then counts a custodian's vote to enable auto-unseal with it. A threshold of shares must vote for the device within an hour. The vote is refused if it would enable a device that works on no node, or replace the device of a node that cannot use the new one. Requires no authentication."""
+        return self._call("Operator/VoteAutoUnseal", Effect.ONCE, v1.VoteAutoUnsealRequest(proof=proof, device=device, allow_failing_nodes=allow_failing_nodes), v1.VoteAutoUnsealAnswer)
+
     def disable_auto_unseal(self, *, request_id: str = "") -> v1.DisableAutoUnsealAnswer:
-        """Disables auto-unseal: every node erases its stored keys. Custodians enable it with `SubmitProof`."""
+        """Disables auto-unseal: every node erases its stored keys. Custodians enable it with `VoteAutoUnseal`."""
         return self._call("Operator/DisableAutoUnseal", Effect.CHANGE, v1.DisableAutoUnsealRequest(request_id=request_id), v1.DisableAutoUnsealAnswer)
 
     def status(self, *, at_index: int | None = None) -> v1.StatusAnswer:
@@ -529,11 +537,15 @@ class Operator(Service):
         return self._call("Operator/PreviewBackupSchedule", Effect.NONE, v1.PreviewBackupScheduleRequest(schedule=schedule), v1.PreviewBackupScheduleAnswer)
 
     def diagnose(self) -> v1.DiagnoseAnswer:
-        """Checks the responding node's host and the other nodes, and returns findings with suggested next steps."""
+        """Checks the responding node's host, its auto-unseal device and the other nodes, and returns findings with suggested next steps."""
         return self._call("Operator/Diagnose", Effect.NONE, v1.DiagnoseRequest(), v1.DiagnoseAnswer)
 
+    def list_deadlines(self, *, within_s: int = 0, limit: int = 0) -> v1.ListDeadlinesAnswer:
+        """Lists what will expire or run out, soonest first, each with the command that prevents it. Any role permits this call, which also works on a sealed node and without a quorum. Operators, Administrators and Auditors see everything. Other callers see their own credentials, the nodes, and the keys and role bindings that they may read."""
+        return self._call("Operator/ListDeadlines", Effect.NONE, v1.ListDeadlinesRequest(within_s=within_s, limit=limit), v1.ListDeadlinesAnswer)
+
     def reload(self) -> v1.ReloadAnswer:
-        """Makes the responding node reload its certificate and trusted CAs."""
+        """Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device."""
         return self._call("Operator/Reload", Effect.NONE, v1.ReloadRequest(), v1.ReloadAnswer)
 
 

@@ -857,7 +857,7 @@ class Key:
     created_by: str = ""
     """Name of the principal that created the key."""
     versions: list[KeyVersion] = dataclasses.field(default_factory=list)
-    """Sorted by version number, ascending."""
+    """Sorted by version number, ascending. `GetKey` returns all versions, and every other call the newest 100."""
     revision: int = 0
     """Increases by one with every change to the key."""
     expires_at: datetime.datetime | None = None
@@ -885,6 +885,10 @@ class Key:
     """True while the key is unusable because it has no material yet. See `KeyOptions.awaits_import`."""
     export_locked: bool = False
     """Whether the key is permanently locked against export. See `LockKeyExport`."""
+    max_versions: int = 0
+    """How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100."""
+    version_count: int = 0
+    """How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -954,6 +958,15 @@ class SetKeyExpiryRequest:
 
 
 @dataclasses.dataclass(kw_only=True)
+class SetVersionLimitRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    max_versions: int = 0
+    """From the key's `version_count` to 10000."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class TrimKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
@@ -999,6 +1012,8 @@ class KeyOptions:
     """For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies. Check `Key.awaits_import` in the response: earlier releases ignore this field."""
     access_policy: AccessPolicy | None = None
     """The key's access policy, as for `PutAccessPolicy`. If it names a principal, the call also requires the action BindRole and its approvals. Earlier releases ignore this field, and then bind nothing."""
+    max_versions: int = 0
+    """How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key. Check `Key.max_versions` in the response: earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1030,7 +1045,7 @@ class Rotation:
     every_s: int = 0
     next_at: datetime.datetime | None = None
     on: bool = False
-    """False if scheduled rotation has stopped because the key has the maximum number of versions."""
+    """False if scheduled rotation has stopped at the version limit. It resumes when the key has room for a version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1497,6 +1512,27 @@ class ErasureAnswer:
     erasure: Erasure | None = None
     statement: SignedText | None = None
     """The responding node's statement of what was erased at which log index, and which nodes have to attest it."""
+    passes: list[ErasurePass] = dataclasses.field(default_factory=list)
+    """What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond or runs an older release is missing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ErasurePass:
+    """The progress of the pass in which a node erases its files, as the node reports it."""
+
+    node: int = 0
+    step: str = ""
+    """\"waiting\" if no pass is running. Otherwise, in the order of a pass: \"search_history\", \"remove_history\", \"copy_state\", \"overwrite_state\", \"purge_log\", \"overwrite_log\", \"erase_snapshots\", \"check_other_files\", \"write_backup\", \"overwrite_backups\" or \"commit_receipt\". \"unknown\" stands for a step of a later release."""
+    percent: int | None = None
+    """How much of the step is done, 0 to 100. Unset if the step cannot be measured."""
+    text: str = ""
+    """The step and its progress for people, such as \"copying the state file, 40%\"."""
+    log_index: int = 0
+    """The pass covers the erasures up to this log index; later ones need the next pass. 0 if no pass is running."""
+    started_at: datetime.datetime | None = None
+    """Unset if no pass is running."""
+    idle_s: int = 0
+    """Seconds since the pass last advanced. 0 if no pass is running."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1571,6 +1607,8 @@ class ListErasuresAnswer:
     """Unset on the last page."""
     node_keys: list[NodeKey] = dataclasses.field(default_factory=list)
     """The keys with which the present members sign, ascending by node ID."""
+    passes: list[ErasurePass] = dataclasses.field(default_factory=list)
+    """As in `ErasureAnswer`, for the erasures of this page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2046,7 +2084,7 @@ class VerifyAnswer:
     version: int = 0
     """The version that matched or, if none did, the first one that was tried."""
     versions_tried: int = 0
-    """How many versions were tried. It is 0 from earlier releases, which try only the named or the primary version."""
+    """How many versions were tried, at most 100. It is 0 from earlier releases, which try only the named or the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2403,7 +2441,7 @@ class SubmitProofRequest:
     stop_recovery: str | None = None
     """Signs against the recovery with this ID."""
     enable_auto_unseal: UnsealDevice | None = None
-    """Votes to enable auto-unseal with this device. A threshold of shares must vote for it within an hour."""
+    """Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2415,7 +2453,48 @@ class UnsealDevice:
     pkcs11_token_label: str = ""
     """The label of a PKCS #11 token."""
     pkcs11_key_label: str = ""
-    """The label of an AES key on that token."""
+    """The label of an AES key or an RSA private key on that token."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class VoteAutoUnsealRequest:
+    proof: DrillRequest | None = None
+    """The same proof as for `SubmitProofRequest.enable_auto_unseal`."""
+    device: UnsealDevice | None = None
+    allow_failing_nodes: bool = False
+    """Counts the vote although some nodes would lose their stored keys, because they are down or cannot use the device."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class VoteAutoUnsealAnswer:
+    index: int = 0
+    """Index of the share."""
+    log_index: int = 0
+    trials: list[DeviceTrial] = dataclasses.field(default_factory=list)
+    """One result for each member, ascending by node ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DeviceTrial:
+    """A node's attempt to encrypt and decrypt with a device."""
+
+    node: int = 0
+    works: bool | None = None
+    """Unset if the node did not try the device, or did not finish in time."""
+    problem: str = ""
+    """Unless the device works: the cause."""
+    next: str = ""
+    """Unless the device works: what to do."""
+    warnings: list[DeviceWarning] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass(kw_only=True)
+class DeviceWarning:
+    """Something that an operator should know about a device that works, such as a key that needs no PIN."""
+
+    text: str = ""
+    next: str = ""
+    """What to do."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2643,6 +2722,8 @@ class ReloadAnswer:
     """ID of the responding node."""
     certificate_expires_at: datetime.datetime | None = None
     """When the node's certificate expires."""
+    device_checked: bool | None = None
+    """Whether the check of the auto-unseal device has finished, so that `Status` has its result. Unset if auto-unseal is disabled."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2713,6 +2794,47 @@ class PreviewBackupScheduleAnswer:
     """Name of the oldest of these files. Empty if there are none."""
     newest: str = ""
     """Name of the newest of these files. Empty if there are none."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListDeadlinesRequest:
+    within_s: int = 0
+    """How far to look ahead, in seconds, at most ten years. Default: 90 days."""
+    limit: int = 0
+    """Maximum number of items, at most 5,000. Default: 1,000."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListDeadlinesAnswer:
+    items: list[Deadline] = dataclasses.field(default_factory=list)
+    """Soonest first. Items that are overdue come first."""
+    omitted: int = 0
+    """The number of further items within the period that `limit` has left out."""
+    incomplete: bool = False
+    """Set while the responding node has not examined all keys since it started, so that items for keys may be missing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Deadline:
+    """The date at which something expires or runs out."""
+
+    at: datetime.datetime | None = None
+    kind: str = ""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\" and \"audit_space\". Later releases may add kinds."""
+    subject: str = ""
+    """What it is, for people, such as \"the key orders\"."""
+    next: str = ""
+    """The command line that prevents it, possibly with a shell comment. For disk and audit space, an instruction."""
+    subject_id: str = ""
+    """The ID of the token, access key, key or node, the index of the share, or else the name of the principal or group."""
+    principal: str = ""
+    """The name of the principal that owns the credential or holds the role binding, if any."""
+    warning: bool = False
+    """Whether the warning period has started, in which alarms and notifications announce the item."""
+    warns_at: datetime.datetime | None = None
+    """The start of the warning period. Absent for a key that expires but is no longer used."""
+    estimated: bool = False
+    """Whether `at` is a forecast from the present rate."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2925,6 +3047,12 @@ class NodeStatus:
     certificate_expires_at: datetime.datetime | None = None
     can_auto_unseal: bool | None = None
     """Whether the node has stored the current wrapping keys under a device that works."""
+    erasure_pass: ErasurePass | None = None
+    """The erasure pass that the node is running. Unset if it runs none, or is of an older release."""
+    auto_unseal_checked_at: datetime.datetime | None = None
+    """When the node last used its auto-unseal device. If that failed, the node has the alarm `auto_unseal_fails`."""
+    auto_unseal_warnings: list[DeviceWarning] = dataclasses.field(default_factory=list)
+    """The warnings of that use."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -193,6 +193,7 @@ impl MembershipHandler {
         Ok(v1::ReloadAnswer {
             node: self.ctx.config.node_id,
             certificate_expires_at: report.certificate_over_ms.map(timestamp),
+            device_checked: None,
         })
     }
 

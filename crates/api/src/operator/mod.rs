@@ -14,6 +14,7 @@ use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate;
 use conclave_service::seal::CeremonyCoordinator;
+use conclave_service::seal::auto_unseal::CheckOutcome;
 use membership::MembershipHandler;
 use std::sync::Arc;
 use zeroize::Zeroizing;
@@ -63,7 +64,7 @@ impl OperatorService {
         call: &CallContext,
         request: v1::DrillRequest,
     ) -> Result<v1::DrillAnswer, ApiError> {
-        self.ceremonies.drill(call, &request, None).await
+        self.ceremonies.drill(call, &request).await
     }
 
     async fn submit_proof(
@@ -104,6 +105,14 @@ impl OperatorService {
         request: v1::StopRecoveryRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         self.ceremonies.stop_recovery(call, &request).await
+    }
+
+    async fn vote_auto_unseal(
+        &self,
+        call: &CallContext,
+        request: v1::VoteAutoUnsealRequest,
+    ) -> Result<v1::VoteAutoUnsealAnswer, ApiError> {
+        self.ceremonies.vote_auto_unseal(call, request).await
     }
 
     async fn disable_auto_unseal(
@@ -199,7 +208,15 @@ impl OperatorService {
         call: &CallContext,
         _: v1::DiagnoseRequest,
     ) -> Result<v1::DiagnoseAnswer, ApiError> {
-        self.watch.diagnose(call).await
+        self.watch.diagnose(call, &self.ceremonies).await
+    }
+
+    async fn list_deadlines(
+        &self,
+        call: &CallContext,
+        request: v1::ListDeadlinesRequest,
+    ) -> Result<v1::ListDeadlinesAnswer, ApiError> {
+        self.watch.list_deadlines(call, &request).await
     }
 
     async fn read_backup(
@@ -239,7 +256,10 @@ impl OperatorService {
         call: &CallContext,
         _: v1::ReloadRequest,
     ) -> Result<v1::ReloadAnswer, ApiError> {
-        self.members.reload(call).await
+        let answer = self.members.reload(call).await?;
+        let outcome = self.ceremonies.check_device(call).await;
+        let device_checked = outcome.map(|outcome| outcome != CheckOutcome::Unfinished);
+        Ok(v1::ReloadAnswer { device_checked, ..answer })
     }
 }
 

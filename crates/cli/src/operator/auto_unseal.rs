@@ -7,22 +7,27 @@ use crate::error_advice::with_cli_names;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
-use crate::io::value_formats::{counted, time_or_empty};
+use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
 use crate::offline::OfflineRunner;
-use crate::status::auto_unseal::{self, device_of};
+use crate::status::auto_unseal::{self, device_of, wire_device};
 use clap::{ArgGroup, Args, Subcommand};
-use conclave_client::v1;
+use conclave_client::v1::submit_proof_request::Intent;
+use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The least time that a vote gets. Each node uses the device twice, which can take many seconds with a TPM.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Verbs of `operator auto-unseal`.
 #[derive(Debug, Subcommand)]
 pub enum AutoUnsealSubcommand {
     /// Vote with a share to let nodes unseal themselves; it takes a threshold of votes. The share is not sent
     Enable(EnableArgs),
-    /// Show the setting, the votes, and which nodes can unseal themselves
+    /// Show the setting, the votes, which nodes can unseal themselves, and when they last checked their device
     Status,
     /// Make every node erase its stored keys, so that it needs custodians after a restart (Administrator)
     Disable {
@@ -51,9 +56,12 @@ pub struct EnableArgs {
     /// Use the PKCS #11 token with this label. Each node's configuration names the module and the PIN file
     #[arg(long, value_name = "TOKEN_LABEL")]
     pkcs11: Option<String>,
-    /// Label of the AES key on the token
+    /// Label of the AES or RSA key on the token
     #[arg(long, value_name = "LABEL", default_value = "conclave", conflicts_with = "tpm")]
     key_label: String,
+    /// Change the device although some nodes are down or cannot use the new one; they lose their stored keys
+    #[arg(long)]
+    allow_failing_nodes: bool,
     #[command(flatten)]
     given: ShareInputArgs,
 }
@@ -65,7 +73,7 @@ pub(super) async fn run(
 ) -> CliResult {
     match verb {
         AutoUnsealSubcommand::Enable(args) => enable(args, globals, offline).await,
-        AutoUnsealSubcommand::Status => Ok(report(&globals.client()?.status(None).await?)),
+        AutoUnsealSubcommand::Status => Ok(report(&globals.client()?.status(None).await?, None)),
         AutoUnsealSubcommand::Disable { yes } => disable(yes, globals).await,
     }
 }
@@ -88,22 +96,69 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
         "You are voting for auto-unseal by {device}. Whoever controls a node's host and that device will be able \
          to open every key without custodians."
     ));
-    if let Some(present) = custodian.seal().await?.auto_unseal.as_ref().map(device_of)
-        && present != device
-    {
+    let present = custodian.seal().await?.auto_unseal.as_ref().map(device_of);
+    let replaced = present.filter(|present| *present != device);
+    if let Some(present) = &replaced {
         output::note(&format!(
             "This replaces {present}: the deciding vote erases the keys that the nodes have stored under it. Restart no \
              node until `conclave operator auto-unseal status` shows it as ready."
         ));
     }
+    let request = v1::VoteAutoUnsealRequest {
+        proof: None,
+        device: Some(wire_device(device.clone())),
+        allow_failing_nodes: args.allow_failing_nodes,
+    };
+    let patient = custodian.client.with_timeout(globals.timeout.max(VOTE_TIMEOUT));
+    let mut trials = Vec::new();
     let submit = async |share| {
-        let intent = CustodianIntent::EnableAutoUnseal(device.clone());
-        let index = custodian.sign(share, Some(intent)).await?.index;
-        output::note(&format!("share {index} has voted"));
+        let intent = Some(CustodianIntent::EnableAutoUnseal(device.clone()));
+        let send = async |proof| {
+            let request = v1::VoteAutoUnsealRequest { proof: Some(proof), ..request.clone() };
+            vote(&patient, request, replaced.is_some()).await
+        };
+        let answer = custodian.sign_and(share, intent, send).await?;
+        output::note(&format!("share {} has voted", answer.index));
+        trials = answer.trials;
         Ok(false)
     };
     args.given.submit_each(submit).await?;
-    Ok(report(&custodian.client.status(None).await?))
+    trials.iter().for_each(warn_about);
+    Ok(report(&custodian.client.status(None).await?, Some(&trials)))
+}
+
+/// Sends a vote. A node of an earlier release counts votes without trying the device, so it gets none that would erase keys.
+async fn vote(
+    client: &Client,
+    request: v1::VoteAutoUnsealRequest,
+    replaces_device: bool,
+) -> Result<v1::VoteAutoUnsealAnswer, CliError> {
+    match client.vote_auto_unseal(request.clone()).await {
+        Err(error) if error.reason == Reason::Other("UNIMPLEMENTED".into()) => {}
+        answer => return Ok(answer?),
+    }
+    if replaces_device && !request.allow_failing_nodes {
+        return Err(Error::new(
+            Reason::FeatureLevel,
+            "the vote was not counted, because the node runs an earlier release, which cannot try the new device",
+            "upgrade all nodes; or vote with `allow_failing_nodes`, which erases the stored keys even if the new \
+             device does not work",
+        )
+        .into());
+    }
+    output::warn("the device was not tried, because the node runs an earlier release");
+    let (proof, intent) = (request.proof, request.device.map(Intent::EnableAutoUnseal));
+    let v1::DrillAnswer { index, log_index, .. } =
+        client.submit_proof(v1::SubmitProofRequest { proof, intent }).await?;
+    Ok(v1::VoteAutoUnsealAnswer { index, log_index, trials: Vec::new() })
+}
+
+fn warn_about(trial: &v1::DeviceTrial) {
+    let problem = (trial.works != Some(true)).then_some((&trial.problem, &trial.next));
+    let warnings = trial.warnings.iter().map(|warning| (&warning.text, &warning.next));
+    for (text, next) in problem.into_iter().chain(warnings) {
+        output::warn(&format!("node {}: {text}; {}", trial.node, with_cli_names(next)));
+    }
 }
 
 async fn disable(yes: bool, globals: &GlobalArgs) -> CliResult {
@@ -117,16 +172,17 @@ async fn disable(yes: bool, globals: &GlobalArgs) -> CliResult {
     Ok(CommandOutput::new(change_json!(answer), "auto-unseal is disabled"))
 }
 
-fn report(status: &v1::StatusAnswer) -> CommandOutput {
+/// Describes the setting and the nodes. After a vote, the JSON also has its `trials`.
+fn report(status: &v1::StatusAnswer, trials: Option<&[v1::DeviceTrial]>) -> CommandOutput {
     let seal = status.seal.clone().unwrap_or_default();
     let mut lines = vec![auto_unseal::text(&seal).unwrap_or("auto-unseal is disabled".to_owned())];
     lines.extend(pending_votes(&seal));
     let mut nodes = Vec::new();
     if seal.auto_unseal.is_some() {
         for node in &status.nodes {
-            let (state, problem) = node_state(status, node);
-            lines.push(format!("node {}: {}", node.id, problem.as_deref().unwrap_or(state)));
-            nodes.push(json!({"id": node.id, "state": state, "problem": problem}));
+            let (text, json) = describe_node(status, node);
+            lines.push(format!("node {}: {text}", node.id));
+            nodes.push(json);
         }
         if status.short_form {
             lines.push(
@@ -137,7 +193,42 @@ fn report(status: &v1::StatusAnswer) -> CommandOutput {
     }
     let mut json = auto_unseal::json(&seal);
     json["nodes"] = Value::Array(nodes);
+    if let Some(trials) = trials {
+        json["trials"] = trials.iter().map(trial_json).collect();
+    }
     CommandOutput::new(json, lines.join("\n"))
+}
+
+/// Describes a node's state, its last check and its warnings, as text and as JSON.
+pub(super) fn describe_node(status: &v1::StatusAnswer, node: &v1::NodeStatus) -> (String, Value) {
+    let (state, problem) = node_state(status, node);
+    let mut lines = vec![problem.clone().unwrap_or_else(|| state.to_owned())];
+    lines.extend(time_text(node.auto_unseal_checked_at).map(|at| format!("  last check: {at}")));
+    for warning in &node.auto_unseal_warnings {
+        lines.push(format!("  warning: {}", warning.text));
+        lines.push(format!("    next: {}", with_cli_names(&warning.next)));
+    }
+    let json = json!({
+        "id": node.id,
+        "state": state,
+        "problem": problem,
+        "checked_at": time_json(node.auto_unseal_checked_at),
+        "warnings": warnings_json(&node.auto_unseal_warnings),
+    });
+    (lines.join("\n"), json)
+}
+
+fn trial_json(trial: &v1::DeviceTrial) -> Value {
+    json!({
+        "node": trial.node,
+        "works": trial.works,
+        "problem": text_json(&trial.problem),
+        "warnings": warnings_json(&trial.warnings),
+    })
+}
+
+fn warnings_json(warnings: &[v1::DeviceWarning]) -> Value {
+    warnings.iter().map(|it| json!({"text": it.text, "next": with_cli_names(&it.next)})).collect()
 }
 
 /// Describes the votes for each device that has not reached the threshold.

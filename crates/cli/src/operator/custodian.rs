@@ -7,11 +7,11 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output;
 use crate::offline::{OfflineRunner, OfflineTask};
+use crate::status::auto_unseal::wire_device;
 use conclave_client::v1::submit_proof_request::Intent as Wire;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
-use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_formats::share_text::ShareText;
 use data_encoding::BASE64;
@@ -42,21 +42,41 @@ impl CustodianClient {
         share: ShareText,
         intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillAnswer, CliError> {
+        let submit = async |proof| {
+            Ok(match intent.clone().map(wire) {
+                None => self.client.drill(proof).await?,
+                intent => {
+                    let request = v1::SubmitProofRequest { proof: Some(proof), intent };
+                    self.client.submit_proof(request).await?
+                }
+            })
+        };
+        self.sign_and(share, intent.clone(), submit).await
+    }
+
+    /// Like [`Self::sign`], for a proof that `submit` sends.
+    pub(super) async fn sign_and<T>(
+        &self,
+        share: ShareText,
+        intent: Option<CustodianIntent>,
+        submit: impl AsyncFn(v1::DrillRequest) -> Result<T, CliError>,
+    ) -> Result<T, CliError> {
         let share = Rc::new(share);
+        let attempt = async || submit(self.prove(&share, intent.clone()).await?).await;
         for _ in 1..ATTEMPTS {
-            match self.sign_once(&share, intent.clone()).await {
+            match attempt().await {
                 Err(failure) if failure.error().reason == Reason::CeremonyExpired => {}
                 answer => return answer,
             }
         }
-        self.sign_once(&share, intent).await
+        attempt().await
     }
 
-    async fn sign_once(
+    async fn prove(
         &self,
         share: &Rc<ShareText>,
         intent: Option<CustodianIntent>,
-    ) -> Result<v1::DrillAnswer, CliError> {
+    ) -> Result<v1::DrillRequest, CliError> {
         let header = share.header();
         let asked = self.client.get_challenge(header.line()).await?;
         let keyspace = asked.keyspace_id.parse().map_err(|_| not_understood())?;
@@ -68,19 +88,11 @@ impl CustodianClient {
         let (signature, _) =
             (self.offline)(OfflineTask::Sign { share: share.clone(), keyspace, message }).await?;
         let signature = signature.as_str().and_then(|text| BASE64.decode(text.as_bytes()).ok());
-        let proof = v1::DrillRequest {
+        Ok(v1::DrillRequest {
             epoch,
             index: index.into(),
             challenge: asked.challenge,
             signature: signature.unwrap_or_default(),
-        };
-        Ok(match unsigned.intent.map(wire) {
-            None => self.client.drill(proof).await?,
-            intent => {
-                self.client
-                    .submit_proof(v1::SubmitProofRequest { proof: Some(proof), intent })
-                    .await?
-            }
         })
     }
 }
@@ -139,17 +151,7 @@ fn wire(intent: CustodianIntent) -> Wire {
         CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
         CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
         CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
-        CustodianIntent::EnableAutoUnseal(UnsealDevice::Tpm { pcrs }) => {
-            let tpm_pcrs = pcrs.into_iter().map(u32::from).collect();
-            Wire::EnableAutoUnseal(v1::UnsealDevice { tpm_pcrs, ..Default::default() })
-        }
-        CustodianIntent::EnableAutoUnseal(UnsealDevice::Pkcs11 { token, key }) => {
-            Wire::EnableAutoUnseal(v1::UnsealDevice {
-                pkcs11_token_label: token,
-                pkcs11_key_label: key,
-                ..Default::default()
-            })
-        }
+        CustodianIntent::EnableAutoUnseal(device) => Wire::EnableAutoUnseal(wire_device(device)),
         CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {
             Wire::RecoverApproval(id.to_string())
         }

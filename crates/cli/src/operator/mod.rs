@@ -17,6 +17,7 @@ mod share_input;
 mod share_output;
 mod snapshot;
 mod unseal;
+mod upcoming;
 
 use clap::Subcommand;
 use conclave_client::{Error, Reason};
@@ -70,7 +71,9 @@ pub enum OperatorSubcommand {
     RecoverQuorum(snapshot::RecoverQuorumArgs),
     /// Run host and peer checks on each node in --addr, and suggest fixes
     Diagnose,
-    /// Reload the TLS certificate and trusted CAs on each node in --addr
+    /// List what will expire or run out, each with the command that prevents it
+    Upcoming(upcoming::UpcomingArgs),
+    /// Reload the TLS certificate and trusted CAs on each node in --addr, and check its auto-unseal device
     Reload,
     /// Permanently revoke a lost or stolen certificate
     RevokeCertificate(certificates::RevokeArgs),
@@ -110,6 +113,7 @@ pub(crate) async fn run(
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
         OperatorSubcommand::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
+        OperatorSubcommand::Upcoming(args) => upcoming::run(&args, globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
         OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
         OperatorSubcommand::AcceptTime { yes } => accept_clock_jump::accept(yes, globals).await,
@@ -149,6 +153,7 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
         | OperatorSubcommand::Snapshot(_)
         | OperatorSubcommand::Members(_)
         | OperatorSubcommand::Diagnose
+        | OperatorSubcommand::Upcoming(_)
         | OperatorSubcommand::Reload
         | OperatorSubcommand::RevokeCertificate(_)
         | OperatorSubcommand::ConfirmRestore { .. }

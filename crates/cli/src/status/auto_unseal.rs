@@ -15,6 +15,21 @@ pub(crate) fn device_of(device: &v1::UnsealDevice) -> UnsealDevice {
     }
 }
 
+/// Converts a device to its form in the API.
+pub(crate) fn wire_device(device: UnsealDevice) -> v1::UnsealDevice {
+    match device {
+        UnsealDevice::Tpm { pcrs } => v1::UnsealDevice {
+            tpm_pcrs: pcrs.into_iter().map(u32::from).collect(),
+            ..Default::default()
+        },
+        UnsealDevice::Pkcs11 { token, key } => v1::UnsealDevice {
+            pkcs11_token_label: token,
+            pkcs11_key_label: key,
+            ..Default::default()
+        },
+    }
+}
+
 /// Describes the setting, if auto-unseal is enabled.
 pub(crate) fn text(seal: &v1::SealStatus) -> Option<String> {
     seal.auto_unseal.as_ref().map(|device| format!("auto-unseal is enabled: {}", device_of(device)))

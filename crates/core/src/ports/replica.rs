@@ -2,13 +2,15 @@
 //! them together.
 
 pub use super::BoxFuture;
-use super::eraser::FileEraser;
+use super::eraser::{ErasurePassReport, FileEraser};
 use crate::audit::model::AuditFileProgress;
 use crate::health::alarms::{Alarm, AlarmKind};
+use crate::health::deadlines::NodeDeadline;
 use crate::ids::MemberId;
 use crate::machine::entry::{EntryTime, Proposal};
 use crate::machine::outcome::Applied;
 pub use crate::membership::Member;
+use crate::seal::auto_unseal::DeviceCheck;
 use crate::state::digest::TouchedRecordKey;
 use crate::state::record_store::RecordsRead;
 use minicbor::{Decode, Encode};
@@ -139,6 +141,16 @@ pub trait PeerSealHandler: Send + Sync + 'static {
         false
     }
 
+    /// The progress of this node's erasure pass, for its status report.
+    fn erasure_pass(&self) -> Option<ErasurePassReport> {
+        None
+    }
+
+    /// This node's latest use of the auto-unseal device that is enabled.
+    fn device_check(&self) -> Option<DeviceCheck> {
+        None
+    }
+
     /// Adds a command signature to a proposal if the cluster requires one. Returns `None` if this node is sealed.
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>>;
 
@@ -241,6 +253,15 @@ pub struct NodeReport {
     /// Whether the node would unseal itself after a restart; `None` from a release without auto-unseal.
     #[n(16)]
     pub can_auto_unseal: Option<bool>,
+    /// What will expire or run out on the node's host; `None` from a release that does not report it.
+    #[n(17)]
+    pub deadlines: Option<Vec<NodeDeadline>>,
+    /// The progress of the node's erasure pass; `None` from a release that does not report it.
+    #[n(18)]
+    pub erasure_pass: Option<ErasurePassReport>,
+    /// The node's latest use of its auto-unseal device since it started.
+    #[n(19)]
+    pub device_check: Option<DeviceCheck>,
 }
 
 impl NodeReport {

@@ -44,6 +44,10 @@ pub struct AutoUnsealRecord {
     /// Each share's latest vote, by share index. A share cannot displace the vote of another.
     #[n(1)]
     pub votes: BTreeMap<u8, AutoUnsealVote>,
+    /// The log index of the vote that last reached the threshold. A node whose keys were stored before it stores them
+    /// again. `None` if that vote was cast below feature level 14.
+    #[n(2)]
+    pub decided_at_index: Option<u64>,
 }
 
 /// A custodian's vote for a device.
@@ -55,6 +59,35 @@ pub struct AutoUnsealVote {
     /// When the vote expires, in milliseconds since the Unix epoch.
     #[n(1)]
     pub expires_at_ms: u64,
+}
+
+/// A node's latest use of its device. It is part of the node's status report, and not of the replicated state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DeviceCheck {
+    /// When the use ended, in milliseconds since the Unix epoch.
+    #[n(0)]
+    pub at_ms: u64,
+    /// The warnings of a device that worked. A failure is an alarm instead.
+    #[n(1)]
+    pub warnings: Vec<DeviceWarning>,
+}
+
+/// Something that an operator should know about a device that works.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DeviceWarning {
+    /// What was found.
+    #[n(0)]
+    pub text: String,
+    /// What the operator should do.
+    #[n(1)]
+    pub next: String,
+}
+
+impl DeviceWarning {
+    /// Creates a warning from its text and the next step.
+    pub fn new(text: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { text: text.into(), next: next.into() }
+    }
 }
 
 impl UnsealDevice {

@@ -71,6 +71,15 @@ pub(crate) fn encrypt_for(public: &[u8], plaintext: &[u8]) -> Option<Vec<u8>> {
     encrypt_with_hash(public, OaepHash::Sha2(Hash::Sha256), plaintext)
 }
 
+/// Builds a SubjectPublicKeyInfo from big-endian numbers. Returns `None` unless they are a key of 2048 to 8192 bits.
+pub fn public_key_from_components(modulus: &[u8], exponent: &[u8]) -> Option<Vec<u8>> {
+    let trimmed = |number: &[u8]| number.iter().copied().skip_while(|byte| *byte == 0).collect();
+    let components =
+        rsa::PublicKeyComponents::<Vec<u8>> { n: trimmed(modulus), e: trimmed(exponent) };
+    let public: PublicEncryptingKey = components.try_into().ok()?;
+    Some(public.as_der().ok()?.as_ref().to_vec())
+}
+
 /// Encrypts for a SubjectPublicKeyInfo, without a label. Returns `None` if the plaintext is too long.
 pub fn encrypt_with_hash(public: &[u8], hash: OaepHash, plaintext: &[u8]) -> Option<Vec<u8>> {
     let public = OaepPublicEncryptingKey::new(PublicEncryptingKey::from_der(public).ok()?).ok()?;

@@ -10,7 +10,7 @@ use crate::process::hardening;
 use clap::Args;
 use conclave_config::Config;
 use conclave_core::seal::auto_unseal::UnsealDevice;
-use conclave_service::seal::auto_unseal::DeviceError;
+use conclave_service::seal::auto_unseal::{DeviceError, DeviceOutput};
 use rustix::process::{Signal, kill_current_process_group, setpgid};
 use std::io::{self, BufRead, Read, Write};
 use std::path::PathBuf;
@@ -37,11 +37,18 @@ pub fn run(args: &HelperArgs) -> Result<u8, ExitError> {
         ExitError::usage("the input is not a node's request", "leave this command to the node")
     })?;
     exit_after(request.timeout_s);
-    respond(&serve(args, &request).map_or_else(|failure| failure, HelperResponse::Done));
+    let mut module = pkcs11::Module::default();
+    respond(&serve(args, &request, &mut module).map_or_else(|failure| failure, Into::into));
+    // After the response, so that a module that hangs or crashes here does not fail the call.
+    module.finalize();
     Ok(exit::DONE)
 }
 
-fn serve(args: &HelperArgs, request: &HelperRequest) -> Result<Vec<u8>, HelperResponse> {
+fn serve(
+    args: &HelperArgs,
+    request: &HelperRequest,
+    module: &mut pkcs11::Module,
+) -> Result<DeviceOutput, HelperResponse> {
     let config = Config::load(&args.config).map_err(|_| {
         DeviceError::new(
             format!("{} is not a complete and valid configuration", args.config.display()),
@@ -51,7 +58,7 @@ fn serve(args: &HelperArgs, request: &HelperRequest) -> Result<Vec<u8>, HelperRe
     let (config, HelperRequest { operation, input, .. }) = (&config.auto_unseal, request);
     match &request.device {
         UnsealDevice::Tpm { pcrs } => Ok(tpm::call(&config.tpm_device, pcrs, *operation, input)?),
-        UnsealDevice::Pkcs11 { token, key } => pkcs11::call(config, token, key, *operation, input),
+        UnsealDevice::Pkcs11 { token, key } => module.call(config, token, key, request),
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! After a package upgrade a running node talks to the helper of a newer release, so fields may only be added.
 
-use conclave_core::seal::auto_unseal::UnsealDevice;
-use conclave_service::seal::auto_unseal::{DeviceError, DeviceOperation};
+use conclave_core::seal::auto_unseal::{DeviceWarning, UnsealDevice};
+use conclave_service::seal::auto_unseal::{DeviceError, DeviceOperation, DeviceOutput};
 use data_encoding::BASE64;
 use minicbor::{Decode, Encode};
 use zeroize::Zeroizing;
@@ -22,17 +22,37 @@ pub(super) struct HelperRequest {
     pub(super) input: Vec<u8>,
     #[n(3)]
     pub(super) timeout_s: u64,
+    /// The version of the PIN file that this token has rejected, and must not be sent again.
+    #[n(4)]
+    pub(super) rejected_pin: Option<PinFileVersion>,
+}
+
+/// Changes whenever the PIN file is written or replaced. It is made of the file's metadata, so it says nothing about the PIN.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct PinFileVersion {
+    #[n(0)]
+    pub(super) inode: u64,
+    #[n(1)]
+    pub(super) modified_s: i64,
+    #[n(2)]
+    pub(super) modified_ns: i64,
 }
 
 #[derive(Encode, Decode)]
 pub(super) enum HelperResponse {
     #[n(0)]
-    Done(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    Done(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>, #[n(1)] Option<Vec<DeviceWarning>>),
     #[n(1)]
     Failed(#[n(0)] DeviceError),
-    /// A failure that must not be retried automatically.
+    /// A failure that must not be retried automatically, and the version of the PIN file if its PIN is wrong.
     #[n(2)]
-    PinRejected(#[n(0)] DeviceError),
+    PinRejected(#[n(0)] DeviceError, #[n(1)] Option<PinFileVersion>),
+}
+
+impl From<DeviceOutput> for HelperResponse {
+    fn from(output: DeviceOutput) -> Self {
+        Self::Done(output.data.to_vec(), Some(output.warnings))
+    }
 }
 
 impl From<DeviceError> for HelperResponse {
@@ -75,15 +95,34 @@ mod tests {
             operation: DeviceOperation::Decrypt,
             input: vec![1],
             timeout_s: 20,
+            rejected_pin: None,
         };
         let error = DeviceError::new("p", "n");
         let responses = [
-            HelperResponse::Done(vec![2]),
+            HelperResponse::Done(vec![2], None),
             error.clone().into(),
-            HelperResponse::PinRejected(error),
+            HelperResponse::PinRejected(error, None),
         ];
         let lines =
             responses.iter().fold(encode(&request).to_string(), |all, it| all + &encode(it));
         insta::assert_snapshot!("messages", lines);
+    }
+
+    #[test]
+    fn a_node_of_release_d65ea7e5_reads_the_responses() {
+        #[derive(Debug, PartialEq, Decode)]
+        enum Released {
+            #[n(0)]
+            Done(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+            #[n(2)]
+            PinRejected(#[n(0)] DeviceError),
+        }
+        let read = |response: HelperResponse| decode::<Released>(encode(&response).as_bytes());
+        let warnings = Some(vec![DeviceWarning::new("w", "n")]);
+        assert_eq!(read(HelperResponse::Done(vec![2], warnings)), Some(Released::Done(vec![2])));
+        let error = DeviceError::new("p", "n");
+        let version = Some(PinFileVersion { inode: 1, modified_s: 2, modified_ns: 3 });
+        let rejected = HelperResponse::PinRejected(error.clone(), version);
+        assert_eq!(read(rejected), Some(Released::PinRejected(error)));
     }
 }

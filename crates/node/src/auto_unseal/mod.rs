@@ -6,16 +6,19 @@
 pub mod helper;
 pub(crate) mod messages;
 mod pkcs11;
+mod rejected_pins;
 mod tpm;
 
 use conclave_config::Config;
 use conclave_core::ports::BoxFuture;
 use conclave_core::seal::auto_unseal::UnsealDevice;
-use conclave_service::seal::auto_unseal::{DeviceError, DeviceOperation, UnsealHardware};
+use conclave_service::seal::auto_unseal::{
+    DeviceError, DeviceOperation, DeviceOutput, UnsealHardware,
+};
 use conclave_storage::erasure::{AUTO_UNSEAL_FILE, DoomedFile};
 use conclave_storage::{Disk, FsDisk, read_small_file, write_small_file_atomically};
 use messages::{HelperRequest, HelperResponse, MAX_MESSAGE_BYTES};
-use parking_lot::Mutex;
+use rejected_pins::RejectedPins;
 use std::io;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -23,20 +26,31 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::process::Command;
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 /// How much longer than the helper's own timeout the node waits for it.
 const HELPER_GRACE: Duration = Duration::from_secs(5);
 
-/// The error of a device that has rejected the PIN. More attempts could lock the token, so none is made until a reload.
-pub type RejectedPin = Arc<Mutex<Option<(UnsealDevice, DeviceError)>>>;
+/// How long a helper may take to exit after its response, during which it finalizes the PKCS #11 module.
+const HELPER_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Credentials and ciphertexts carry this name, so that a node cannot have the helper decrypt the data of other programs.
+const PURPOSE: &str = "conclave-auto-unseal";
+/// The most lines of a tool's or module's output that are passed on, and the most characters of each.
+const MAX_OUTPUT_LINES: usize = 4;
+const MAX_OUTPUT_LINE_CHARS: usize = 300;
 
 /// The device and the auto-unseal file of this node.
 pub struct HostHardware {
-    pub config: Arc<Config>,
-    pub disk: Arc<FsDisk>,
-    pub rejected_pin: RejectedPin,
+    config: Arc<Config>,
+    disk: Arc<FsDisk>,
+    rejected_pins: RejectedPins,
+    /// Held during a use of the TPM.
+    tpm: Mutex<()>,
+    /// Held during a use of a token, so that two calls cannot both send a wrong PIN.
+    tokens: Mutex<()>,
 }
 
 impl UnsealHardware for HostHardware {
@@ -45,30 +59,40 @@ impl UnsealHardware for HostHardware {
         device: &'a UnsealDevice,
         operation: DeviceOperation,
         input: &'a [u8],
-    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, DeviceError>> {
+    ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>> {
         Box::pin(async move {
-            if let Some((_, error)) = self.rejected_pin.lock().clone().filter(|it| it.0 == *device)
-            {
-                return Err(error);
-            }
+            let (_guard, token) = match device {
+                UnsealDevice::Tpm { .. } => (self.tpm.lock().await, None),
+                UnsealDevice::Pkcs11 { token, .. } => (self.tokens.lock().await, Some(token)),
+            };
             let timeout_s = self.config.auto_unseal.timeout_s;
             let request = HelperRequest {
                 device: device.clone(),
                 operation,
                 input: input.to_vec(),
                 timeout_s,
+                rejected_pin: token.map_or(Ok(None), |token| self.rejected_pins.admit(token))?,
             };
             let limit = Duration::from_secs(timeout_s) + HELPER_GRACE;
-            let response = tokio::time::timeout(limit, self.ask_helper(&request)).await;
+            let response = timeout(limit, self.ask_helper(&request)).await;
             match response.map_err(|_| messages::timed_out(timeout_s))?.map_err(helper_failed)? {
-                HelperResponse::Done(output) => Ok(Zeroizing::new(output)),
+                HelperResponse::Done(data, warnings) => Ok(DeviceOutput {
+                    data: Zeroizing::new(data),
+                    warnings: warnings.unwrap_or_default(),
+                }),
                 HelperResponse::Failed(error) => Err(error),
-                HelperResponse::PinRejected(error) => {
-                    *self.rejected_pin.lock() = Some((device.clone(), error.clone()));
+                HelperResponse::PinRejected(error, version) => {
+                    if let Some(token) = token {
+                        self.rejected_pins.record(token, &error, version).await;
+                    }
                     Err(error)
                 }
             }
         })
+    }
+
+    fn allow_pin_retry(&self) {
+        self.rejected_pins.allow_retry();
     }
 
     fn read(&self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>> {
@@ -83,6 +107,12 @@ impl UnsealHardware for HostHardware {
 }
 
 impl HostHardware {
+    /// Creates the hardware of the node with this configuration and data directory.
+    pub fn new(config: Arc<Config>, disk: Arc<FsDisk>) -> Self {
+        let rejected_pins = RejectedPins::load(disk.clone());
+        Self { config, disk, rejected_pins, tpm: Mutex::default(), tokens: Mutex::default() }
+    }
+
     async fn ask_helper(&self, request: &HelperRequest) -> io::Result<HelperResponse> {
         let socket = &self.config.auto_unseal.helper_socket;
         if socket.exists() {
@@ -101,7 +131,14 @@ impl HostHardware {
             .kill_on_drop(true)
             .spawn()?;
         let (writer, reader) = child.stdin.take().zip(child.stdout.take()).expect("both are pipes");
-        exchange(request, writer, reader).await
+        let error = match exchange(request, writer, reader).await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        match timeout(HELPER_EXIT_TIMEOUT, child.wait()).await {
+            Ok(Ok(status)) => Err(io::Error::other(format!("{error} ({status})"))),
+            _ => Err(error),
+        }
     }
 }
 
@@ -115,6 +152,8 @@ async fn exchange(
     // A module may print lines of its own.
     while let Some(line) = lines.next_segment().await? {
         if let Some(response) = messages::decode(&line) {
+            let exited = async { while let Ok(Some(_)) = lines.next_segment().await {} };
+            timeout(HELPER_EXIT_TIMEOUT, exited).await.ok();
             return Ok(response);
         }
     }
@@ -126,6 +165,11 @@ fn helper_failed(error: io::Error) -> DeviceError {
         format!("the helper process failed: {error}"),
         "check the PKCS #11 module and the helper's log: journalctl -u 'conclave-unseal*'",
     )
+}
+
+/// Makes a line of foreign output fit for the status and the log.
+fn printable(line: &str) -> String {
+    line.trim().chars().filter(|c| !c.is_control()).take(MAX_OUTPUT_LINE_CHARS).collect()
 }
 
 /// Reads the file, and erases a temporary file that a crash has left.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use conclave_service::config::BlockedNodeIds;
+use conclave_service::node::Services;
 use tokio::signal::unix::Signal;
 
-use crate::auto_unseal::RejectedPin;
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
@@ -19,17 +19,16 @@ pub struct ReloadableConfig {
     pub config: Arc<Config>,
     pub tls: Arc<NodeTls>,
     pub refused: BlockedNodeIds,
-    pub rejected_pin: RejectedPin,
 }
 
 impl ReloadableConfig {
     /// Creates the reloadable state from the configuration and TLS files loaded at startup.
     pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> Self {
         let refused = BlockedNodeIds::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
-        Self { config, tls, refused, rejected_pin: RejectedPin::default() }
+        Self { config, tls, refused }
     }
 
-    /// Reloads the TLS files and `peer.refuse`, and permits another attempt with the PKCS #11 PIN.
+    /// Reloads the TLS files and `peer.refuse`.
     ///
     /// # Errors
     /// Fails if a file is invalid, in which case nothing is changed.
@@ -37,12 +36,16 @@ impl ReloadableConfig {
         let now = self.config.read_again()?;
         self.tls.reload(&self.config, &SystemClock)?;
         self.refused.store(Arc::new(now.peer.refuse));
-        self.rejected_pin.lock().take();
         Ok(())
     }
 
-    /// Reloads the TLS files and `peer.refuse` on every SIGHUP. Never returns.
-    pub async fn keep_reloading(&self, check: &CertAndDiskMonitor<'_>, hangup: &mut Signal) {
+    /// Reloads the TLS files and `peer.refuse`, and checks the auto-unseal device, on every SIGHUP. Never returns.
+    pub async fn keep_reloading(
+        &self,
+        check: &CertAndDiskMonitor<'_>,
+        services: &Services,
+        hangup: &mut Signal,
+    ) {
         while hangup.recv().await.is_some() {
             match self.reload() {
                 Ok(()) => tracing::info!(
@@ -55,6 +58,7 @@ impl ReloadableConfig {
                 }
             }
             check.certificate();
+            services.request_device_check();
         }
         // No more signals can arrive. Stay pending, because returning would stop the node.
         std::future::pending().await

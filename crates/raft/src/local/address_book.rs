@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// Log metadata key for the announced addresses.
 const ADDRESSES: MetaKey = MetaKey::new("addresses");
@@ -125,5 +126,9 @@ impl PeerTransport for RedirectingTransport {
         idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {
         self.inner.snapshot(self.book.resolve(to), head, file, idle)
+    }
+
+    fn removal_notice(&self, to: PeerTarget) -> BoxFuture<'static, Option<Uuid>> {
+        self.inner.removal_notice(self.book.resolve(to))
     }
 }

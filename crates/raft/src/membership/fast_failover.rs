@@ -127,6 +127,11 @@ impl PeerTracker {
         true
     }
 
+    /// Returns whether this member follows a leader that it has heard from lately.
+    pub(super) fn hears_leader(&self) -> bool {
+        self.followed().is_some() && !self.doubts_leader()
+    }
+
     fn doubts_leader(&self) -> bool {
         self.failover.silent_checks.load(Ordering::Relaxed) >= DOUBTFUL_CHECKS
     }

@@ -7,6 +7,7 @@ pub(crate) mod leadership_transfer;
 mod moved_members;
 pub(crate) mod peer_authorization;
 pub(crate) mod reconciler;
+pub(crate) mod removal;
 mod scheduling_load;
 
 use crate::local::LocalMember;

@@ -14,6 +14,7 @@ use crate::local::LocalMember;
 use crate::maintenance::MaintenanceContext;
 use crate::membership::PeerTracker;
 use crate::membership::leadership_transfer::transfer_leadership;
+use crate::membership::removal;
 use crate::peer_handler::PeerRequestHandler;
 use crate::proposal_forwarding::ProposalForwarder;
 use crate::read::ReadBarrier;
@@ -94,6 +95,13 @@ impl RaftNode {
             }
         };
         self.inner.local.runtime.spawn(turn).await.unwrap_or(false)
+    }
+
+    /// Returns whether this node was removed from the cluster. Without a quorum, it asks the other voters.
+    pub async fn is_removed(&self) -> bool {
+        let peers = self.inner.membership.clone();
+        let asked = async move { removal::is_removed(&peers).await };
+        self.inner.local.runtime.spawn(asked).await.unwrap_or(false)
     }
 
     /// Suggests a peer address at which a node may be found. This member then introduces itself there.

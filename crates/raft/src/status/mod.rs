@@ -45,6 +45,8 @@ impl StatusReporter {
             term: metrics.as_ref().map_or(0, |metrics| metrics.current_term),
             sealed: local.deps.seal.is_sealed(),
             can_auto_unseal: Some(local.deps.seal.can_auto_unseal()),
+            erasure_pass: local.deps.seal.erasure_pass(),
+            device_check: local.deps.seal.device_check(),
             version: local.config.version.clone(),
             last_log_index: last_log.unwrap_or(0),
             commit_index: metrics
@@ -58,6 +60,7 @@ impl StatusReporter {
                 .map(|digest| digest.to_string()),
             wall_ms: local.deps.clock.wall_ms(),
             alarms: local.deps.alarms.list(),
+            deadlines: Some(local.deps.alarms.deadlines()),
             feature_level: Some(local.config.feature_level),
             certificate_over_ms: Some(local.deps.certificate_over_ms.load(Ordering::Relaxed))
                 .filter(|over_ms| *over_ms > 0),

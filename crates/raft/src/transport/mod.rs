@@ -12,6 +12,7 @@ use messages::{
 };
 use std::fmt::Debug;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// The identity and address of the peer that a request is sent to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,6 +66,11 @@ pub trait PeerTransport: Send + Sync + 'static {
         file: SnapshotFile,
         idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>>;
+
+    /// Asks a peer for its [`PeerHandler::removal_notice`] about this node. Returns `None` if there is no response.
+    fn removal_notice(&self, _to: PeerTarget) -> BoxFuture<'static, Option<Uuid>> {
+        Box::pin(async { None })
+    }
 }
 
 /// The stream of encoded responses to a stream of append requests.
@@ -84,6 +90,11 @@ pub struct PeerCertIdentity {
 pub trait PeerHandler: Send + Sync + 'static {
     /// Returns whether the certificate is revoked or its node removed. Checked on every message.
     fn refuses(&self, shown: &PeerCertIdentity) -> bool;
+
+    /// Returns the id of this cluster if the node was removed from it. This is all that a removed node can learn.
+    fn removal_notice(&self, _node_id: u32) -> Option<Uuid> {
+        None
+    }
 
     /// Handles a single request from a peer.
     ///

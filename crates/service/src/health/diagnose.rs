@@ -5,17 +5,24 @@ use crate::error::ApiError;
 use crate::limits::REPORT_TIMEOUT;
 use crate::ports::FindingSeverity;
 use crate::request::call_context::CallContext;
+use crate::seal::CeremonyCoordinator;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_proto::v1;
 
 impl ClusterHealth {
-    /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.
-    pub async fn diagnose(&self, call: &CallContext) -> Result<v1::DiagnoseAnswer, ApiError> {
+    /// Returns the results of this node's host and device checks, and the cluster's alarms as this node sees them.
+    pub async fn diagnose(
+        &self,
+        call: &CallContext,
+        ceremonies: &CeremonyCoordinator,
+    ) -> Result<v1::DiagnoseAnswer, ApiError> {
         // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
         self.ctx.local().judge(call, Action::ManageMembers)?;
         let look = self.ctx.config.diagnose.0.clone();
         let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
+        // Before the reports, which then have the alarm of a device that fails.
+        let device = ceremonies.diagnose_device(call).await;
         let reports = self.reports(REPORT_TIMEOUT).await;
         let looked =
             looked.await.map_err(|_| ApiError::alarm("the host checks exited unexpectedly"))?;
@@ -41,7 +48,7 @@ impl ClusterHealth {
         });
         Ok(v1::DiagnoseAnswer {
             node: self.ctx.config.node_id,
-            findings: looked.chain(alarms).collect(),
+            findings: looked.chain(device).chain(alarms).collect(),
         })
     }
 }
@@ -55,18 +62,25 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::DiskFull
         | AlarmKind::DiskHangs
         | AlarmKind::NodeUnreachable
+        | AlarmKind::NodeRemoved
         | AlarmKind::NodeSealed
         | AlarmKind::OldData
         | AlarmKind::TimeHeld => v1::FindingLevel::Error,
-        AlarmKind::AutoUnsealFails
+        AlarmKind::AdministratorExpires
+        | AlarmKind::ApproversExpire
+        | AlarmKind::AuditSpaceRunsOut
+        | AlarmKind::AutoUnsealFails
         | AlarmKind::BackupFails
         | AlarmKind::BackupMissing
         | AlarmKind::CertificateExpires
         | AlarmKind::ClockDiffers
+        | AlarmKind::CredentialExpires
         | AlarmKind::DiskNearlyFull
+        | AlarmKind::DiskRunsOut
         | AlarmKind::DiskSlow
         | AlarmKind::ErasureFails
         | AlarmKind::ErasureOverdue
+        | AlarmKind::KeyExpires
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
         | AlarmKind::PeerSuspect
@@ -75,6 +89,8 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::RenewalStuck
         | AlarmKind::RestoreUnconfirmed
         | AlarmKind::ShareUnproven
-        | AlarmKind::SinkStuck => v1::FindingLevel::Warning,
+        | AlarmKind::SinkStuck
+        | AlarmKind::UsesRunOut
+        | AlarmKind::VersionsRunOut => v1::FindingLevel::Warning,
     }
 }

@@ -19,6 +19,9 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
+/// The seal generation of a removed node, which no cluster reaches.
+const REMOVED_GENERATION: u64 = u64::MAX;
+
 /// The newest seal generation this node has applied; 0 before init.
 #[derive(Debug, Default)]
 pub(crate) struct SealGeneration(AtomicU64);
@@ -171,6 +174,17 @@ impl WrappingKeyStore {
         let raised = self.generation.raise(generation);
         self.held.write().opened.take_if(|opened| opened.seal_generation < generation);
         raised
+    }
+
+    /// Wipes the keys of a node that was removed from the cluster, and refuses every later unseal.
+    pub(crate) fn seal_after_removal(&self) {
+        self.raise(REMOVED_GENERATION);
+        self.changed.send_replace(());
+    }
+
+    /// Returns whether [`Self::seal_after_removal`] was called.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.generation.now() == REMOVED_GENERATION
     }
 
     /// Returns whether the node is unsealed.

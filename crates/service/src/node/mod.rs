@@ -175,6 +175,20 @@ impl Services {
         )
     }
 
+    /// Makes the auto-unseal job check the device now, without waiting for the result.
+    pub fn request_device_check(&self) {
+        self.0.ceremonies.request_device_check();
+    }
+
+    /// Seals this node for good and erases its auto-unseal file, because it was removed from the cluster.
+    pub fn erase_keys_after_removal<'a>(
+        &'a self,
+        hardware: &'a dyn UnsealHardware,
+    ) -> BoxFuture<'a, std::io::Result<()>> {
+        self.0.ceremonies.seal_after_removal();
+        self.prune_stored_keys(hardware)
+    }
+
     /// Erases retired wrapping keys from the auto-unseal file, for an erasure pass.
     pub fn prune_stored_keys<'a>(
         &'a self,

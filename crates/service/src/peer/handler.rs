@@ -7,9 +7,12 @@ use crate::error::ApiError;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::machine::entry::Proposal;
 use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::ErasurePassReport;
 use conclave_core::ports::replica::{MemberIncarnation, PeerSealHandler};
+use conclave_core::seal::auto_unseal::DeviceCheck;
 use conclave_crypto::seal::handover::SignedHandoverPublicKey;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Serves the seal protocol to other members. It is created before the replica is attached.
 pub(crate) struct SealAndAuditHandler(pub(crate) Arc<CeremonyCoordinator>);
@@ -31,6 +34,14 @@ impl PeerSealHandler for SealAndAuditHandler {
 
     fn can_auto_unseal(&self) -> bool {
         self.0.can_auto_unseal()
+    }
+
+    fn erasure_pass(&self) -> Option<ErasurePassReport> {
+        Some(self.0.ctx.erasure_pass.report())
+    }
+
+    fn device_check(&self) -> Option<DeviceCheck> {
+        self.0.last_device_check()
     }
 
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {
@@ -104,6 +115,11 @@ impl SealAndAuditHandler {
                 Ok(SealPeerReply::Whether(
                     relay::propose_for_peer(ctx, mutations, member, *command).await?,
                 ))
+            }
+            SealPeerRequest::TryDevice { vote, timeout_ms } => {
+                let tried =
+                    ceremonies.try_device_for_peer(&vote, Duration::from_millis(timeout_ms));
+                Ok(SealPeerReply::DeviceTried(tried.await?))
             }
             SealPeerRequest::Uses(search) => {
                 Ok(SealPeerReply::Uses(search::uses(&ceremonies.ctx, search).await?))

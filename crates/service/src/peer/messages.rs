@@ -7,7 +7,8 @@ use conclave_core::audit::journal::search::{
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::ids::CeremonyId;
-use conclave_core::machine::command::Command;
+use conclave_core::machine::command::{Command, ProveShare};
+use conclave_core::seal::auto_unseal::DeviceWarning;
 use conclave_crypto::seal::handover::SignedHandoverPublicKey;
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
@@ -97,6 +98,15 @@ pub enum SealPeerRequest {
     /// Sent by a sealed member to an unsealed one: proposes a command of the sender's erasure pass.
     #[n(10)]
     Erasure(#[cbor(n(0), with = "codec::embedded")] Box<Command>),
+    /// Has the receiver try the auto-unseal device that a custodian votes for. The vote proves that the sender has not
+    /// chosen the device itself.
+    #[n(11)]
+    TryDevice {
+        #[n(0)]
+        vote: Box<ProveShare>,
+        #[n(1)]
+        timeout_ms: u64,
+    },
 }
 
 /// A member's response to a seal ceremony or audit request.
@@ -144,6 +154,23 @@ pub enum SealPeerReply {
     /// The request failed with this error.
     #[n(4)]
     Refused(#[n(0)] SerializedApiError),
+    /// The result of trying an auto-unseal device.
+    #[n(9)]
+    DeviceTried(#[n(0)] DeviceTrial),
+}
+
+/// A node's attempt to encrypt and decrypt with an auto-unseal device.
+#[derive(Debug, Encode, Decode)]
+pub struct DeviceTrial {
+    /// The cause of a failure, and the next step; `None` if the device works.
+    #[n(0)]
+    pub(crate) failure: Option<(String, String)>,
+    #[n(1)]
+    pub(crate) warnings: Vec<DeviceWarning>,
+    #[n(2)]
+    pub(crate) is_sealed: bool,
+    #[n(3)]
+    pub(crate) has_stored_keys: bool,
 }
 
 /// The serialized form in which an [`ApiError`] is sent between nodes.

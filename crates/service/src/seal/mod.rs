@@ -140,6 +140,14 @@ impl CeremonyCoordinator {
         }
     }
 
+    /// Seals this node for good and wipes its shares, because it was removed from the cluster.
+    pub(crate) fn seal_after_removal(&self) {
+        self.key_use.seal.seal_after_removal();
+        self.key_use.unwrapped.clear(self.ctx.view.load().index());
+        self.collection.lock().take();
+        self.offered.lock().take();
+    }
+
     /// Whether this node holds the shares of a ceremony.
     fn collects(&self, ceremony: CeremonyId) -> bool {
         self.collection.lock().as_ref().is_some_and(|mine| mine.ceremony == ceremony)

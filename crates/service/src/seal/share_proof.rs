@@ -17,6 +17,7 @@ use conclave_formats::Reason;
 use conclave_formats::share_text::ShareHeader;
 use conclave_proto::v1;
 use std::sync::Arc;
+use std::time::Duration;
 
 impl CeremonyCoordinator {
     /// Issues a challenge for a share to sign. It is not stored, because this node can derive it again.
@@ -35,18 +36,27 @@ impl CeremonyCoordinator {
         })
     }
 
-    /// Verifies and records a share proof. Needs no login, so invalid proofs are rate limited and never reach the log.
+    /// Verifies and records a share proof without an intent.
     pub async fn drill(
         &self,
         call: &CallContext,
         request: &v1::DrillRequest,
-        intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillAnswer, ApiError> {
+        self.record_proof(call, self.verify_proof(call, request, None).await?).await
+    }
+
+    /// Verifies a share proof. It needs no login, so invalid proofs are rate limited and never reach the log.
+    pub(super) async fn verify_proof(
+        &self,
+        call: &CallContext,
+        request: &v1::DrillRequest,
+        intent: Option<CustodianIntent>,
+    ) -> Result<ProveShare, ApiError> {
         let proof = self.proof_in(request, intent)?;
         let is_signed = |seal: &Arc<SealRecord>| proof.check_signature(seal).is_ok();
         let seems_bad = !self.ctx.view.load().seal().is_some_and(is_signed);
         let counted = if seems_bad { Some(self.count_invalid_share(call)?) } else { None };
-        let answer = self.examine_proof(call, &proof).await;
+        let answer = self.examine_proof(&proof, call.deadline.remaining()).await;
         if let Some(counted) = counted
             && !answer.as_ref().err().and_then(ApiError::reason).is_some_and(is_bad_share)
         {
@@ -54,6 +64,15 @@ impl CeremonyCoordinator {
         }
         answer?;
         call.peer.standing.mark_authenticated();
+        Ok(proof)
+    }
+
+    /// Proposes a verified proof.
+    pub(super) async fn record_proof(
+        &self,
+        call: &CallContext,
+        proof: ProveShare,
+    ) -> Result<v1::DrillAnswer, ApiError> {
         let (epoch, index) = (proof.epoch, proof.index.into());
         let command = Command::ProveShare(proof);
         let applied = self.mutations.propose_for(call, Caller::Custodian, command).await.map_err(
@@ -87,7 +106,12 @@ impl CeremonyCoordinator {
         {
             return Err(ApiError::sealed());
         }
-        self.drill(call, &request.proof.unwrap_or_default(), Some(intent)).await
+        let signed = request.proof.unwrap_or_default();
+        let proof = self.verify_proof(call, &signed, Some(intent)).await?;
+        if let Some(CustodianIntent::EnableAutoUnseal(device)) = &proof.intent {
+            self.try_voted_device(call, &proof, device, false).await?;
+        }
+        self.record_proof(call, proof).await
     }
 
     fn proof_in(
@@ -105,8 +129,12 @@ impl CeremonyCoordinator {
     }
 
     /// Checks a proof's signature and freshness against the current seal record, after a read barrier.
-    async fn examine_proof(&self, call: &CallContext, proof: &ProveShare) -> Result<(), ApiError> {
-        let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
+    pub(super) async fn examine_proof(
+        &self,
+        proof: &ProveShare,
+        timeout: Duration,
+    ) -> Result<(), ApiError> {
+        let point = self.ctx.barrier(timeout).await?.point;
         let seal = confirmed(point.view.seal())?;
         match proof.check_signature(&seal) {
             Err(Refusal::NotProven) => Err(wrong(proof.index)),
@@ -139,9 +167,9 @@ fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIn
             Given::StopRecovery(id) => {
                 CustodianIntent::StopRecovery(validate::ceremony("stop_recovery", &id)?)
             }
-            Given::EnableAutoUnseal(device) => {
-                CustodianIntent::EnableAutoUnseal(super::auto_unseal::parse_device(device)?)
-            }
+            Given::EnableAutoUnseal(device) => CustodianIntent::EnableAutoUnseal(
+                super::auto_unseal::parse_device("enable_auto_unseal", device)?,
+            ),
             Given::RecoverApproval(id) => {
                 CustodianIntent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
             }

@@ -17,6 +17,8 @@ pub const IDENTITY_FILE: &str = "node.json";
 pub const KEY_FILE: &str = "node.key";
 /// The file of revocations, which a restore applies again.
 pub const LEDGER_FILE: &str = "ledger";
+/// The file that records which version of the PIN file each PKCS #11 token has rejected.
+pub const REJECTED_PINS_FILE: &str = "rejected-pins";
 /// The marker file that tells the next start which data to repair.
 pub const REPAIR_MARKER_FILE: &str = "repair";
 /// The marker file of a directory that a restore writes, or has written.
@@ -49,8 +51,15 @@ pub enum DataFileKind {
 }
 
 /// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory.
-const BOOKKEEPING: [&str; 6] =
-    [LOCK_FILE, IDENTITY_FILE, KEY_FILE, LEDGER_FILE, REPAIR_MARKER_FILE, RESTORE_MARKER_FILE];
+const BOOKKEEPING: [&str; 7] = [
+    LOCK_FILE,
+    IDENTITY_FILE,
+    KEY_FILE,
+    LEDGER_FILE,
+    REJECTED_PINS_FILE,
+    REPAIR_MARKER_FILE,
+    RESTORE_MARKER_FILE,
+];
 
 impl DataFileKind {
     /// Classifies a path relative to the data directory. Returns `None` for a file that no node writes.

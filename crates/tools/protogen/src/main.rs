@@ -34,7 +34,7 @@ const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
 /// or a list of messages.
-const HASHABLE: [&str; 8] = [
+const HASHABLE: [&str; 9] = [
     "CreateInstanceRequest",
     "SetInstancePolicyRequest",
     "SetKeyPolicyRequest",
@@ -43,6 +43,7 @@ const HASHABLE: [&str; 8] = [
     "BindingAnswer",
     "CheckRoleRequest",
     "Restriction",
+    "NodeStatus",
 ];
 
 /// A generated file: its path from the repository root, and its contents.

@@ -7,7 +7,7 @@ use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::auto_unseal::{AutoUnsealRecord, AutoUnsealVote, UnsealDevice};
 use crate::seal::model::SealRecord;
-use crate::{limits, seal};
+use crate::{feature_levels, limits, seal};
 use std::collections::BTreeMap;
 
 impl CommandRules for DisableAutoUnseal {
@@ -56,7 +56,8 @@ pub(super) fn vote(
     let (now_ms, needed) = (step.time.rights_ms(), usize::from(seal.threshold));
     let record = seal.auto_unseal.get_or_insert_default();
     record.votes.retain(|by, vote| *by != index && now_ms < vote.expires_at_ms);
-    if record.device.as_ref() == Some(device) {
+    let counts_repeats = step.machine.feature_level() >= feature_levels::REPEATED_DEVICE_VOTES;
+    if record.device.as_ref() == Some(device) && !counts_repeats {
         return Ok(());
     }
     let expires_at_ms = now_ms.saturating_add(limits::CEREMONY_MS);
@@ -64,7 +65,11 @@ pub(super) fn vote(
     if record.votes.values().filter(|vote| vote.device == *device).count() < needed {
         return Ok(());
     }
-    *record = AutoUnsealRecord { device: Some(device.clone()), votes: BTreeMap::new() };
+    *record = AutoUnsealRecord {
+        device: Some(device.clone()),
+        votes: BTreeMap::new(),
+        decided_at_index: counts_repeats.then_some(step.index),
+    };
     step.announce(None, EventKind::AutoUnseal { enabled: true });
     let draft = AuditRecordDraft {
         index: step.index,

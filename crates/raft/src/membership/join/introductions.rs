@@ -73,7 +73,10 @@ pub(crate) fn peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
     }
     let known: BTreeSet<u32> = found.iter().map(|(node_id, _)| *node_id).collect();
     found.extend(configured.chain(moved).filter(|(node_id, _)| known.contains(node_id)));
-    found.extend(manager.nodes.addresses.lock().clone());
+    // A removed node would be refused, and logged as unreachable, for as long as it runs.
+    let removed = local.desired_members().removed;
+    let suggested = manager.nodes.addresses.lock().clone().into_iter();
+    found.extend(suggested.filter(|(node_id, _)| !removed.contains(node_id)));
     let mut peers: Vec<PeerTarget> = Vec::new();
     for (node_id, address) in found {
         // Address the node, not the member id: the node may have rejoined under a new one.

@@ -1,10 +1,13 @@
 //! Client side of the peer transport: sends requests, log entries and snapshots to other members.
 
-use super::connect::{CONNECT_TIMEOUT, PeerRevocationCheck, failure, lost, not_sent, open};
+use super::connect::{
+    CONNECT_TIMEOUT, PeerRevocationCheck, connect, failure, lost, not_sent, open,
+};
 use super::direct_connection::{
     BorrowedConnection, DirectConnectionPool, DirectDialer, is_barrier_request,
 };
 use super::multiplex::{InFlightRequest, MultiplexedStream};
+use super::removal_notice::{self, REMOVAL_NOTICE};
 use super::server::KnownPeerAddresses;
 use super::tls::PeerTls;
 use super::{frame, put_header, unframe};
@@ -30,6 +33,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tonic::transport::Channel;
+use uuid::Uuid;
 
 /// How long a member may take to install a snapshot: a hundred million records, on a slow disk.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -261,6 +265,18 @@ impl PeerTransport for GrpcTransport {
                 }
             }
         })
+    }
+
+    fn removal_notice(&self, to: PeerTarget) -> BoxFuture<'static, Option<Uuid>> {
+        let (node, addresses) = (self.node.clone(), self.addresses.clone());
+        let tls = self.tls.with_protocol(REMOVAL_NOTICE);
+        let asked = async move {
+            let cluster = node.upgrade()?.config.cluster_name.clone();
+            let revocation = PeerRevocationCheck::new(node);
+            let stream = connect(&to, &cluster, tls, &addresses, &revocation).await.ok()?;
+            removal_notice::receive(stream).await
+        };
+        Box::pin(async move { tokio::time::timeout(CONNECT_TIMEOUT, asked).await.ok()? })
     }
 }
 

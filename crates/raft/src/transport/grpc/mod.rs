@@ -5,6 +5,7 @@ mod connect;
 mod direct_connection;
 mod multiplex;
 mod peer_quota;
+mod removal_notice;
 mod server;
 mod tls;
 

@@ -2,6 +2,7 @@
 
 use super::direct_connection::{self, DIRECT};
 use super::peer_quota::{PeerConnectionPermit, PeerQuotas};
+use super::removal_notice::{self, REMOVAL_NOTICE};
 use super::tls::PeerTls;
 use super::{frame, take_header, unframe};
 use crate::transport::messages::{MAX_FRAME_BYTES, PeerHeader, PeerRequest};
@@ -16,7 +17,7 @@ use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -83,7 +84,7 @@ pub async fn serve(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (ready, connections) = mpsc::channel(HANDSHAKES);
     let door = PeerAcceptor {
-        tls: tls.with_protocol(DIRECT),
+        tls: tls.with_protocol(DIRECT).with_protocol(REMOVAL_NOTICE),
         cluster,
         addresses,
         handler: handler.clone(),
@@ -151,7 +152,7 @@ async fn accept(
         let is_known = door.addresses.contain(from.ip());
         let (door, ready) = (door.clone(), ready.clone());
         let shaking = tokio::spawn(async move {
-            let shaking = door.shake(socket, is_known);
+            let shaking = door.shake(socket, from, is_known);
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, shaking).await {
                 Ok(Ok(Some(stream))) => {
                     door.addresses.remember(from.ip());
@@ -163,9 +164,7 @@ async fn accept(
                     // The receiver is gone only when the node stops.
                     let _ = ready.send(Ok(stream)).await;
                 }
-                Ok(Ok(None)) => {
-                    tracing::warn!(%from, "a peer's certificate does not identify a member")
-                }
+                Ok(Ok(None)) => {}
                 Ok(Err(error)) => tracing::warn!(%from, %error, "a peer connection was refused"),
                 Err(_) => tracing::warn!(%from, "a peer connection did not finish its handshake"),
             }
@@ -178,10 +177,12 @@ async fn accept(
 }
 
 impl PeerAcceptor {
-    /// Performs the TLS handshake. Returns `None` unless the client presents an unrevoked node certificate.
+    /// Performs the TLS handshake. Returns `None` unless the client presents an unrevoked node certificate and wants to
+    /// send requests.
     async fn shake(
         &self,
         socket: TcpStream,
+        from: SocketAddr,
         is_known: bool,
     ) -> io::Result<Option<InboundPeerTlsStream>> {
         socket.set_nodelay(true)?;
@@ -191,8 +192,15 @@ impl PeerAcceptor {
         }
         let stream = greeted.into_stream(self.tls.server.clone()).await?;
         let shown = self.tls.shown(stream.get_ref().1.peer_certificates(), &self.cluster);
+        if stream.get_ref().1.alpn_protocol() == Some(REMOVAL_NOTICE) {
+            let notice = shown.and_then(|shown| self.handler.removal_notice(shown.node_id));
+            return removal_notice::send(stream, notice).await.map(|()| None);
+        }
         let is_welcome = |shown: &PeerCertIdentity| !self.handler.refuses(shown);
-        let Some(shown) = shown.filter(is_welcome) else { return Ok(None) };
+        let Some(shown) = shown.filter(is_welcome) else {
+            tracing::warn!(%from, "a peer's certificate does not identify a member");
+            return Ok(None);
+        };
         let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
         let visit =
             visit.ok_or_else(|| io::Error::other("the peer has too many open connections"))?;

@@ -7,10 +7,12 @@ use super::member_reports::{
     MemberReports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
     waits_for,
 };
+use crate::erasure::render::erasure_pass;
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
 use crate::request::call_context::CallContext;
 use crate::request::read_point::ViewAndTime;
+use crate::seal::auto_unseal::render_warning;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::Alarm;
@@ -43,15 +45,15 @@ impl ClusterHealth {
             at_index => self.ctx.replica().report_all(at_index, call.deadline.remaining()).await,
         };
         let quorum = proven || self.wait_for_election(call, &reports).await;
+        if !sees_all {
+            return Ok(short(&point, &reports, quorum));
+        }
         // Reports for a given log index may be out of date, so do not evaluate alarms from them.
         let alarms = match request.at_index {
             None => self.look(&reports),
             Some(_) => self.alarm_monitor.last(),
         };
-        Ok(match sees_all {
-            true => self.full(&point, &reports, quorum, alarms),
-            false => short(&point, &reports, quorum),
-        })
+        Ok(self.full(&point, &reports, quorum, alarms))
     }
 
     /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
@@ -162,6 +164,8 @@ fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeSt
         Some(NodeRole::Candidate) => v1::NodeState::Candidate,
         Some(NodeRole::Learner) => v1::NodeState::Learner,
     };
+    let device_check = report.and_then(|report| report.device_check.as_ref());
+    let device_warnings = device_check.iter().flat_map(|check| &check.warnings);
     v1::NodeStatus {
         id: member.node_id,
         api: member.api.clone(),
@@ -170,6 +174,8 @@ fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeSt
         state: state.into(),
         sealed: report.map(|report| report.sealed),
         can_auto_unseal: report.and_then(|report| report.can_auto_unseal),
+        auto_unseal_checked_at: device_check.map(|check| timestamp(check.at_ms)),
+        auto_unseal_warnings: device_warnings.map(render_warning).collect(),
         version: report.map(|report| report.version.clone()),
         last_log_index: report.map(|report| report.last_log_index),
         commit_index: report.map(|report| report.commit_index),
@@ -177,6 +183,10 @@ fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeSt
         state_digest: report.and_then(|report| report.state_digest.clone()),
         clock_skew_ms: report.map(|report| skew(report.wall_ms, now_ms)),
         member_id: MemberId(member.member).to_string(),
+        erasure_pass: report
+            .and_then(|report| report.erasure_pass.as_ref())
+            .filter(|pass| pass.started_at_ms.is_some())
+            .map(|pass| erasure_pass(member.node_id, pass)),
         certificate_expires_at: report.and_then(|report| report.certificate_over_ms).map(timestamp),
     }
 }

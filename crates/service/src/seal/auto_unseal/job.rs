@@ -1,22 +1,25 @@
 //! The background job that keeps a node's auto-unseal file current, and unseals the node from it.
 
+use super::check::CheckOutcome;
 use super::stored_keys::{self, KeyName, StoredKey, StoredKeys};
-use super::{DeviceError, DeviceOperation, UnsealHardware};
+use super::{DeviceError, DeviceOperation, DeviceOutput, UnsealHardware};
 use crate::limits::{CATCH_UP_TIMEOUT, RECORD_TIMEOUT};
+use crate::peer::messages::DeviceTrial;
 use crate::seal::CeremonyCoordinator;
 use crate::seal::wrapping_key_handover::check_keys;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::machine::command::{Command, RecordAutoUnseal};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::Outcome;
-use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_core::seal::auto_unseal::{DeviceCheck, UnsealDevice};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_crypto::seal::storage_key::StorageKey;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 
 /// The delay after a failure. It doubles up to the maximum.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -24,6 +27,9 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// How often an unsealed node checks that its device still decrypts the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// How many votes may wait for the device at once.
+const MAX_WAITING_TRIALS: usize = 4;
 
 /// Stores and recovers this node's wrapping keys.
 pub(crate) struct AutoUnsealJob<'a> {
@@ -42,11 +48,11 @@ impl AutoUnsealJob<'_> {
             self.catch_up().await;
         }
         // Separate loops, so that a device that hangs does not delay the erasure after a seal.
-        tokio::join!(self.keep_pruning(), self.keep_current(alarms));
+        tokio::join!(self.keep_pruning(), self.keep_current(alarms), self.keep_trying());
     }
 
     /// Removes from the file what the seal record no longer permits. The state must have passed a read barrier since
-    /// the node started.
+    /// the node started, unless the node was removed.
     pub(crate) async fn prune(&self) -> io::Result<()> {
         self.update(None).await.map(drop)
     }
@@ -70,6 +76,13 @@ impl AutoUnsealJob<'_> {
             .read()
             .await
             .and_then(|bytes| bytes.as_deref().map(StoredKeys::decode).transpose());
+        if self.node.key_use.seal.is_removed() {
+            progress.is_ready.store(false, Ordering::SeqCst);
+            if !matches!(old, Ok(None)) {
+                self.hardware.replace(None).await?;
+            }
+            return Ok(None);
+        }
         let Some(seal) = self.seal() else { return Ok(None) };
         // A file that cannot be read now may be readable later, so it stays until it is certainly not needed.
         if old.is_err() && new.is_none() && seal.unseal_device().is_some() {
@@ -97,41 +110,102 @@ impl AutoUnsealJob<'_> {
         }
     }
 
+    /// Tries the devices that custodians vote for.
+    async fn keep_trying(&self) {
+        let (queue, mut requests) = mpsc::channel(MAX_WAITING_TRIALS);
+        *self.node.auto_unseal.trials.lock() = Some(queue);
+        while let Some((device, reply)) = requests.recv().await {
+            if reply.is_closed() {
+                continue;
+            }
+            self.hardware.allow_pin_retry();
+            let result = self.round_trip(&device, &StorageKey::generate(&*self.node.entropy)).await;
+            // The trial says nothing about the stored keys, which may be under a key that has been replaced.
+            if self.node.enabled_device() == Some(device) {
+                self.node.request_device_check();
+            }
+            let has_stored_keys = !matches!(self.hardware.read().await, Ok(None));
+            let trial = DeviceTrial {
+                failure: result.as_ref().err().map(|it| (it.problem.clone(), it.next.clone())),
+                warnings: result.map_or_else(|_| Vec::new(), |output| output.warnings),
+                is_sealed: !self.node.key_use.seal.is_open(),
+                has_stored_keys,
+            };
+            reply.send(trial).ok();
+        }
+    }
+
     async fn keep_current(&self, alarms: &Alarms) {
         let (mut changes, progress) = (self.node.key_use.seal.changes(), &self.node.auto_unseal);
-        let (mut verified_at, mut delay) = (None, FIRST_RETRY_DELAY);
+        let mut requests = progress.checks.requested.subscribe();
+        let (mut verified_at, mut must_check, mut delay) = (None, false, FIRST_RETRY_DELAY);
         loop {
             changes.mark_unchanged();
-            let result = self.step(&mut verified_at).await;
+            let requested = *requests.borrow_and_update();
+            if requested > progress.checks.served.borrow().0 {
+                self.hardware.allow_pin_retry();
+                must_check = true;
+            }
+            let result = self.step(&mut verified_at, must_check).await;
+            // A requested check that fails is repeated until it passes.
+            must_check &= result.is_err();
             progress.is_ready.store(result == Ok(true), Ordering::SeqCst);
             progress.is_starting.store(false, Ordering::SeqCst);
-            let Err(DeviceError { problem, next }) = result else {
-                alarms.clear(AlarmKind::AutoUnsealFails);
-                delay = FIRST_RETRY_DELAY;
-                timeout(CHECK_INTERVAL, changes.changed()).await.ok();
-                continue;
+            let (outcome, pause) = match result {
+                Ok(_) => {
+                    alarms.clear(AlarmKind::AutoUnsealFails);
+                    delay = FIRST_RETRY_DELAY;
+                    let age =
+                        verified_at.map(|at| at.elapsed()).filter(|age| *age < CHECK_INTERVAL);
+                    (CheckOutcome::Works, CHECK_INTERVAL - age.unwrap_or_default())
+                }
+                Err(error) => {
+                    self.raise_alarm(alarms, error);
+                    let pause = delay;
+                    delay = (delay * 2).min(MAX_RETRY_DELAY);
+                    (CheckOutcome::Fails, pause)
+                }
             };
-            let text = format!("the node's auto-unseal fails: {problem}");
-            if !alarms.list().iter().any(|alarm| alarm.text == text) {
-                tracing::warn!(next, "{text}");
+            progress.checks.served.send_replace((requested, outcome));
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {}
+                _ = requests.changed() => {}
+                () = sleep(pause) => {}
             }
-            alarms.raise(AlarmKind::AutoUnsealFails, text, next, self.node.ctx.clock.wall_ms());
-            timeout(delay, changes.changed()).await.ok();
-            delay = (delay * 2).min(MAX_RETRY_DELAY);
         }
+    }
+
+    fn raise_alarm(&self, alarms: &Alarms, DeviceError { problem, next }: DeviceError) {
+        let text = format!("the node's auto-unseal fails: {problem}");
+        if !alarms.list().iter().any(|alarm| alarm.text == text) {
+            tracing::warn!(next, "{text}");
+        }
+        alarms.raise(AlarmKind::AutoUnsealFails, text, next, self.node.ctx.clock.wall_ms());
     }
 
     /// Unseals the node, stores its keys or checks the device, if one is due. Returns whether the node would unseal
     /// itself after a restart. `verified_at` is when this process last saw the device decrypt the file.
-    async fn step(&self, verified_at: &mut Option<Instant>) -> Result<bool, DeviceError> {
+    async fn step(
+        &self,
+        verified_at: &mut Option<Instant>,
+        must_check: bool,
+    ) -> Result<bool, DeviceError> {
         let stored = self.update(None).await;
         let Some(seal) = self.seal() else { return Ok(false) };
-        let Some(device) = seal.unseal_device() else {
+        let Some(device) = seal.unseal_device().filter(|_| !self.node.key_use.seal.is_removed())
+        else {
             return stored.map(|_| false).map_err(file_error);
         };
         if !self.node.key_use.seal.is_open() {
             let stored = stored.map_err(file_error)?.filter(|stored| stored.can_unseal(&seal));
-            let Some(stored) = stored else { return Ok(false) };
+            let Some(stored) = stored else {
+                if must_check {
+                    let secret = StorageKey::generate(&*self.node.entropy);
+                    self.checked(device, self.round_trip(device, &secret).await)?;
+                }
+                return Ok(false);
+            };
             *verified_at = None;
             *verified_at = self.unseal(&stored).await?.then(Instant::now);
             return Ok(verified_at.is_some());
@@ -140,10 +214,12 @@ impl AutoUnsealJob<'_> {
         let Some(keys) = self.wrap_keys(&seal, &storage_key) else { return Ok(false) };
         let next =
             stored_keys::next_key(&seal).filter(|next| keys.iter().any(|it| it.name == *next));
-        let complete =
-            stored.ok().flatten().filter(|it| keys.iter().all(|key| it.get(key.name).is_some()));
-        let result = match complete.zip(*verified_at) {
-            Some((_, at)) if at.elapsed() < CHECK_INTERVAL => Ok(true),
+        let current = stored.ok().flatten().filter(|stored| {
+            stored.decided_at_index == stored_keys::decided_at_index(&seal)
+                && keys.iter().all(|key| stored.get(key.name).is_some())
+        });
+        let result = match current.zip(*verified_at) {
+            Some((_, at)) if !must_check && at.elapsed() < CHECK_INTERVAL => Ok(true),
             // A failed check does not replace the file, which would accept a changed PCR without any custodian.
             Some((stored, _)) => self
                 .decrypt(&stored)
@@ -162,7 +238,37 @@ impl AutoUnsealJob<'_> {
     async fn decrypt(&self, stored: &StoredKeys) -> Result<StorageKey, DeviceError> {
         let decrypt =
             self.hardware.call(&stored.device, DeviceOperation::Decrypt, &stored.storage_key);
-        StorageKey::from_bytes(&decrypt.await?).map_err(damaged)
+        StorageKey::from_bytes(&self.checked(&stored.device, decrypt.await)?.data).map_err(damaged)
+    }
+
+    /// Encrypts `key`, and checks that the device can decrypt the result. Returns the ciphertext.
+    async fn round_trip(
+        &self,
+        device: &UnsealDevice,
+        key: &StorageKey,
+    ) -> Result<DeviceOutput, DeviceError> {
+        let mut encrypted =
+            self.hardware.call(device, DeviceOperation::Encrypt, key.expose()).await?;
+        let decrypted =
+            self.hardware.call(device, DeviceOperation::Decrypt, &encrypted.data).await?;
+        if *decrypted.data != key.expose() {
+            return Err(DeviceError::new("the device returned wrong data", "check the device"));
+        }
+        encrypted.warnings.retain(|warning| !decrypted.warnings.contains(warning));
+        encrypted.warnings.extend(decrypted.warnings);
+        Ok(encrypted)
+    }
+
+    /// Records the result of a use of the enabled device for the status, and passes it on.
+    fn checked(
+        &self,
+        device: &UnsealDevice,
+        result: Result<DeviceOutput, DeviceError>,
+    ) -> Result<DeviceOutput, DeviceError> {
+        let warnings = result.iter().flat_map(|output| output.warnings.clone()).collect();
+        let check = DeviceCheck { at_ms: self.node.ctx.clock.wall_ms(), warnings };
+        self.node.auto_unseal.checks.record(device, check);
+        result
     }
 
     /// Wraps the keys in use, and the next one if this node has it. Returns `None` if the seal has changed meanwhile.
@@ -189,17 +295,14 @@ impl AutoUnsealJob<'_> {
         storage_key: &StorageKey,
         keys: Vec<StoredKey>,
     ) -> Result<bool, DeviceError> {
-        let secret = storage_key.expose();
-        let encrypted = self.hardware.call(device, DeviceOperation::Encrypt, secret).await?;
-        if *self.hardware.call(device, DeviceOperation::Decrypt, &encrypted).await? != secret {
-            return Err(DeviceError::new("the device returned wrong data", "check the device"));
-        }
+        let encrypted = self.checked(device, self.round_trip(device, storage_key).await)?.data;
         let new = StoredKeys {
             keyspace: seal.keyspace,
             seal_generation: seal.generation,
             device: device.clone(),
             storage_key: encrypted.to_vec(),
             keys,
+            decided_at_index: stored_keys::decided_at_index(seal),
         };
         let kept = self.update(Some(new)).await.map_err(file_error)?;
         Ok(kept.is_some_and(|kept| kept.storage_key == *encrypted))

@@ -1,9 +1,12 @@
 //! Auto-unseal: an unsealed node stores the wrapping keys in a file under a hardware device, and recovers them after a
 //! restart. The root key and the shares are not involved, so the shares always still unseal.
 
+mod check;
 mod job;
 mod stored_keys;
+mod vote;
 
+pub use check::CheckOutcome;
 pub(crate) use job::AutoUnsealJob;
 pub use stored_keys::is_stored_keys_file;
 
@@ -15,7 +18,7 @@ use crate::request::read_point::AccessTarget;
 use conclave_core::access::roles::Action;
 use conclave_core::machine::command::{Command, DisableAutoUnseal};
 use conclave_core::ports::BoxFuture;
-use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_core::seal::auto_unseal::{DeviceWarning, UnsealDevice};
 use conclave_core::seal::model::SealRecord;
 use conclave_proto::{rpc, v1};
 use minicbor::{Decode, Encode};
@@ -32,7 +35,10 @@ pub trait UnsealHardware: Sync {
         device: &'a UnsealDevice,
         operation: DeviceOperation,
         input: &'a [u8],
-    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, DeviceError>>;
+    ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>>;
+
+    /// Notes that a person has asked for the next call, and may have corrected a PIN that the device has rejected.
+    fn allow_pin_retry(&self) {}
 
     /// Reads the file, if it exists.
     fn read(&self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>>;
@@ -50,6 +56,14 @@ pub enum DeviceOperation {
     /// Decrypts the result of `Encrypt`.
     #[n(1)]
     Decrypt,
+}
+
+/// The result of a [`DeviceOperation`].
+pub struct DeviceOutput {
+    /// The ciphertext or the plaintext.
+    pub data: Zeroizing<Vec<u8>>,
+    /// What the operator should know about the device.
+    pub warnings: Vec<DeviceWarning>,
 }
 
 /// Why the keys could not be stored or recovered.
@@ -81,6 +95,9 @@ pub(crate) struct AutoUnsealProgress {
     is_ready: AtomicBool,
     /// The command key of the last pending wrapping key that the job has stored, or has failed to store.
     handled_next_key: Mutex<Option<[u8; 32]>>,
+    checks: check::DeviceChecks,
+    /// The job's queue of devices to try for votes.
+    trials: Mutex<Option<tokio::sync::mpsc::Sender<vote::TrialRequest>>>,
 }
 
 impl CeremonyCoordinator {
@@ -120,8 +137,8 @@ impl CeremonyCoordinator {
 }
 
 /// Validates the device that a custodian votes for.
-pub(super) fn parse_device(given: v1::UnsealDevice) -> Result<UnsealDevice, ApiError> {
-    let invalid = |rule: String| ApiError::field("enable_auto_unseal", rule);
+pub(super) fn parse_device(field: &str, given: v1::UnsealDevice) -> Result<UnsealDevice, ApiError> {
+    let invalid = |rule: String| ApiError::field(field, rule);
     let v1::UnsealDevice { tpm_pcrs, pkcs11_token_label: token, pkcs11_key_label: key } = given;
     let device = match (tpm_pcrs.is_empty(), token.is_empty() && key.is_empty()) {
         (true, false) => UnsealDevice::Pkcs11 { token, key },
@@ -133,6 +150,10 @@ pub(super) fn parse_device(given: v1::UnsealDevice) -> Result<UnsealDevice, ApiE
     };
     device.check().map_err(invalid)?;
     Ok(device)
+}
+
+pub(crate) fn render_warning(warning: &DeviceWarning) -> v1::DeviceWarning {
+    v1::DeviceWarning { text: warning.text.clone(), next: warning.next.clone() }
 }
 
 /// Renders a device for the API.

@@ -23,6 +23,9 @@ pub(super) struct StoredKeys {
     /// Wrapped one by one, so that a retired key can be dropped without the device.
     #[n(4)]
     pub(super) keys: Vec<StoredKey>,
+    /// The custodians' latest decision when the keys were stored; see [`decided_at_index`].
+    #[n(5)]
+    pub(super) decided_at_index: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,6 +86,11 @@ pub(super) fn context(seal: &SealRecord) -> StoredKeyContext {
     StoredKeyContext { keyspace_id: seal.keyspace.0, seal_generation: seal.generation }
 }
 
+/// Returns the log index at which a threshold of custodians last voted for the device.
+pub(super) fn decided_at_index(seal: &SealRecord) -> Option<u64> {
+    seal.auto_unseal.as_ref()?.decided_at_index
+}
+
 /// Names the wrapping keys that an unsealed node holds, oldest first.
 pub(super) fn keys_in_use(seal: &SealRecord) -> impl Iterator<Item = KeyName> {
     seal.wrapping_keys.iter().map(|key| {
@@ -121,6 +129,7 @@ mod tests {
                 name: KeyName { generation: 3, command_key: [5; 32] },
                 wrapped,
             }],
+            decided_at_index: None,
         };
         assert_eq!(StoredKeys::decode(&file.encode()).unwrap(), file);
         insta::assert_snapshot!("file", HEXLOWER.encode(&file.encode()));

@@ -4,41 +4,56 @@ use super::*;
 use conclave_core::limits::CEREMONY_MS;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::ports::BoxFuture;
-use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_core::seal::auto_unseal::{DeviceWarning, UnsealDevice};
 use conclave_service::seal::auto_unseal::{
-    DeviceError, DeviceOperation, UnsealHardware, render_device,
+    DeviceError, DeviceOperation, DeviceOutput, UnsealHardware, render_device,
 };
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::time::Duration;
 use zeroize::Zeroizing;
 
 /// With this span, `work_for_ms` advances the cluster's clock as fast as the devices' delays pass.
 const ENOUGH_MS: u64 = 25_000;
 
-/// A slow device that inverts bits, and a file in memory.
+/// A slow device that flips bits, and a file in memory.
 #[derive(Default)]
 struct FakeHardware {
     file: Mutex<Option<Vec<u8>>>,
     is_broken: AtomicBool,
+    /// Another value stands for a replaced key.
+    key: AtomicU8,
+    /// The device fails for this PCR only.
+    lacks_pcr: AtomicU8,
+    warns: AtomicBool,
     delay: Duration,
 }
 
 impl UnsealHardware for FakeHardware {
     fn call<'a>(
         &'a self,
-        _: &'a UnsealDevice,
-        _: DeviceOperation,
+        device: &'a UnsealDevice,
+        operation: DeviceOperation,
         input: &'a [u8],
-    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, DeviceError>> {
+    ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>> {
         Box::pin(async move {
             tokio::time::sleep(self.delay).await;
-            match self.is_broken.load(Ordering::SeqCst) {
-                true => Err(DeviceError::new("broken", "repair it")),
-                false => Ok(Zeroizing::new(input.iter().map(|byte| !byte).collect())),
+            let lacks_pcr = *device == tpm_device(self.lacks_pcr.load(Ordering::SeqCst));
+            if self.is_broken.load(Ordering::SeqCst) || lacks_pcr {
+                return Err(DeviceError::new("broken", "repair it"));
             }
+            let key = self.key.load(Ordering::SeqCst);
+            let mut data: Vec<u8> = input.iter().map(|byte| !byte).collect();
+            match operation {
+                DeviceOperation::Encrypt => data.push(!key),
+                DeviceOperation::Decrypt if data.pop() == Some(key) => {}
+                DeviceOperation::Decrypt => return Err(DeviceError::new("replaced", "vote")),
+            }
+            let warning =
+                self.warns.load(Ordering::SeqCst).then(|| DeviceWarning::new("weak", "fix"));
+            Ok(DeviceOutput { data: Zeroizing::new(data), warnings: warning.into_iter().collect() })
         })
     }
 
@@ -60,8 +75,17 @@ struct Hosts {
     hardware: [FakeHardware; 3],
 }
 
+fn tpm_device(pcr: u8) -> UnsealDevice {
+    UnsealDevice::Tpm { pcrs: [pcr].into() }
+}
+
 fn tpm(pcr: u8) -> CustodianIntent {
-    CustodianIntent::EnableAutoUnseal(UnsealDevice::Tpm { pcrs: [pcr].into() })
+    CustodianIntent::EnableAutoUnseal(tpm_device(pcr))
+}
+
+/// Advances the paused clock until the devices are idle, but not to the hourly check.
+async fn settle() {
+    tokio::time::sleep(Duration::from_secs(30)).await;
 }
 
 impl Hosts {
@@ -116,7 +140,46 @@ impl Hosts {
     }
 
     fn files(&self) -> [bool; 3] {
-        self.hardware.each_ref().map(|it| it.file.lock().is_some())
+        self.contents().map(|file| file.is_some())
+    }
+
+    fn contents(&self) -> [Option<Vec<u8>>; 3] {
+        self.hardware.each_ref().map(|it| it.file.lock().clone())
+    }
+
+    fn ready(&self) -> Vec<bool> {
+        self.cluster.nodes.iter().map(|node| node.peer_seal().can_auto_unseal()).collect()
+    }
+
+    /// Runs `scenario` while the jobs of all nodes run, once they have finished their first step.
+    async fn with_jobs(&self, scenario: impl Future<Output = ()>) {
+        let nodes = self.cluster.nodes.iter().zip(&self.hardware).filter(|(node, _)| node.is_up());
+        let jobs =
+            nodes.map(async |(node, it)| node.services().run_auto_unseal(it, &node.alarms).await);
+        tokio::select! {
+            _ = futures::future::join_all(jobs) => unreachable!("the job never ends"),
+            () = async {
+                settle().await;
+                scenario.await;
+            } => {}
+        }
+    }
+
+    /// Votes with one share, and lets the jobs act on the vote.
+    async fn vote(
+        &self,
+        share: usize,
+        pcr: u8,
+        allow_failing_nodes: bool,
+    ) -> Result<v1::VoteAutoUnsealAnswer, tonic::Status> {
+        let nobody = TestCaller::nobody(&self.cluster.nodes[0]);
+        self.cluster.clock.advance_ms(1);
+        let proof = Some(nobody.signed(&self.shares[share], Some(tpm(pcr))).await?);
+        let device = Some(render_device(&tpm_device(pcr)));
+        let request = v1::VoteAutoUnsealRequest { proof, device, allow_failing_nodes };
+        let answer = nobody.vote_auto_unseal(request).await;
+        settle().await;
+        answer
     }
 }
 
@@ -227,7 +290,8 @@ async fn a_broken_device_delays_no_rotation_and_keeps_no_retired_key() {
 async fn no_damaged_byte_gives_a_node_a_wrong_key_and_shares_repair_the_file() {
     let hosts = Hosts::enabled().await;
     let good = hosts.hardware[0].file.lock().clone().unwrap();
-    for at in (0..good.len()).step_by(7) {
+    // The last damage is to a wrapped key, which only the index of the vote follows.
+    for at in (0..good.len()).step_by(7).chain([good.len() - 10]) {
         let mut damaged = good.clone();
         damaged[at] ^= 1;
         *hosts.hardware[0].file.lock() = Some(damaged);
@@ -261,4 +325,171 @@ async fn a_device_that_breaks_is_noticed_before_a_restart_needs_it() {
         () = services.run_auto_unseal(hardware, &node.alarms) => unreachable!("the job never ends"),
         () = scenario => {}
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_and_a_diagnosis_try_the_device_and_replace_no_file() {
+    let hosts = Hosts::enabled().await;
+    let (node, hardware) = (&hosts.cluster.nodes[0], &hosts.hardware[0]);
+    let olga = hosts.admin.colleague("olga", "Operator").await;
+    let findings = async || {
+        let found = olga.diagnose(v1::DiagnoseRequest {}).await.unwrap().findings;
+        let found = found.into_iter().filter(|it| it.what.starts_with("auto_unseal"));
+        found.map(|it| (it.level(), it.text)).collect::<Vec<_>>()
+    };
+    let scenario = async {
+        let files = hosts.contents();
+        hardware.key.store(1, Ordering::SeqCst);
+        hosts.cluster.clock.advance_ms(1_000);
+        assert_eq!(hosts.ready(), [true; 3]);
+        let reloaded = olga.reload(v1::ReloadRequest {}).await.unwrap();
+        assert_eq!((reloaded.device_checked, hosts.ready()), (Some(true), vec![false, true, true]));
+        assert_eq!(
+            node.peer_seal().device_check().unwrap().at_ms,
+            node.shared().ctx.clock.wall_ms()
+        );
+        settle().await;
+        assert!(node.alarms.list()[0].text.ends_with("replaced"));
+
+        hardware.key.store(0, Ordering::SeqCst);
+        hardware.warns.store(true, Ordering::SeqCst);
+        let works = (v1::FindingLevel::Ok, "the device decrypts the stored keys".to_owned());
+        assert_eq!(findings().await, [works, (v1::FindingLevel::Warning, "weak".to_owned())]);
+        assert_eq!((node.alarms.list().len(), hosts.ready()), (0, vec![true; 3]));
+
+        hardware.is_broken.store(true, Ordering::SeqCst);
+        let fails = "node 1: the node's auto-unseal fails: broken".to_owned();
+        assert_eq!(findings().await, [(v1::FindingLevel::Warning, fails)]);
+        assert_eq!(hosts.contents(), files);
+    };
+    hosts.with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_completed_vote_stores_the_keys_under_a_replaced_key() {
+    let hosts = Hosts::enabled().await;
+    let scenario = async {
+        let files = hosts.contents();
+        hosts.hardware[1].key.store(1, Ordering::SeqCst);
+        hosts.hardware[2].is_broken.store(true, Ordering::SeqCst);
+        for share in 0..2 {
+            hosts.vote(share, 7, false).await.unwrap();
+            assert_eq!(
+                (hosts.ready(), hosts.contents()),
+                (vec![true, false, false], files.clone())
+            );
+        }
+        hosts.vote(2, 7, false).await.unwrap();
+        assert_eq!(hosts.ready(), [true, true, false]);
+        assert_eq!(hosts.contents()[2], files[2], "a node that cannot store again keeps its file");
+    };
+    hosts.with_jobs(scenario).await;
+    hosts.hardware[2].is_broken.store(false, Ordering::SeqCst);
+    assert_eq!(hosts.serving_after_restart().await, [true; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vote_for_a_device_that_works_nowhere_erases_nothing() {
+    let hosts = Hosts::enabled().await;
+    hosts.hardware.iter().for_each(|it| it.lacks_pcr.store(4, Ordering::SeqCst));
+    let scenario = async {
+        let files = hosts.contents();
+        for allow_failing_nodes in [false, true] {
+            let error = hosts.vote(0, 4, allow_failing_nodes).await.unwrap_err();
+            assert!(error.message().contains("works on no node: nodes 1, 2, 3: broken"), "{error}");
+        }
+        // The call of earlier clients.
+        assert_eq!(
+            refused(hosts.cluster.sign(&hosts.shares[..3], tpm(4)).await),
+            "INVALID_ARGUMENT"
+        );
+        assert!(hosts.cluster.seal().auto_unseal.unwrap().votes.is_empty());
+        assert_eq!((hosts.ready(), hosts.contents()), (vec![true; 3], files));
+    };
+    hosts.with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_device_must_work_on_one_node_at_the_deciding_vote() {
+    let hosts = Hosts::new().await;
+    hosts.hardware.iter().for_each(|it| it.is_broken.store(true, Ordering::SeqCst));
+    let works =
+        |answer: v1::VoteAutoUnsealAnswer| Vec::from_iter(answer.trials.iter().map(|it| it.works));
+    let scenario = async {
+        for share in 0..2 {
+            assert_eq!(works(hosts.vote(share, 7, false).await.unwrap()), [Some(false); 3]);
+        }
+        assert_eq!(refused(hosts.vote(2, 7, false).await), "INVALID_ARGUMENT");
+        hosts.hardware[1].is_broken.store(false, Ordering::SeqCst);
+        let answer = hosts.vote(2, 7, false).await.unwrap();
+        assert_eq!(works(answer), [Some(false), Some(true), Some(false)]);
+        assert_eq!(hosts.files(), [false, true, false]);
+    };
+    hosts.with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_or_absent_node_stops_a_change_unless_the_custodians_give_it_up() {
+    for (is_down, why) in [(false, "node 3: broken"), (true, "node 3: not tried")] {
+        let hosts = Hosts::enabled().await;
+        hosts.hardware[2].lacks_pcr.store(4, Ordering::SeqCst);
+        hosts.cluster.nodes[2].set_up(!is_down);
+        let scenario = async {
+            let files = hosts.contents();
+            let error = hosts.vote(0, 4, false).await.unwrap_err();
+            assert!(error.message().contains(why), "{error}");
+            assert_eq!(hosts.contents(), files);
+            for share in 0..3 {
+                hosts.vote(share, 4, true).await.unwrap();
+            }
+        };
+        hosts.with_jobs(scenario).await;
+        hosts.cluster.nodes[2].set_up(true);
+        // The device that the custodians have voted out opens no node.
+        assert_eq!(hosts.serving_after_restart().await, [true, true, false]);
+        assert_eq!(hosts.files(), [true, true, false]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_tries_no_device_that_no_custodian_has_voted_for() {
+    use conclave_core::ids::MemberId;
+    use conclave_core::ports::replica::MemberIncarnation;
+    let hosts = Hosts::new().await;
+    let scenario = async {
+        hosts.vote(0, 7, false).await.unwrap();
+        let sent = hosts.cluster.sent.lock().last().unwrap().message.clone();
+        let Some(SealPeerRequest::TryDevice { mut vote, timeout_ms }) =
+            SealPeerRequest::decode(&sent)
+        else {
+            panic!("the last message is not a trial");
+        };
+        vote.intent = Some(tpm(4));
+        let message = SealPeerRequest::TryDevice { vote, timeout_ms }.encode();
+        let from = MemberIncarnation { member: MemberId(1), start: 1 };
+        let reply = hosts.cluster.nodes[1].peer_seal().answer(from, message).await;
+        let Some(SealPeerReply::Refused(error)) = SealPeerReply::decode(&reply) else {
+            panic!("the device was tried");
+        };
+        assert_eq!(conclave_service::error::ApiError::from(error).reason_text(), "SHARE_WRONG");
+    };
+    hosts.with_jobs(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_erases_its_keys_and_cannot_be_unsealed() {
+    let hosts = Hosts::enabled().await;
+    let scenario = async {
+        let services = hosts.cluster.nodes[2].services();
+        services.erase_keys_after_removal(&hosts.hardware[2]).await.unwrap();
+        for share in &hosts.shares[..3] {
+            hosts.cluster.submit(1, share).await.unwrap();
+        }
+        settle().await;
+        assert_eq!((hosts.files(), hosts.ready()), ([true, true, false], vec![true, true, false]));
+        let removed = hosts.admin.at(&hosts.cluster.nodes[2]);
+        assert_eq!(refused(removed.decrypt_bytes(&hosts.ciphertext).await), "SEALED");
+        assert_eq!(removed.alarms().await, ["node_removed"]);
+    };
+    hosts.with_jobs(scenario).await;
 }

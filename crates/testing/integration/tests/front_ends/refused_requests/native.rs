@@ -144,6 +144,7 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             "transit": w.rarely(json!({"deletionAllowed": true, "minDecryptionVersion": w.maybe(w.below(3))})),
         }),
         SetKeyExpiry => json!({"key": w.key().await.id, "expiresAt": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}),
+        SetVersionLimit => json!({"key": w.key().await.id, "maxVersions": w.pick(&[0, 50, 500])}),
         TrimKey => json!({"key": trimmable_key(w).await, "minAvailableVersion": w.pick(&[2, 2, 3])}),
         RegisterResource => json!({"key": w.key().await.id, "resource": "bucket", "preventDeletion": w.chance(30)}),
         UnregisterResource => {
@@ -413,6 +414,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         Init | AcceptTime | ConfirmRestore | DisableAutoUnseal => return refused(json!({})),
         Drill => return refused(proof()),
         SubmitProof => return refused(json!({"proof": proof(), "cancel": id})),
+        VoteAutoUnseal => return refused(json!({"proof": proof(), "device": {"tpm_pcrs": [7]}})),
         StopRecovery => return refused(json!({"id": id})),
         AddMember => return refused(json!({"node": 2})),
         ChangeMember => {
@@ -440,6 +442,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         | GetBackupSchedule
         | PreviewBackupSchedule
         | Diagnose
+        | ListDeadlines
         | Reload => return None,
     }))
 }

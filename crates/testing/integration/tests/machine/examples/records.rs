@@ -100,6 +100,7 @@ pub fn key_record() -> KeyRecord {
         lost_versions: None,
         holds_copy: None,
         export_locked: None,
+        max_versions: None,
     }
 }
 
@@ -206,7 +207,7 @@ pub fn event_records() -> Vec<EventRecord> {
     let (from, to) = (Some(KeyState::Enabled), Some(KeyState::Disabled));
     let kinds = [
         EventKind::StateChanged { from, to },
-        EventKind::VersionsNearLimit { versions: 90 },
+        EventKind::VersionsNearLimit { versions: 90, limit: None },
         EventKind::RotationStopped,
         EventKind::MaterialErased,
         EventKind::DeletionHeld,
@@ -229,6 +230,7 @@ pub fn event_records() -> Vec<EventRecord> {
         EventKind::TrimCancelled { oldest: 1 },
         EventKind::VersionsErased { below: 2 },
         EventKind::MadeExportable,
+        EventKind::DeadlineNear { deadline: Box::new(super::commands::deadlines().remove(1)) },
     ];
     let (key, instance) = (Some(key_id("orders")), Some(instance_id("shop")));
     let (ring, by) = (Some(ring_id("shop")), Some(principal_id("bob")));
@@ -460,6 +462,7 @@ pub fn seal_record() -> SealRecord {
                     expires_at_ms: START_MS + HOUR,
                 },
             )]),
+            decided_at_index: Some(9),
         }),
         recoveries: Some(vec![Recovery {
             goal: RecoveryGoal::Admin { token: token_id("new"), hash: [0x53; 32] },
@@ -518,6 +521,7 @@ pub fn machine_record() -> MachineRecord {
         releases_holds: Some(true),
         backup_saved_ms: Some(START_MS),
         changes: None,
+        version_limits_after: None,
     }
 }
 
