@@ -22,3 +22,5 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 pub mod workload;
+#[cfg(test)]
+mod years;

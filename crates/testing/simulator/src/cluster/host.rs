@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use conclave_core::health::alarms::Alarms;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
 use conclave_crypto::identity::node_key::NodeKey;
@@ -11,6 +12,7 @@ use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{InitialMember, RaftNode};
 use conclave_service::config::BlockedNodeIds;
 use conclave_service::node::Services;
+use conclave_service::ports::NotificationTransportHandle;
 use tonic::service::Routes;
 use uuid::Uuid;
 
@@ -55,6 +57,8 @@ pub(super) struct SimHost {
     pub(super) has_lied: bool,
     /// The peers whose messages this node refuses unconditionally.
     pub(super) refused: BlockedNodeIds,
+    /// The transport of the node's notifications. Most runs have none.
+    pub(super) notices: NotificationTransportHandle,
 }
 
 /// One incarnation of a node: its running components, from a start until the process stops.
@@ -67,6 +71,8 @@ pub struct NodeIncarnation {
     pub raft: RaftNode,
     /// The API services that run on top of the Raft layer.
     pub services: Services,
+    /// The alarms and deadlines that the node reports about itself.
+    pub alarms: Arc<Alarms>,
     pub(super) journal: Arc<CountingAuditJournal>,
     /// The node's control-plane audit log files.
     pub(crate) changes: Arc<ControlAuditFiles>,
@@ -98,6 +104,7 @@ impl SimHost {
             lies: Arc::default(),
             has_lied: false,
             refused: Arc::default(),
+            notices: NotificationTransportHandle::default(),
         }
     }
 

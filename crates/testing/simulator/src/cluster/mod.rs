@@ -17,9 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use conclave_core::health::alarms::Alarms;
 use conclave_core::machine::entry::reached_by_majority;
 use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::ErasureProgress;
 use conclave_core::ports::platform::Clock as _;
 use conclave_core::ports::replica::{ApplyObserver, Replica};
 use conclave_core::seal::model::SealRecord;
@@ -29,6 +29,7 @@ use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
 use conclave_service::node::{NodeComponents, Services};
+use conclave_service::ports::NotificationTransportHandle;
 use conclave_storage::{
     AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, OpenError, STATE_FILE,
     WorkerAuditJournal,
@@ -254,7 +255,7 @@ impl SimCluster {
             self.0.uses_of_keys.clone(),
         );
         let journal = Arc::new(journal);
-        let changes = seams.audit.changes.clone();
+        let (changes, alarms) = (seams.audit.changes.clone(), seams.alarms.clone());
         let opened = RaftNode::open(config, seams).await;
         let raft = match opened {
             Ok(raft) if alive.is() => raft,
@@ -269,6 +270,7 @@ impl SimCluster {
             alive: lives,
             raft: replica,
             services,
+            alarms,
             journal,
             changes,
             routes,
@@ -408,6 +410,11 @@ impl SimCluster {
     /// Sets the peers that `node` refuses to talk to, as an Operator would.
     pub fn refuse(&self, node: u32, others: BTreeSet<u32>) {
         self.seat(node, |seat| seat.refused.store(Arc::new(others)));
+    }
+
+    /// Sets the transport through which `node` sends notifications from its next start on.
+    pub fn use_notification_transport(&self, node: u32, transport: NotificationTransportHandle) {
+        self.seat(node, |seat| seat.notices = transport);
     }
 
     /// Returns the callback that persists the cluster ID, which a real node stores in `node.json`.
@@ -661,8 +668,8 @@ fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJou
 /// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
 fn keep_rotating(life: &NodeIncarnation, erases: bool) {
     let (services, alive) = (life.services.clone(), life.alive.clone());
+    let alarms = life.alarms.clone();
     tokio::spawn(async move {
-        let alarms = Alarms::default();
         tokio::select! {
             biased;
             () = alive.ended() => {}
@@ -679,7 +686,10 @@ fn keep_rotating(life: &NodeIncarnation, erases: bool) {
 struct NoOtherFiles;
 
 impl OtherFiles for NoOtherFiles {
-    fn erase(&self) -> BoxFuture<'_, std::io::Result<OtherFilesReport>> {
+    fn erase(
+        &self,
+        _: Arc<dyn ErasureProgress>,
+    ) -> BoxFuture<'_, std::io::Result<OtherFilesReport>> {
         Box::pin(async { Ok(OtherFilesReport::default()) })
     }
 }
@@ -707,6 +717,7 @@ fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
         version: "simulated".to_owned(),
         readmissions_per_day: if plan.readmission { READMISSIONS } else { 0 },
         refused: seat.refused.clone(),
+        notices: seat.notices.clone(),
         erasure_interval: ERASURE_INTERVAL,
         ..ApiConfig::new(CLUSTER, seat.node)
     }

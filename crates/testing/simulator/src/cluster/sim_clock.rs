@@ -1,6 +1,7 @@
 //! The simulated clocks of a machine: an exact monotonic clock, and a wall clock that can jump and drift.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ const MILLION: i128 = 1_000_000;
 pub struct SimClock {
     start: Instant,
     elapsed_at_start_ms: u64,
+    skipped_ms: Arc<AtomicU64>,
     wall: Arc<Mutex<WallClockState>>,
 }
 
@@ -40,7 +42,14 @@ impl SimClock {
         let start = Instant::now();
         let shown_ns = i128::from(START_WALL_MS) * NANOS_PER_MS;
         let wall = WallClockState { since: start, shown_ns, drift_ppm: 0 };
-        SimClock { start, elapsed_at_start_ms: elapsed_ms, wall: Arc::new(Mutex::new(wall)) }
+        let (skipped_ms, wall) = (Arc::default(), Arc::new(Mutex::new(wall)));
+        SimClock { start, elapsed_at_start_ms: elapsed_ms, skipped_ms, wall }
+    }
+
+    /// Advances both clocks, as if the machine had been suspended. No timer of the runtime notices the gap.
+    pub fn skip_ms(&self, ms: u64) {
+        self.skipped_ms.fetch_add(ms, Ordering::Relaxed);
+        self.jump_ms(ms.cast_signed());
     }
 
     /// Steps the wall clock, backwards if `by_ms` is negative, as an operator or a faulty time server would.
@@ -72,6 +81,7 @@ impl Clock for SimClock {
     fn elapsed_ms(&self) -> u64 {
         let since_start = nanos(self.start.elapsed()) / NANOS_PER_MS;
         to_u64(i128::from(self.elapsed_at_start_ms) + since_start)
+            .saturating_add(self.skipped_ms.load(Ordering::Relaxed))
     }
 
     fn boot(&self) -> Option<Uuid> {

@@ -18,11 +18,11 @@ const BACKUP_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The newest backup file, kept on storage that faults do not affect. Clones share the file.
 #[derive(Clone, Default)]
-pub(super) struct BackupFile(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct BackupFile(Arc<Mutex<Vec<u8>>>);
 
 impl BackupFile {
     /// Returns the file's contents, which are empty until a node has made a backup.
-    pub(super) fn bytes(&self) -> Vec<u8> {
+    pub(crate) fn bytes(&self) -> Vec<u8> {
         self.0.lock().unwrap().clone()
     }
 
@@ -51,7 +51,7 @@ impl BackupFile {
     }
 
     /// Appends an incremental point after `end`, or writes a full backup. Returns the new end, or `None` on failure.
-    async fn continue_at(
+    pub(crate) async fn continue_at(
         &self,
         life: &NodeIncarnation,
         end: Option<BackupPosition>,

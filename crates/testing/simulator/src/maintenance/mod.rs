@@ -1,8 +1,8 @@
 //! Runs a plan's maintenance (backups, rekeys, usage limits, erasure) alongside the workload and collects evidence on it.
 
-mod backup;
+pub(crate) mod backup;
 mod erasure;
-mod renewal;
+pub(crate) mod renewal;
 mod restore;
 
 use std::time::Duration;

@@ -33,7 +33,7 @@ const PAUSE_MS: u64 = 400;
 const STALLED: Duration = Duration::from_secs(4);
 
 /// Drives rekeys and wrapping-key rotations, acting as the Administrator and the custodians.
-pub(super) struct RenewalDriver {
+pub(crate) struct RenewalDriver {
     cluster: SimCluster,
     custodians: Custodians,
     admin: SimApiClient,
@@ -43,7 +43,7 @@ pub(super) struct RenewalDriver {
 }
 
 impl RenewalDriver {
-    pub(super) fn new(
+    pub(crate) fn new(
         cluster: &SimCluster,
         custodians: Custodians,
         admin_token: &str,
@@ -75,7 +75,7 @@ impl RenewalDriver {
     }
 
     /// Requests the renewal, retrying as needed. Returns whether it started.
-    async fn start(&mut self, kind: RenewalKind, going: &RunningFlag) -> bool {
+    pub(crate) async fn start(&mut self, kind: RenewalKind, going: &RunningFlag) -> bool {
         let request_id = uuid(&mut self.dice).to_string();
         loop {
             let (node, request_id) = (self.next_node().await, request_id.clone());
@@ -99,7 +99,7 @@ impl RenewalDriver {
     }
 
     /// Performs the step that each stage requires, until the renewal has finished or is abandoned.
-    async fn complete(&mut self, kind: RenewalKind) {
+    pub(crate) async fn complete(&mut self, kind: RenewalKind) {
         let mut distributing_since = None;
         loop {
             let node = self.next_node().await;
@@ -157,7 +157,7 @@ impl RenewalDriver {
         let index = (1..).find(|index| !proven.contains(index)).expect("one share is missing");
         self.custodians.note(epoch, |set| set.proofs_sent.insert(index));
         let intent = (CustodianIntent::NewShare(id), Requested::NewShare(id.to_string()));
-        if self.submit_proof(node, seal, epoch, index, intent).await {
+        if self.submit_proof(node, seal, epoch, index, Some(intent)).await {
             self.custodians.note(epoch, |set| set.proofs_acknowledged.insert(index));
         }
     }
@@ -165,18 +165,20 @@ impl RenewalDriver {
     async fn cancel(&mut self, node: u32, seal: &SealRecord, id: CeremonyId) {
         let index = self.index_outside(&BTreeSet::new());
         let intent = (CustodianIntent::Cancel(id), Requested::Cancel(id.to_string()));
-        self.submit_proof(node, seal, seal.epoch, index, intent).await;
+        self.submit_proof(node, seal, seal.epoch, index, Some(intent)).await;
     }
 
-    /// Signs a challenge with a share. Returns whether the cluster has acknowledged the proof.
-    async fn submit_proof(
+    /// Signs a challenge with a share; without an intent, this is a drill. Returns whether the cluster has acknowledged
+    /// the proof.
+    pub(crate) async fn submit_proof(
         &self,
         node: u32,
         seal: &SealRecord,
         epoch: u32,
         index: u8,
-        (intent, requested): (CustodianIntent, Requested),
+        intent: Option<(CustodianIntent, Requested)>,
     ) -> bool {
+        let (intent, requested) = intent.unzip();
         let Some(text) = self.custodians.share(epoch, index) else { return false };
         let text = ShareText::parse(&text).expect("the cluster has dealt it");
         let request = v1::GetChallengeRequest { header: text.header().line() };
@@ -185,20 +187,21 @@ impl RenewalDriver {
         };
         let challenge =
             ShareProofChallenge::from_bytes(&answer.challenge).expect("the node has made it");
-        let proof = ProveShare {
-            epoch,
-            index,
-            challenge,
-            signature: [0; 64],
-            intent: Some(intent.clone()),
-        };
+        let proof =
+            ProveShare { epoch, index, challenge, signature: [0; 64], intent: intent.clone() };
         let share = Share::from_text(&text).expect("the cluster has dealt it");
         let signature =
             sign(seal.keyspace.0, epoch, &share, &proof.message(seal.keyspace)).to_vec();
         let proof =
             v1::DrillRequest { epoch, index: index.into(), challenge: answer.challenge, signature };
-        let request = v1::SubmitProofRequest { proof: Some(proof), intent: Some(requested) };
-        let reply = self.admin.submit_proof(node, request).await.map(|answer| answer.log_index);
+        let reply = match requested {
+            None => self.admin.drill(node, proof).await,
+            intent => {
+                let request = v1::SubmitProofRequest { proof: Some(proof), intent };
+                self.admin.submit_proof(node, request).await
+            }
+        };
+        let reply = reply.map(|answer| answer.log_index);
         self.cluster.trace().tell(|| {
             format!("share {index} of epoch {epoch} signs {intent:?} at node {node}: {reply:?}")
         });

@@ -2,13 +2,16 @@
 
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::names::CertName;
 use conclave_proto::v1;
 use conclave_proto::v1::access_client::AccessClient;
 use conclave_proto::v1::approvals_client::ApprovalsClient;
 use conclave_proto::v1::crypto_client::CryptoClient;
+use conclave_proto::v1::events_client::EventsClient;
 use conclave_proto::v1::instances_client::InstancesClient;
 use conclave_proto::v1::keys_client::KeysClient;
 use conclave_proto::v1::operator_client::OperatorClient;
@@ -23,6 +26,7 @@ pub struct SimApiClient {
     cluster: SimCluster,
     peer: PeerIdentity,
     token: Option<String>,
+    signature: Option<Arc<PresentedSignature>>,
     instance: Option<&'static str>,
     patience: Duration,
 }
@@ -63,7 +67,10 @@ calls! {
         delete_now(KeyRequest) -> KeyAnswer, restore_key(KeyRequest) -> KeyAnswer,
         purge_key(KeyRequest) -> KeyAnswer, set_key_policy(SetKeyPolicyRequest) -> KeyAnswer,
         register_resource(RegisterResourceRequest) -> KeyAnswer,
-        unregister_resource(UnregisterResourceRequest) -> KeyAnswer;
+        unregister_resource(UnregisterResourceRequest) -> KeyAnswer,
+        set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer, trim_key(TrimKeyRequest) -> KeyAnswer,
+        set_version_limit(SetVersionLimitRequest) -> KeyAnswer;
+    EventsClient: add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer;
     InstancesClient: create_instance(CreateInstanceRequest) -> InstanceAnswer;
     CryptoClient: encrypt(EncryptRequest) -> EncryptAnswer, decrypt(DecryptRequest) -> DecryptAnswer,
         sign(SignRequest) -> SignAnswer, verify(VerifyRequest) -> VerifyAnswer, random(RandomRequest) -> RandomAnswer;
@@ -76,12 +83,20 @@ calls! {
         add_member(AddMemberRequest) -> AddMemberAnswer,
         invite_member(InviteMemberRequest) -> InviteMemberAnswer,
         change_member(ChangeMemberRequest) -> ChangeMemberAnswer,
+        drill(DrillRequest) -> DrillAnswer, status(StatusRequest) -> StatusAnswer,
+        list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer,
+        schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer,
         accept_time(AcceptTimeRequest) -> AcceptTimeAnswer;
     ApprovalsClient: set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer,
+        accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer,
         list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer,
         approve(ApproveRequest) -> ApprovalAnswer, withdraw_approval(DecideRequest) -> ApprovalAnswer;
     AccessClient: create_principal(CreatePrincipalRequest) -> PrincipalAnswer,
         create_token(CreateTokenRequest) -> CreateTokenAnswer,
+        renew_token(RenewTokenRequest) -> CreateTokenAnswer,
+        create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyAnswer,
+        disable_principal(PrincipalRequest) -> PrincipalAnswer, log_in(LogInRequest) -> LogInAnswer,
+        sign_in(SignInRequest) -> CreateTokenAnswer, sign_out(SignOutRequest) -> TokenAnswer,
         revoke_token(RevokeTokenRequest) -> TokenAnswer, bind_role(BindRoleRequest) -> BindingAnswer;
 }
 
@@ -93,7 +108,8 @@ impl SimApiClient {
             source: Some(SocketAddr::from((address, 40_000))),
             ..Default::default()
         };
-        SimApiClient { cluster: cluster.clone(), peer, token: None, instance: None, patience }
+        let cluster = cluster.clone();
+        SimApiClient { cluster, peer, token: None, signature: None, instance: None, patience }
     }
 
     /// Makes this client present an operator certificate.
@@ -104,6 +120,7 @@ impl SimApiClient {
             name,
             sha256: [7; 32],
             key_sha256: [7; 32],
+            since_ms: 0,
             over_ms: u64::MAX,
         });
         self
@@ -112,6 +129,18 @@ impl SimApiClient {
     /// Makes this client present a bearer token.
     pub fn showing(mut self, token: &str) -> SimApiClient {
         self.token = Some(token.to_owned());
+        self
+    }
+
+    /// Makes this client present a client certificate.
+    pub fn with_certificate(mut self, certificate: CertificateIdentity) -> SimApiClient {
+        self.peer.certificate = Some(certificate);
+        self
+    }
+
+    /// Makes this client present the signature of an access key, as the AWS front end does.
+    pub fn with_signature(mut self, signature: PresentedSignature) -> SimApiClient {
+        self.signature = Some(Arc::new(signature));
         self
     }
 
@@ -135,6 +164,9 @@ impl SimApiClient {
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.extensions_mut().insert(self.peer.clone());
+        if let Some(signature) = &self.signature {
+            request.extensions_mut().insert(signature.clone());
+        }
         request.set_timeout(self.patience);
         if let Some(token) = &self.token {
             let value = format!("Bearer {token}").parse().expect("a token is ASCII");
