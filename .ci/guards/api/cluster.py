@@ -1,6 +1,7 @@
 """Starts and stops the processes that the scenario talks to. All of them listen on loopback only."""
 
 import json
+import os
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -47,7 +48,13 @@ def background(
 def development_cluster(session: Session) -> Iterator[list[Node]]:
     """Runs `conclave dev` in `dev/` and points the session at it."""
     log = session.work / "dev.log"
-    with background([session.program, "dev", "--dir", "dev", "--base-port", "0"], log) as process:
+    # A vote for auto-unseal runs this program, which stands in for the machine's TPM.
+    tpm = session.work / "stand-ins/systemd-creds"
+    tpm.parent.mkdir(exist_ok=True)
+    tpm.write_text("#!/bin/sh\nexec cat\n")
+    tpm.chmod(0o700)
+    variables = {"PATH": f"{tpm.parent.resolve()}:{os.environ['PATH']}"}
+    with background([session.program, "dev", "--dir", "dev", "--base-port", "0"], log, variables) as process:
         wait_until("`conclave dev` is ready", lambda: "ready" in log.read_text().splitlines() or process.poll())
         if process.poll() is not None:
             raise GuardError(f"`conclave dev` exited with {process.returncode}:\n{log.read_text()}")

@@ -9,6 +9,12 @@ provide-tpms() {
         on kms-$node swtpm socket --tpm2 --daemon --tpmstate dir=/root/tpm --flags not-need-init,startup-clear \
             --server type=tcp,port=2321,bindaddr=127.0.0.1 --ctrl type=tcp,port=2322,bindaddr=127.0.0.1
         on kms-$node _set-value auto_unseal tpm_device '"swtpm:host=127.0.0.1,port=2321"'
+        on kms-$node install -m 0755 /dev/stdin /usr/local/bin/systemd-creds <<'SCRIPT'
+#!/bin/sh
+# systemd-creds leaves sessions and objects loaded. The kernel flushes them for /dev/tpmrm0; nothing does for swtpm.
+for kind in --loaded-session --transient-object; do tpm2_flushcontext --tcti=swtpm:host=127.0.0.1,port=2321 $kind >&2; done
+exec /usr/bin/systemd-creds "$@"
+SCRIPT
     done
 }
 

@@ -120,7 +120,7 @@ def sealing(s: Session, nodes: list[Node]) -> None:
 
 
 def auto_unseal(s: Session) -> None:
-    """Collects too few votes to use this machine's devices, and discards them."""
+    """Collects too few votes to enable auto-unseal, and discards them. The second is for a device that fails."""
     s.ok(f"operator auto-unseal enable --tpm {share(1)}")
     s.ok(f"operator auto-unseal enable --pkcs11 hsm --key-label conclave {share(2)}")
     s.ok("operator auto-unseal status")

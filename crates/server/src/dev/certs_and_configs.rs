@@ -151,6 +151,8 @@ fn configuration(
             "seal",
             vec![("readmission", true.into()), ("readmissions_per_day", 10_000.into())],
         ),
+        // A vote must not reach the helper, and so the device, of a node that is installed on this machine.
+        section("auto_unseal", vec![("helper_socket", path(&folder.data(id).join("absent.sock")))]),
         section("erasure", vec![("every_s", 5.into())]),
         section("console", vec![("enabled", true.into())]),
         // All nodes share one wall clock, so there is no need to wait for their clocks to agree.
@@ -182,6 +184,7 @@ mod tests {
             assert_eq!(config.node.data_dir, folder.data(place.id));
             assert_eq!(config.cluster.initial_members, layout.members());
             assert_eq!((config.api.listen, config.local.listen), (place.api(), place.local()));
+            assert!(config.auto_unseal.helper_socket.starts_with(folder.data(place.id)));
             assert!(config.development.enabled);
             assert_eq!(config.development.clock_rate, 60);
         }
