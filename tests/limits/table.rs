@@ -352,12 +352,17 @@ pub const SECTIONS: &[Section] = &[
                until its quota is raised.",
         limits: &[
             count(
-                "Versions per key ([`VERSION_LIMIT`](../errors/VERSION_LIMIT.md))",
+                "Versions per key, unless you [choose a limit](../guide/keys.md#version-limit) ([`VERSION_LIMIT`](../errors/VERSION_LIMIT.md))",
                 state::VERSIONS_PER_KEY as usize,
                 Count(|node, n| match n {
                     1 => node.call("Keys/CreateKey", json!({"alias": "rotated"})),
                     _ => node.call("Keys/RotateKey", json!({"key": "rotated"})),
                 }),
+            ),
+            count(
+                "Version limit of a key",
+                state::MAX_VERSIONS_PER_KEY as usize,
+                Size(|node, n| node.call("Keys/CreateKey", json!({"options": {"maxVersions": n}}))),
             ),
             count(
                 "Aliases per key",
@@ -731,6 +736,10 @@ pub const SECTIONS: &[Section] = &[
                 NoRefusal,
             ),
             count("Events that await notification", state::EVENTS as usize, NoRefusal),
+            count("Deadlines of one kind that are announced per week", state::ANNOUNCED_PER_KIND, NoRefusal),
+            count("Certificates in use per certificate name", state::CERTIFICATES_PER_NAME, NoRefusal),
+            count("Keys in the calendar", service::CALENDAR_KEYS, NoRefusal),
+            count("Items that `operator upcoming` lists", service::MAX_CALENDAR_ITEMS, NoRefusal),
             count("Erasures in the list", state::LISTED_ERASURES as usize, NoRefusal),
             count("Erasure receipts per node", state::RECEIPTS_PER_MEMBER as usize, NoRefusal),
         ],

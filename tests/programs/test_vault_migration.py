@@ -8,7 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import CONCLAVE, wait
+from support import CONCLAVE, Site, wait
 from vault_support import BAO, FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao, wrap_for
 
 # The token of a migration can do only this, so it cannot change the source.
@@ -96,6 +96,34 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
     assert counts(report) == [0, 2, len(names) - 3] and "rotated on both sides" in report["failed"][0]["reason"]
     assert_interchangeable(source, kms, "hmac", 4)
     assert kms.get("keys/ed25519")["auto_rotate_period"] == 0
+
+
+@pytest.mark.parametrize("program", [BAO, *(["vault"] if FULL else [])], ids=os.path.basename)
+def test_a_key_with_many_versions_moves(site: Site, program: str) -> None:
+    source, kms, count = start_openbao(site, program), start_conclave(site), 500 if FULL else 120
+    migrate = command(site, source)
+    source.put("keys/daily", exportable=True)
+    oldest = source.put("encrypt/daily", plaintext=b64(b"hello"))["ciphertext"]
+    for _ in range(count - 1):
+        source.put("keys/daily/rotate")
+
+    def run() -> dict:
+        return json.loads(site.run("-o", "json", *migrate, check=False).stdout)
+
+    report = run()
+    assert counts(report) == [1, 0, 0] and not report["notes"], report
+    assert kms.put("decrypt/daily", ciphertext=oldest)["plaintext"] == b64(b"hello")
+    assert kms.get("keys/daily")["keys"].keys() == source.get("keys/daily")["keys"].keys()
+    assert f"{count} of at most 10000" in site.run("key", "show", "daily").stdout
+
+    assert f"must be from {count}" in site.run("key", "policy", "daily", "--max-versions", "100", check=False).stderr
+    site.run("key", "policy", "daily", "--max-versions", str(count + 1))
+    source.put("keys/daily/rotate")
+    assert any(f"reached its limit of {count + 1} versions" in it["reason"] for it in run()["notes"])
+    source.put("keys/daily/rotate")
+    assert "--max-versions" in run()["failed"][0]["reason"]
+    refused = site.run("key", "rotate", "daily", check=False).stderr
+    assert "trim" in refused and "conclave key policy daily --max-versions N" in refused, refused
 
 
 def test_copies_stay_exportable_unless_they_are_locked(site):

@@ -8,12 +8,14 @@ use conclave_formats::limits as texts;
 /// The maximum size of a UTF-8 character, in bytes.
 const BYTES_PER_CHARACTER: usize = 4;
 
-/// Maximum versions per key, as in NAVER Cloud KMS and IBM Key Protect.
+/// The version limit of a key for which none was chosen, as in NAVER Cloud KMS and IBM Key Protect.
 pub const VERSIONS_PER_KEY: u32 = 100;
+/// The highest version limit, and that of transit keys: 27 years of daily rotations. One log entry erases all versions.
+pub const MAX_VERSIONS_PER_KEY: u32 = 10_000;
+/// Maximum versions of the destroyed keys that are purged with their instance, in one log entry.
+pub const VERSIONS_PURGED_PER_ENTRY: usize = KEYS_PER_BULK * VERSIONS_PER_KEY as usize;
 /// The highest number that a key's oldest version can have, which keeps all version numbers far from overflowing.
 pub const MAX_FIRST_VERSION: u32 = 1 << 30;
-/// The version count from which each rotation raises a warning that the limit is near.
-pub const VERSIONS_WARNED: u32 = 90;
 /// Maximum aliases per key.
 pub const ALIASES_PER_KEY: usize = texts::MAX_ALIASES_PER_KEY;
 /// Maximum registered resources per key. They are all listed before a deletion and removed with it.
@@ -80,9 +82,18 @@ pub const MAIL_BYTES: usize = texts::MAX_MAIL;
 pub const URL_BYTES: usize = 2_048;
 /// Maximum active alarms that one command reports for notification: enough for every kind on every node.
 pub const ALARMS_PER_ENTRY: usize = 256;
+/// How often a deadline is announced during its warning period.
+pub const DEADLINE_REMINDER_MS: u64 = 7 * DAY_MS;
+/// Maximum deadlines that one log entry announces.
+pub const DEADLINES_PER_ENTRY: usize = 100;
+/// Maximum deadlines of one kind that are announced in a week, so that they cannot fill the event queue.
+pub const ANNOUNCED_PER_KIND: usize = 1_000;
+/// Maximum client certificates whose use is recorded for one certificate name: those of a few hosts, and their successors.
+pub const CERTIFICATES_PER_NAME: usize = 8;
 /// Maximum recipients whose delivery progress one log entry records.
 pub const DELIVERIES_PER_ENTRY: usize = 1_000;
-/// Maximum old usage records deleted on a key's first use of a day: twice as many as one day can add.
+/// Maximum old usage records deleted on a key's first use of a day: twice as many as one day can add at the default
+/// version limit.
 pub const USAGE_PER_DAY: usize = 2 * VERSIONS_PER_KEY as usize;
 /// Maximum size of a stored error message from an external system, in bytes.
 pub const ERROR_MESSAGE_BYTES: usize = 500;
@@ -94,7 +105,7 @@ pub const PRINCIPALS_PER_DAY: usize = 100;
 pub const COUNTS_PER_ENTRY: usize = 1_000;
 
 /// The maximum number of credentials whose last use one report has. Even with the longest IDs, the entry stays below 1 MiB.
-pub const CREDENTIAL_USES_PER_ENTRY: usize = 500;
+pub const CREDENTIAL_USES_PER_ENTRY: usize = 450;
 /// Maximum members whose last usage report is tracked for deduplication.
 pub const REPORTING_MEMBERS: usize = 64;
 /// Maximum labels per key.
@@ -159,7 +170,9 @@ pub const DOCUMENT_CONDITION_BYTES: usize = 2 * CONDITION_BYTES;
 /// How long the role bindings on a purged key, or on a deleted key ring or instance, remain, so that their holders are
 /// still notified of the purge and a retry still gets the original response.
 pub const ORPHANED_BINDING_MS: u64 = DAY_MS;
-/// Maximum orphaned role bindings that one tick removes.
+/// How long an expired role binding is kept, so that a listing still shows why its holder has lost access.
+pub(crate) const EXPIRED_BINDING_MS: u64 = 30 * DAY_MS;
+/// Maximum orphaned role bindings, and maximum expired ones, that one tick removes.
 pub const BINDINGS_PER_TICK: usize = 256;
 /// How long the record of an expired or revoked token is kept, so that its holder gets "expired" instead of "unknown
 /// token", even after a long weekend.

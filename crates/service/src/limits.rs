@@ -22,6 +22,10 @@ pub(crate) const LIST_DEFAULT: u32 = 100;
 pub const LIST_MAX: u32 = 1_000;
 /// Maximum number of keys scanned for one page of a filtered list. Bounds the work of one call.
 pub const LIST_SCANNED: usize = 5_000;
+/// A response other than that of `GetKey` has only this many of a key's newest versions.
+pub const VERSIONS_IN_RESPONSE: u32 = 100;
+/// A verification without a version tries only this many of a key's newest versions. Bounds the cost of a wrong signature.
+pub const VERSIONS_SEARCHED: usize = 100;
 /// A page of keys is cut short once its keys have this many registrations, because the response includes them.
 pub const LIST_REGISTRATIONS: u32 = 2_000;
 /// Maximum number of aliases that one search scans. Checking an alias costs a tenth of reading its key.
@@ -71,6 +75,18 @@ pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while `Init` waits for the feature level to rise.
 pub(crate) const FEATURE_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The period that the calendar covers unless the caller names one: a quarter, in which changes are commonly planned.
+pub(crate) const DEFAULT_CALENDAR_PERIOD: Duration = Duration::from_secs(90 * 86_400);
+/// The longest period that the calendar covers: the lifetime of a CA that `pki init` creates.
+pub const MAX_CALENDAR_PERIOD: Duration = Duration::from_secs(3_660 * 86_400);
+/// The number of calendar items in a response unless the caller names one.
+pub(crate) const DEFAULT_CALENDAR_ITEMS: usize = 1_000;
+/// The most calendar items in a response, which keeps it below the size limit of gRPC clients.
+pub const MAX_CALENDAR_ITEMS: usize = 5_000;
+/// The most keys in a node's calendar, which take about 10 MB. Those whose warnings start first are kept.
+pub const CALENDAR_KEYS: usize = 20_000;
+/// The number of keys that one alarm check examines for deadlines, in a few milliseconds.
+pub const CALENDAR_KEYS_PER_CHECK: usize = 2_000;
 /// Interval between alarm checks. Operators take minutes to react, so checking more often gains nothing.
 pub(crate) const ALARM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// A node counts as lagging if it has not applied an entry that was committed this long ago. A loaded node is normally
@@ -125,6 +141,8 @@ pub(crate) const SHARDS: usize = 64;
 pub(crate) const RECORDS_PER_SHARD: usize = 4_096;
 /// Maximum number of keys with unwrapped material in one cache shard. A full shard is cleared.
 pub(crate) const KEYS_PER_SHARD: usize = 1_024;
+/// Maximum number of unwrapped versions in one cache shard: enough for several keys with the highest version limit.
+pub(crate) const VERSIONS_PER_SHARD: usize = 65_536;
 
 /// Interval at which a streaming health check polls for a change of status.
 pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);

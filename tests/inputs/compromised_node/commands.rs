@@ -13,6 +13,7 @@ use conclave_core::audit::journal::Operation;
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::erasure::receipt::{ErasureReceipt, SignedErasureReceipt};
 use conclave_core::events::model::{DeliveryRecord, NotificationDestination, StandingAlarm};
+use conclave_core::health::deadlines::{Deadline, DeadlineKind, DeadlineSubject};
 use conclave_core::ids::*;
 use conclave_core::keys::lifecycle::DeletionPolicyChange;
 use conclave_core::keys::model::KeyRecord;
@@ -452,7 +453,7 @@ fn notices(loot: &AttackerKnowledge) -> [Command; 3] {
 }
 
 /// Commands that suppress other recipients' notifications and forge key usage counts.
-fn told(loot: &AttackerKnowledge) -> [Command; 3] {
+fn told(loot: &AttackerKnowledge) -> [Command; 4] {
     let count = KeyUseCount {
         key: loot.key.id,
         version: 1,
@@ -476,6 +477,14 @@ fn told(loot: &AttackerKnowledge) -> [Command; 3] {
             told: vec![(RecipientId(loot.admin.principal.0), place)],
         }),
         Command::TellAlarms(TellAlarms { standing: vec![alarm] }),
+        Command::AnnounceDeadlines(AnnounceDeadlines {
+            deadlines: vec![Deadline {
+                kind: DeadlineKind::LastAdministrator,
+                subject: DeadlineSubject::Cluster,
+                at_ms: 0,
+                scope: Scope::Cluster,
+            }],
+        }),
     ]
 }
 
@@ -497,7 +506,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 23] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 24] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -559,6 +568,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 23] {
         Command::RetireGrant(RetireGrant { key, grant: document.id }),
         Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms: None }),
         Command::LockKeyExport(LockKeyExport { key }),
+        Command::SetVersionLimit(SetVersionLimit { key, max_versions: 500 }),
         Command::ReplaceKey(ReplaceKey { key, successor: key }),
         Command::SetHomeRing(SetHomeRing {
             principal: loot.admin.principal,

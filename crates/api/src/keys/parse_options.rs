@@ -2,7 +2,7 @@
 
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::keys::transit::{NewTransitKey, TransitChange, TransitFeatures};
-use conclave_core::limits::MAX_FIRST_VERSION;
+use conclave_core::limits::{MAX_FIRST_VERSION, MAX_VERSIONS_PER_KEY};
 use conclave_core::machine::command::KeyOptions;
 use conclave_formats::Algorithm;
 use conclave_proto::v1;
@@ -32,8 +32,21 @@ pub(super) fn key_options(
         wrapped_import: None,
         access_policy: None,
         in_home_ring: None,
+        max_versions: (given.max_versions > 0)
+            .then(|| version_limit(given.max_versions))
+            .transpose()?,
     };
     Ok((options != KeyOptions::default()).then(|| Box::new(options)))
+}
+
+pub(super) fn version_limit(given: u32) -> Result<u32, ApiError> {
+    match given {
+        1..=MAX_VERSIONS_PER_KEY => Ok(given),
+        _ => Err(ApiError::field(
+            "max_versions",
+            format!("must be from 1 to {MAX_VERSIONS_PER_KEY}"),
+        )),
+    }
 }
 
 fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> {

@@ -63,9 +63,16 @@ impl KeysService {
             Err(error) if is_optional && is_denial(&error) => return Ok(v1::KeyAnswer::default()),
             found => found?,
         };
+        let (state, key_id) = (State(&*snapshot), key.id.to_string());
+        let key = if call.lookup_purpose.as_ref().is_none_or(|it| it.needs_all_versions) {
+            let backup = self.backups.with_key(&key);
+            v1::Key { backup, ..render::key_with_all_versions(&state, &point.view, key) }
+        } else {
+            self.shown(&state, &point, key)
+        };
         Ok(v1::KeyAnswer {
-            key_id: key.id.to_string(),
-            key: Some(self.shown(&State(&*snapshot), &point, key)),
+            key_id,
+            key: Some(key),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })

@@ -7,8 +7,8 @@ use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey,
     LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, RotationChange, SetAlias,
-    SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SyncKey, TrimKey, UnregisterResource, UpdateKey,
-    UsageLimitChange,
+    SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SetVersionLimit, SyncKey, TrimKey,
+    UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_core::machine::outcome::Refusal;
 use conclave_formats::Reason;
@@ -198,6 +198,21 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms }))
+        })
+        .await
+    }
+
+    pub(super) async fn set_version_limit(
+        &self,
+        call: &CallContext,
+        request: v1::SetVersionLimitRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetVersionLimit>(&request)?;
+        let key = validate::key(&request.key)?;
+        let max_versions = parse_options::version_limit(request.max_versions)?;
+        let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::SetVersionLimit(SetVersionLimit { key, max_versions }))
         })
         .await
     }

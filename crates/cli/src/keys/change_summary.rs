@@ -21,6 +21,7 @@ pub(super) enum KeyChange {
     AliasesChanged,
     PolicyChanged,
     ExpiryChanged,
+    VersionLimitChanged,
     DualAuthRequired,
     ExportLocked,
     Registered {
@@ -65,6 +66,7 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
         C::PolicyChanged | C::DualAuthRequired => format!("Changed the policy of key {name}."),
         C::ExportLocked => format!("Locked key {name} against export."),
+        C::VersionLimitChanged => format!("Key {name} has {} versions.", text::version_count(key)),
         C::ExpiryChanged => match time_text(key.expires_at) {
             Some(at) => format!("Key {name} expires at {at}."),
             None => format!("Key {name} does not expire."),
@@ -108,6 +110,11 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "The lock is permanent. Copies that were exported earlier keep working.".to_owned()
         }
         C::PolicyChanged => policy(key),
+        C::VersionLimitChanged => key
+            .rotation
+            .as_ref()
+            .map(|it| format!("Rotation {}.", text::rotation(it)))
+            .unwrap_or_default(),
         C::DualAuthRequired => "Deleting the key now requires two principals.".to_owned(),
         C::Registered { prevent_deletion: true, .. } => {
             "The key cannot be deleted until you remove this registration.".to_owned()

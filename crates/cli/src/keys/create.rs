@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use conclave_client::v1;
+use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::Algorithm;
 
+use super::policy::parse_version_limit;
 use crate::globals::GlobalArgs;
 use crate::io::value_formats::{parse_duration, parse_label, parse_time};
 
@@ -18,6 +19,9 @@ pub struct CreateArgs {
     /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     rotate_every: Option<Duration>,
+    /// How many versions the key may have, up to 10000 [default: 100]
+    #[arg(long, value_name = "N", value_parser = parse_version_limit)]
+    max_versions: Option<u32>,
 }
 
 /// The attributes of a new key, whether generated or imported.
@@ -46,8 +50,28 @@ pub(super) struct KeyAttributeArgs {
 }
 
 impl CreateArgs {
-    pub(super) fn request(self, globals: &GlobalArgs) -> v1::CreateKeyRequest {
-        let Self { new, rotate_every } = self;
+    pub(super) async fn create(
+        self,
+        globals: &GlobalArgs,
+        client: &Client,
+    ) -> Result<v1::KeyAnswer, Error> {
+        let has_limit = self.max_versions.is_some();
+        let answer = client.create_key(self.request(globals)).await?;
+        if has_limit && answer.key.as_ref().is_some_and(|key| key.max_versions == 0) {
+            let id = &answer.key_id;
+            return Err(Error::new(
+                Reason::FeatureLevel,
+                format!(
+                    "key {id} was created, but the node runs an earlier release and ignored --max-versions"
+                ),
+                format!("upgrade all nodes, then run: conclave key policy {id} --max-versions N"),
+            ));
+        }
+        Ok(answer)
+    }
+
+    fn request(self, globals: &GlobalArgs) -> v1::CreateKeyRequest {
+        let Self { new, rotate_every, max_versions } = self;
         v1::CreateKeyRequest {
             request_id: globals.request_id(),
             alias: new.alias.unwrap_or_default(),
@@ -58,7 +82,8 @@ impl CreateArgs {
             expires_at: new.expires,
             rotate_every_s: rotate_every.map_or(0, |period| period.as_secs()),
             exportable: new.exportable,
-            ..Default::default()
+            options: max_versions
+                .map(|max_versions| v1::KeyOptions { max_versions, ..Default::default() }),
         }
     }
 }

@@ -135,7 +135,7 @@ fn present(key: &v1::Key) -> String {
         none if none.is_empty() => none,
         some => format!(", {some}"),
     };
-    let versions = counted(key.versions.len() as u64, "version");
+    let versions = counted(super::json::version_count(key), "version");
     format!("Key {name}: {}, {versions}{registrations}", state(key))
 }
 

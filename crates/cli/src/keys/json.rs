@@ -36,6 +36,11 @@ pub(super) fn versions(key: &v1::Key) -> Vec<Value> {
     key.versions.iter().map(version).collect()
 }
 
+/// Nodes of earlier releases report no count, but list all versions.
+pub(super) fn version_count(key: &v1::Key) -> u64 {
+    if key.version_count > 0 { key.version_count.into() } else { key.versions.len() as u64 }
+}
+
 fn transit(settings: v1::TransitSettings) -> Value {
     json!({
         "deletion_allowed": settings.deletion_allowed,
@@ -66,6 +71,8 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "exportable": key.exportable,
         "export_locked": key.export_locked,
         "versions": versions(key),
+        "version_count": version_count(key),
+        "max_versions": (key.max_versions > 0).then_some(key.max_versions),
         "transit": key.transit.map(transit),
         "rotation": key.rotation.as_ref().map(rotation),
         "usage_limit": key.usage_limit.map(|it| json!({"uses": it.uses, "at_limit": at_limit(it)})),
@@ -131,7 +138,7 @@ mod tests {
                 "primary_version": 2, "description": "", "labels": {"env": "prod"},
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin",
                 "updated_at": null, "expires_at": null, "exportable": false, "export_locked": false,
-                "transit": null,
+                "transit": null, "version_count": 2, "max_versions": null,
                 "versions": [
                     {"version": 1, "enabled": true, "usable": false,
                      "created_at": "2026-11-21T10:00:00Z", "uses": null, "material": "present"},

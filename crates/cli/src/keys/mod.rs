@@ -154,9 +154,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         }
         KeySubcommand::Export(args) => return import_export::export(args, &client).await,
         KeySubcommand::PublicKey(args) => return public_key::run(args, globals, &client).await,
-        KeySubcommand::Create(args) => {
-            (KeyChange::Created, client.create_key(args.request(globals)).await?)
-        }
+        KeySubcommand::Create(args) => (KeyChange::Created, args.create(globals, &client).await?),
         KeySubcommand::Show(arg) => return Ok(answer_of(&client.get_key(&arg.key).await?)),
         KeySubcommand::Rotate(arg) => (KeyChange::Rotated, client.rotate_key(request(arg)).await?),
         KeySubcommand::Enable(args) => match args.key {

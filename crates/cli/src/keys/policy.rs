@@ -11,11 +11,12 @@ use crate::io::output::CliResult;
 use crate::io::value_formats::{parse_duration, parse_time};
 use clap::Args;
 use conclave_client::{Client, v1};
+use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"]).args(WINDOW_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"]).args(WINDOW_FLAGS))]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
     key: String,
@@ -42,6 +43,11 @@ pub struct PolicyArgs {
     /// Forbid exports and plaintext backups of this key in every protocol. Cannot be undone, or combined with other changes
     #[arg(long, conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires"], conflicts_with_all = WINDOW_FLAGS)]
     lock_export: bool,
+    /// How many versions the key may have, from its present number to 10000; a schedule that has stopped at the limit resumes.
+    /// Cannot be combined with other changes
+    #[arg(long, value_name = "N", value_parser = parse_version_limit,
+        conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"], conflicts_with_all = WINDOW_FLAGS)]
+    max_versions: Option<u32>,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -71,6 +77,15 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
             &KeyChange::ExpiryChanged,
             &client.set_key_expiry(request).await?,
         ));
+    }
+    if let Some(max_versions) = args.max_versions {
+        let request = v1::SetVersionLimitRequest {
+            request_id: globals.request_id(),
+            key: args.key,
+            max_versions,
+        };
+        let answer = client.set_version_limit(request).await?;
+        return Ok(change_output(&KeyChange::VersionLimitChanged, &answer));
     }
     let refuses = args.at_limit.as_deref() == Some("refuse");
     let request = v1::SetKeyPolicyRequest {
@@ -110,6 +125,13 @@ async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> C
 fn parse_expiry(text: &str) -> Result<NewExpiry, String> {
     let date = (!text.trim().eq_ignore_ascii_case("never")).then(|| parse_time(text));
     date.transpose().map(NewExpiry)
+}
+
+pub(super) fn parse_version_limit(text: &str) -> Result<u32, String> {
+    match text.parse() {
+        Ok(limit @ 1..=MAX_VERSIONS_PER_KEY) => Ok(limit),
+        _ => Err(format!("expected an integer from 1 to {MAX_VERSIONS_PER_KEY}")),
+    }
 }
 
 /// Parses a positive number of uses, or `off` as 0.

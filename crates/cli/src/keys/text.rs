@@ -112,7 +112,7 @@ fn key(key: &v1::Key) -> String {
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
         ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
         ("primary version", key.primary_version.to_string()),
-        ("versions", key.versions.len().to_string()),
+        ("versions", version_count(key)),
         ("minimum versions", key.transit.map(min_versions).unwrap_or_default()),
         ("pending trim", key.transit.and_then(pending_trim).unwrap_or_default()),
         ("rotation", key.rotation.as_ref().map(rotation).unwrap_or_default()),
@@ -126,6 +126,15 @@ fn key(key: &v1::Key) -> String {
         ("backup", key.backup.as_ref().map(backup_text).unwrap_or_default()),
     ]);
     table::fields(&fields)
+}
+
+/// The number of a key's versions, and its limit if the node reports one.
+pub(super) fn version_count(key: &v1::Key) -> String {
+    let count = super::json::version_count(key);
+    match key.max_versions {
+        0 => count.to_string(),
+        limit => format!("{count} of at most {limit}"),
+    }
 }
 
 fn min_versions(settings: v1::TransitSettings) -> String {

@@ -94,8 +94,8 @@ impl Client {
         /// Changes a key's rotation schedule, or lengthens the periods of its deletion policy.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if a period would be shortened, `VERSION_LIMIT` if the schedule
-        /// has no room for more versions, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if a period would be shortened, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn set_key_policy(SetKeyPolicyRequest) -> KeyAnswer = change(SetKeyPolicy);
 
         /// Locks a key against export, permanently.
@@ -117,6 +117,13 @@ impl Client {
         /// # Errors
         /// `NOT_FOUND`, `KEY_STATE`, `EXPIRED`, `APPROVAL_REQUIRED`, or a [common error](crate#common-errors).
         fn set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer = change(SetKeyExpiry);
+
+        /// Changes how many versions a key may have. A rotation schedule that has stopped at the former limit resumes.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if the key has more versions, `FEATURE_LEVEL`, `APPROVAL_REQUIRED`, or a
+        /// [common error](crate#common-errors).
+        fn set_version_limit(SetVersionLimitRequest) -> KeyAnswer = change(SetVersionLimit);
 
         /// Deletes a key's oldest versions, after the key's grace period and restore window.
         ///

@@ -15,12 +15,19 @@ pub struct LookupPurpose {
     /// Whether the request can do without the operation. A caller who may not perform it then gets an empty response, and
     /// no refusal is audited.
     pub is_optional: bool,
+    /// Whether the operation needs all versions of the key. Otherwise it gets the newest, so that its cost is bounded.
+    pub needs_all_versions: bool,
 }
 
 impl LookupPurpose {
     /// For an operation that needs `actions`.
     pub fn required(actions: impl Into<Vec<Action>>) -> Self {
-        Self { actions: actions.into(), associated_data: None, is_optional: false }
+        Self {
+            actions: actions.into(),
+            associated_data: None,
+            is_optional: false,
+            needs_all_versions: false,
+        }
     }
 
     /// For an operation that the front end performs only if the caller has `actions`.
@@ -32,6 +39,12 @@ impl LookupPurpose {
     #[must_use]
     pub fn with_associated_data(self, associated_data: &[u8]) -> Self {
         Self { associated_data: Some(associated_data.to_vec()), ..self }
+    }
+
+    /// Asks for all versions of the key.
+    #[must_use]
+    pub fn with_all_versions(self) -> Self {
+        Self { needs_all_versions: true, ..self }
     }
 
     /// Whether the operation is an encryption. For that, `GetPublicKey` too requires `Encrypt` in place of its own action.

@@ -7,7 +7,7 @@ use crate::keys::operation::Operation;
 /// check every new record against this list.
 const CHANGES: &str = "\
     AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
-    Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CancelTrim CloseInstance \
+    AnnounceDeadlines Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CancelTrim CloseInstance \
     CompleteRecovery CompleteUnseal ConfirmRestore CountUses CreateAccessKey CreateGrant CreateImportParams \
     CreateInstance CreateKey CreatePrincipal CreateRing CreateToken DeleteInstance DeleteKey DeleteNow DeleteRing \
     DisableAutoUnseal DisableKey DisablePrincipal DropHistory EnableAutoUnseal EnableKey ExpireRenewal FinishRekey \
@@ -18,7 +18,8 @@ const CHANGES: &str = "\
     RestoreBackup RestoreKey RetireGrant RetireWrappingKey RevokeCertificate RevokeCredential RevokeGrant RevokeToken \
     RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
     SetDeletionFloor SetGroupMember SetHomeRing SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota \
-    SetVersionEnabled SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery \
+    SetVersionEnabled SetVersionLimit \
+    SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery \
     StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole \
     UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
 

@@ -3,6 +3,7 @@
 use super::lifecycle::KeyState;
 use crate::codec::Encodable;
 use crate::events::model::StandingAlarm;
+use crate::health::deadlines::Deadline;
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RequestId, RingId};
 use crate::seal::recovery_model::RecoveryGoal;
 use minicbor::{Decode, Encode};
@@ -132,14 +133,17 @@ pub enum EventKind {
         #[n(1)]
         to: Option<KeyState>,
     },
-    /// The key was rotated and has at least 90 of its maximum of 100 versions.
+    /// The key was rotated and has at least 90% of the versions that it may have.
     #[n(1)]
     VersionsNearLimit {
         /// The number of versions that the key has.
         #[n(0)]
         versions: u32,
+        /// The key's limit; `None` for the default.
+        #[n(1)]
+        limit: Option<u32>,
     },
-    /// The key's rotation schedule was turned off because the key has the maximum number of versions.
+    /// The key's rotation schedule has stopped at the version limit.
     #[n(2)]
     RotationStopped,
     /// The material of all the key's versions was erased.
@@ -266,6 +270,13 @@ pub enum EventKind {
     /// The key was made exportable.
     #[n(20)]
     MadeExportable,
+    /// Something will soon expire or run out.
+    #[n(21)]
+    DeadlineNear {
+        /// What it is, and when.
+        #[n(0)]
+        deadline: Box<Deadline>,
+    },
 }
 
 /// The status of a break-glass recovery, as reported in an event.

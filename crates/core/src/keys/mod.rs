@@ -19,6 +19,7 @@ pub mod usage_counts;
 pub mod usage_coverage;
 pub mod use_permit;
 pub mod use_purpose;
+pub(crate) mod version_limit;
 pub(crate) mod wrapped;
 pub mod wrapped_import;
 

@@ -9,7 +9,6 @@ use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
-use crate::limits;
 use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
@@ -129,6 +128,9 @@ pub struct KeyRecord {
     /// Set if the key is locked against export. It is then not exportable, and never becomes so.
     #[n(36)]
     pub export_locked: Option<bool>,
+    /// The version limit. Read it with [`KeyRecord::version_limit`].
+    #[n(37)]
+    pub max_versions: Option<u32>,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -237,7 +239,7 @@ impl KeyRecord {
         let can = self.generates_versions()
             && !self.algorithm.is_key_pair()
             && self.state != KeyState::Deactivated
-            && self.version_count() < limits::VERSIONS_WARNED;
+            && !self.is_near_version_limit();
         can && self.usage_limit.is_some_and(|limit| limit.rotates)
     }
 
@@ -268,7 +270,7 @@ pub struct Rotation {
     /// When the next rotation is due, in milliseconds since the Unix epoch.
     #[n(1)]
     pub next_at_ms: u64,
-    /// Whether the schedule is active. It turns off when the key has the maximum number of versions.
+    /// Whether the schedule is active. It stops at the version limit, and resumes when there is room.
     #[n(2)]
     pub on: bool,
 }

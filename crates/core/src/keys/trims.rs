@@ -3,6 +3,9 @@
 use super::model::KeyRecord;
 use minicbor::{Decode, Encode};
 
+/// Maximum pending trims, which are part of the key's record. A further one takes over the newest, and so postpones it.
+const MAX_PENDING_TRIMS: usize = 1_000;
+
 /// A trim whose versions are not erased yet, so that it can still be cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PendingTrim {
@@ -53,6 +56,7 @@ impl KeyRecord {
             let (below, erases_at_ms) =
                 (trim.below.min(version), trim.erases_at_ms.max(earliest_ms));
             if below > covered {
+                trims.truncate(MAX_PENDING_TRIMS - 1);
                 trims.push(PendingTrim { below, erases_at_ms });
                 (covered, earliest_ms) = (below, erases_at_ms);
             }
@@ -85,6 +89,7 @@ impl KeyRecord {
         });
         ranges.insert(0, (1, last));
         self.skipped_versions = Some(ranges);
+        self.resume_rotation();
     }
 
     fn set_trims(&mut self, trims: Vec<PendingTrim>) {

@@ -163,6 +163,8 @@ commands! {
     91 = PutAccessDocument since 14,
     92 = RemoveAccessDocument since 14,
     93 = RetireGrant since 14,
+    94 = AnnounceDeadlines since 14,
+    95 = SetVersionLimit since 14,
 }
 
 encodable_compiled_once!(Command);

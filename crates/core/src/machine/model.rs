@@ -156,6 +156,9 @@ pub struct MachineRecord {
     /// Present from [`feature_levels::SEGMENTS`] on.
     #[n(21)]
     pub changes: Option<ChangeQueue>,
+    /// Present while ticks bring the keys after this one to [`feature_levels::VERSION_LIMITS`].
+    #[n(22)]
+    pub version_limits_after: Option<KeyId>,
 }
 
 /// The range of control-plane audit records that the replicated state retains.

@@ -49,7 +49,9 @@ impl Command {
             Self::SetKeyPolicy(it) if it.extras.is_some() => {
                 Holds(&[R::KeyPolicies, R::ApprovalPolicies])
             }
-            Self::SetKeyPolicy(_) | Self::SetKeyExpiry(_) => Holds(&[R::KeyPolicies]),
+            Self::SetKeyPolicy(_) | Self::SetKeyExpiry(_) | Self::SetVersionLimit(_) => {
+                Holds(&[R::KeyPolicies])
+            }
             Self::ReserveUses(_) => Holds(&[R::UseCounts]),
             Self::RegisterResource(_) => Holds(&[R::Registrations]),
 
@@ -139,6 +141,7 @@ impl Command {
             | Self::AttestErasure(_)
             | Self::DropHistory(_)
             | Self::NoteDeliveries(_)
+            | Self::AnnounceDeadlines(_)
             | Self::TellAlarms(_) => Lost,
         }
     }

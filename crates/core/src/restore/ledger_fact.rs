@@ -173,6 +173,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) settings: Option<KeySettings>,
     #[n(12)]
     pub(super) export_locked: Option<bool>,
+    #[n(13)]
+    pub(super) max_versions: Option<u32>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -317,6 +319,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::KeyPolicies
         | Table::ScopeBindings
         | Table::BindingEnds
+        | Table::BindingExpiries
         | Table::Warnings => return None,
         // The keys that newer fingerprints belong to are lost, and their files must be importable again.
         Table::ImportFingerprints => return None,
@@ -388,6 +391,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         expires_at_ms: Some(key.expires_at_ms.unwrap_or(u64::MAX)),
         lost_versions: key.lost_versions.clone(),
         export_locked: key.export_locked,
+        max_versions: key.max_versions,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),
             deletion_allowed: key.transit().deletion_allowed,

@@ -28,7 +28,7 @@ pub(super) fn note(
     });
     let lost_earlier = key.lost_versions.iter().chain(&later.lost_versions).flatten().copied();
     let mut known = BTreeMap::<u32, LostVersion>::new();
-    for lost in lost_earlier.chain(facts.take(limits::VERSIONS_PER_KEY as usize)) {
+    for lost in lost_earlier.chain(facts.take(limits::MAX_VERSIONS_PER_KEY as usize)) {
         if key.can_reimport(lost.version) {
             let merged = known.entry(lost.version).or_insert(lost);
             merged.enabled &= lost.enabled;

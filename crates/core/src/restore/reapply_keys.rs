@@ -46,6 +46,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         policies(step, merge, &mut key, later);
         transit_settings(merge, &mut key, later);
         export_lock(step, merge, &mut key, later);
+        version_limit(step, merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
     let is_changed = parts_changed || key != before;
@@ -203,6 +204,21 @@ fn export_lock(
     }
 }
 
+/// Reapplies a higher version limit, without which the key would stop rotating sooner.
+fn version_limit(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &KeyLedgerFact,
+) {
+    let higher = later.max_versions.filter(|limit| *limit > key.upgraded_version_limit());
+    if higher.is_some_and(|limit| key.set_version_limit(limit).is_ok()) {
+        // An earlier release would drop the limit. No old members remain, so the level can be raised.
+        raise_level(step, feature_levels::VERSION_LIMITS);
+        merge.count(ReappliedChange::KeyPolicies);
+    }
+}
+
 /// Raises the minimum versions, and erases trimmed versions again. If that includes the primary version, the key waits
 /// for a rotation.
 fn min_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
@@ -293,12 +309,12 @@ fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord
 /// Skips the version numbers that lost rotations used or, if no ledger covers them, may have used.
 fn skip_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: Option<&KeyLedgerFact>) {
     let first = key.next_version();
-    let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
+    let limit = key.upgraded_version_limit().max(limits::VERSIONS_PER_KEY);
+    let possible = (first - 1) + limit.saturating_sub(key.version_count());
     // Trims make room for more rotations.
     let trimmed = later.and_then(|later| later.min_versions).map_or(0, |[.., erased]| erased);
-    let possible = possible.max(
-        trimmed.min(limits::MAX_FIRST_VERSION) + limits::VERSIONS_PER_KEY * u32::from(trimmed > 1),
-    );
+    let possible =
+        possible.max(trimmed.min(limits::MAX_FIRST_VERSION) + limit * u32::from(trimmed > 1));
     let known = later.map_or(0, |later| later.last_version.min(possible));
     if known >= first {
         merge.count(ReappliedChange::SkippedVersions);

@@ -249,9 +249,11 @@ impl State<'_> {
             || is_due(Table::ApprovalEnds, now.at_ms)
             || is_due(Table::Warnings, now.at_ms)
             || is_due(Table::BindingEnds, now.unscaled_ms)
+            || !self.long_expired_grants(now.unscaled_ms, 1).is_empty()
             || self.machine().has_unplanned_warnings()
             || self.machine().sweeps_policies.is_some()
             || self.machine().releases_holds.is_some()
+            || self.machine().version_limits_after.is_some()
             || self.has_erasure_work()
             || self.has_closed(now.at_ms)
             || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
@@ -300,8 +302,13 @@ impl State<'_> {
 
     /// All versions of a key, ascending.
     pub fn versions(&self, key: KeyId) -> Vec<VersionRecord> {
-        let (from, to) = (version_key(key, 0), version_key(key, u32::MAX));
-        let limit = crate::limits::VERSIONS_PER_KEY as usize;
+        self.versions_between(key, 0, u32::MAX)
+    }
+
+    /// The versions of a key from `first` to `last`, ascending. `first` must not be the higher number.
+    pub fn versions_between(&self, key: KeyId, first: u32, last: u32) -> Vec<VersionRecord> {
+        let (from, to) = (version_key(key, first), version_key(key, last));
+        let limit = crate::limits::MAX_VERSIONS_PER_KEY as usize;
         self.page(Table::Versions, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
@@ -311,9 +318,7 @@ impl State<'_> {
         if last <= FEW {
             return (1..=last).filter_map(|version| self.version(key, version)).collect();
         }
-        let mut versions = self.versions(key);
-        versions.retain(|version| version.version <= last);
-        versions
+        self.versions_between(key, 0, last)
     }
 
     /// Returns the principal with this id.

@@ -3,11 +3,12 @@
 use super::record_store::Table;
 use super::table_keys::{numbered_key, usage_key};
 use super::{State, StateMut};
+use crate::events::announced::AnnouncedDeadlines;
 use crate::events::model::{DeliveryRecord, NotifiedAlarms, SubscriptionRecord};
 use crate::ids::{KeyId, RecipientId};
 use crate::keys::usage_counts::{LastUsageReportIds, LastUse, UsageRecord};
 use crate::keys::usage_coverage::UsageCoverage;
-use crate::limits;
+use crate::time::EntryTime;
 use std::ops::Bound;
 
 /// Key of the [`LastUsageReportIds`] in [`Table::Meta`].
@@ -16,6 +17,8 @@ const REPORTS: &[u8] = b"reports";
 pub(super) const USAGE_COVERAGE: &[u8] = b"usage-coverage";
 /// Key of the [`NotifiedAlarms`] in [`Table::Meta`].
 const ALARMS: &[u8] = b"alarms";
+/// Key of the [`AnnouncedDeadlines`] in [`Table::Meta`].
+pub(super) const DEADLINES: &[u8] = b"deadlines";
 
 impl State<'_> {
     /// Returns a key's usage records from day `from` onwards, ordered by day and version.
@@ -48,6 +51,14 @@ impl State<'_> {
     /// Returns the alarms for which notifications were raised recently.
     pub fn told_alarms(&self) -> NotifiedAlarms {
         self.read(Table::Meta, ALARMS).unwrap_or_default()
+    }
+
+    /// Returns the deadlines that were announced in the week before `now`.
+    pub fn announced_deadlines(&self, now: EntryTime) -> AnnouncedDeadlines {
+        let mut announced: AnnouncedDeadlines =
+            self.read(Table::Meta, DEADLINES).unwrap_or_default();
+        announced.forget_old(now);
+        announced
     }
 
     /// Returns the subscriptions with this name. Each principal has at most one.
@@ -95,11 +106,11 @@ impl StateMut<'_> {
         self.put(Table::Usage, &usage_key(key, usage.day, usage.version), usage);
     }
 
-    /// Deletes a bounded number of a key's usage records from before `day`. Later calls delete the rest.
-    pub(crate) fn delete_usage_before(&mut self, key: KeyId, day: u32) {
+    /// Deletes up to `limit` of a key's usage records from before `day`. Later calls delete the rest.
+    pub(crate) fn delete_usage_before(&mut self, key: KeyId, day: u32, limit: usize) {
         let (from, to) = (usage_key(key, 0, 0), usage_key(key, day, 0));
         let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
-        for (place, _) in self.0.range(Table::Usage, from, to, limits::USAGE_PER_DAY) {
+        for (place, _) in self.0.range(Table::Usage, from, to, limit) {
             self.0.delete(Table::Usage, &place);
         }
     }
@@ -122,6 +133,11 @@ impl StateMut<'_> {
     /// Writes the alarms for which notifications were raised.
     pub(crate) fn put_notified_alarms(&mut self, told: &NotifiedAlarms) {
         self.put(Table::Meta, ALARMS, told);
+    }
+
+    /// Writes the deadlines that were announced.
+    pub(crate) fn put_announced_deadlines(&mut self, announced: &AnnouncedDeadlines) {
+        self.put(Table::Meta, DEADLINES, announced);
     }
 
     /// Writes a subscription.

@@ -75,8 +75,8 @@ pub(crate) fn version_id(key: &str, version: u32) -> String {
 }
 
 pub(crate) fn version(key: &v1::Key, number: u32) -> Value {
-    let version = key.versions.iter().find(|version| version.version == number);
-    let created = version.and_then(|version| version.created_at.as_ref());
+    let at = key.versions.binary_search_by_key(&number, |version| version.version);
+    let created = at.ok().and_then(|at| key.versions[at].created_at.as_ref());
     json!({ "id": version_id(&key.id, number), "creationDate": date(created) })
 }
 

@@ -4,12 +4,12 @@ use super::ClusterHealth;
 use super::member_reports::{MemberReports, failures_survivable, majority_clock, skew};
 use super::readiness::NotReady;
 use super::status::is_quorum;
-use crate::erasure::overdue;
+use crate::erasure::render::erasure_pass;
 use crate::limits::READY_TIMEOUT;
 use crate::metrics::{PAGE, PREFIX};
+use conclave_core::health::deadlines::DeadlineKind;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
-use conclave_core::limits::VERSIONS_WARNED;
 use conclave_core::ports::replica::{NodeReport, NodeRole};
 use conclave_core::state::State;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
@@ -90,6 +90,7 @@ impl ClusterHealth {
         let mut now = ScrapeGauges(Registry::with_prefix(PREFIX));
         now.node(&self.ctx.replica().report(None, Duration::ZERO).await, ready);
         self.add_cluster(&mut now, &reports, is_quorum(&barrier));
+        self.add_deadlines(&mut now);
         self.add_state(&mut now);
         self.add_instances(&mut now);
         let help =
@@ -126,6 +127,26 @@ impl ClusterHealth {
         now.labelled("alarm", help, alarms.collect());
     }
 
+    /// Adds the gauges for the calendar, which the evaluation of the alarms has just brought up to date.
+    fn add_deadlines(&self, now: &mut ScrapeGauges) {
+        let (calendar, time) = (self.calendar.lock().latest.clone(), self.ctx.local().now);
+        let [soonest, warnings] = [(); 2].map(|()| Family::<Labels, Gauge>::default());
+        for kind in DeadlineKind::ALL {
+            let labels = vec![("kind", kind.as_str().to_owned())];
+            let of_kind = || calendar.entries().filter(|it| it.deadline.kind == kind);
+            let count = of_kind().filter(|it| it.is_warning(time)).count();
+            warnings.get_or_create_owned(&labels).set(count.try_into().unwrap_or(i64::MAX));
+            let announced = of_kind().filter(|it| it.warns_at_ms.is_some());
+            if let Some(at_ms) = announced.map(|it| it.deadline.at_ms).min() {
+                let at_s = i64::try_from(at_ms / 1_000).unwrap_or(i64::MAX);
+                soonest.get_or_create_owned(&labels).set(at_s);
+            }
+        }
+        let help = "Soonest deadline of each kind, in seconds since the Unix epoch";
+        now.add("deadline_timestamp_seconds", help, soonest);
+        now.add("deadline_warnings", "Deadlines of each kind in their warning period", warnings);
+    }
+
     fn add_instances(&self, now: &mut ScrapeGauges) {
         let (view, family) = (self.ctx.view.load(), Family::<Labels, Counter>::default());
         self.ctx.quota.requests.lock().retain(|id, count| {
@@ -153,14 +174,24 @@ impl ClusterHealth {
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
         let help = "How long the oldest scheduled rotation has been overdue";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
-        let pending = overdue::pending_for(&self.ctx, self.ctx.replica().member_id().0);
+        let pending = self.erasures.pending_for(&self.ctx, self.ctx.replica().member_id().0);
         let help = "Age of the oldest erasure that this node has not attested";
         now.show("erasure_pending_seconds", help, pending.as_secs_f64());
+        let pass = erasure_pass(self.ctx.config.node_id, &self.ctx.erasure_pass.report());
+        let help = "Time since this node's erasure pass last advanced; 0 if none is running";
+        now.show("erasure_idle_seconds", help, pass.idle_s as f64);
+        let done = Family::<Labels, Gauge<f64, AtomicU64>>::default();
+        done.get_or_create_owned(&vec![("step", pass.step)])
+            .set(f64::from(pass.percent.unwrap_or(0)) / 100.0);
+        now.add(
+            "erasure_progress_ratio",
+            "How much of its current step this node's erasure pass has done",
+            done,
+        );
         let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
             let keys = state.keys(after, PAGE).into_iter();
-            let is_near = |key: &KeyRecord| {
-                key.version_count() >= VERSIONS_WARNED && key.state != KeyState::Destroyed
-            };
+            let is_near =
+                |key: &KeyRecord| key.is_near_version_limit() && key.state != KeyState::Destroyed;
             keys.map(|key| (key.id, is_near(&key))).collect()
         });
         let help = "Keys that are close to the limit on versions";

@@ -21,7 +21,8 @@ impl RecordCacheKey for KeyId {
 
 impl RecordCacheKey for (KeyId, u32) {
     fn spread(&self) -> usize {
-        self.0.spread()
+        // The versions of a key with a high limit would not fit into one shard.
+        self.0.spread() + self.1 as usize / 128
     }
 }
 
@@ -170,9 +171,21 @@ mod tests {
     #[test]
     fn a_full_shard_starts_anew() {
         let table = RecordCache::default();
-        for version in 0..=u32::try_from(RECORDS_PER_SHARD).unwrap() {
+        let in_first_shard =
+            (0..u32::MAX).filter(|version| (A, *version).spread() % SHARDS == A.spread() % SHARDS);
+        for version in in_first_shard.take(RECORDS_PER_SHARD + 1) {
             table.insert(&(A, version), Arc::new(()), 1);
         }
         assert_eq!(table.shard(&(A, 0)).read().records.len(), 1);
+    }
+
+    #[test]
+    fn all_versions_of_a_key_fit() {
+        let (table, versions) =
+            (RecordCache::default(), 1..=conclave_core::limits::MAX_VERSIONS_PER_KEY);
+        for version in versions.clone() {
+            table.insert(&(A, version), Arc::new(()), 1);
+        }
+        assert!(versions.into_iter().all(|version| table.get(&(A, version)).is_some()));
     }
 }

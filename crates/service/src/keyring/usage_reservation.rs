@@ -17,6 +17,9 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+/// Maximum number of keys in one shard whose [`OlderUses`] are cached. Few callers select an older version for new data.
+const OLDER_USES_PER_SHARD: usize = 16;
+
 /// The key uses that this node has reserved but not made yet. Held only in memory; lost ones still count as used.
 pub(super) struct UsageReservations(Vec<ReservationShard>);
 
@@ -29,6 +32,34 @@ struct ReservationShard {
     left: Mutex<BTreeMap<KeyId, (ReservationScope, u64)>>,
     /// The locks of [`UsageReservations::turn`] that are in use.
     turns: Mutex<BTreeMap<KeyId, Weak<tokio::sync::Mutex<()>>>>,
+    older: Mutex<BTreeMap<KeyId, Arc<OlderUses>>>,
+}
+
+/// The reserved uses of the versions before a key's primary one, which change only when the key does.
+struct OlderUses {
+    /// See [`KeyRecord::changed_at`].
+    changed_at: u64,
+    /// For each version with reserved uses, newest first: its number, and the sum of its uses and those of the newer ones.
+    sums: Vec<(u32, u64)>,
+}
+
+impl OlderUses {
+    fn read(state: &State<'_>, key: &KeyRecord) -> Self {
+        let (mut sums, mut sum) = (Vec::new(), 0_u64);
+        for version in state.versions_to(key.id, key.primary_version - 1).iter().rev() {
+            if let Some(reserved) = version.reserved {
+                sum = sum.saturating_add(reserved);
+                sums.push((version.version, sum));
+            }
+        }
+        Self { changed_at: key.changed_at, sums }
+    }
+
+    /// Returns the uses of `version` and the newer ones.
+    fn since(&self, version: u32) -> u64 {
+        let newer = &self.sums[..self.sums.partition_point(|(number, _)| *number >= version)];
+        newer.last().map_or(0, |(_, sum)| *sum)
+    }
 }
 
 impl Default for UsageReservations {
@@ -75,6 +106,21 @@ impl UsageReservations {
         turn
     }
 
+    /// Returns the uses of a key's older versions. Reading them for each call would cost as much as the key has versions.
+    fn older(&self, state: &State<'_>, key: &KeyRecord) -> Arc<OlderUses> {
+        let cache = &self.shard(key.id).older;
+        let cached = cache.lock().get(&key.id).cloned();
+        cached.filter(|it| it.changed_at == key.changed_at).unwrap_or_else(|| {
+            let uses = Arc::new(OlderUses::read(state, key));
+            let mut all = cache.lock();
+            if all.len() >= OLDER_USES_PER_SHARD && !all.contains_key(&key.id) {
+                all.pop_first();
+            }
+            all.insert(key.id, uses.clone());
+            uses
+        })
+    }
+
     fn shard(&self, key: KeyId) -> &ReservationShard {
         &self.0[key.spread() % SHARDS]
     }
@@ -89,10 +135,12 @@ impl KeyUseAuthorizer {
         version: u32,
     ) -> Result<(), ApiError> {
         let Some(limit) = key.usage_limit else { return Ok(()) };
-        let versions = State(&*self.ctx.replica().state()).versions(key.id);
-        let reserved =
-            versions.iter().filter(|it| it.version >= version).filter_map(|it| it.reserved);
-        if reserved.fold(0, u64::saturating_add) <= limit.uses {
+        let records = self.ctx.replica().state();
+        let state = State(&*records);
+        let older = self.blocks.older(&state, key).since(version);
+        let newest = state.versions_between(key.id, key.primary_version, u32::MAX);
+        if newest.iter().filter_map(|it| it.reserved).fold(older, u64::saturating_add) <= limit.uses
+        {
             return Ok(());
         }
         let message = format!("version {version} of the key may have reached its usage limit");
@@ -170,6 +218,9 @@ fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     };
     if key.algorithm.spec().max_uses != Some(uses) {
         next.push_str("; or raise the limit: `usage_limit`");
+    }
+    if key.is_near_version_limit() {
+        next.push_str("; the key is near its version limit, so raise that too: `SetVersionLimit`");
     }
     ApiError::new(Reason::UsageLimit, message, next)
         .with("version", version.to_string())

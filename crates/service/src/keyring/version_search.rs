@@ -8,6 +8,7 @@ use super::{KeyUseAuthorization, KeyUseAuthorizer, KeyUseBlocker, KeyVersionSele
 use crate::access::encryption_context::LazyContext;
 use crate::audit::journal_writer::{AuditDraft, Unaudited};
 use crate::error::ApiError;
+use crate::limits::VERSIONS_SEARCHED;
 use crate::request::call_context::CallContext;
 use crate::request::read_point::ViewAndTime;
 use crate::request::validate::KeySelector;
@@ -44,8 +45,8 @@ pub struct Verification {
 }
 
 impl KeyUseAuthorizer {
-    /// Verifies `signed` with `version`, or else with the version that it names itself, or else with all versions of the
-    /// key. If none matches while some could not be tried, the result is an error, because the signature may be good.
+    /// Verifies `signed` with `version`, or else with the version that it names itself, or else with the newest versions of
+    /// the key. If none matches while some could not be tried, the result is an error, because the signature may be good.
     pub async fn verify<S: SignedMessage>(
         self: &Arc<Self>,
         call: &CallContext,
@@ -94,7 +95,7 @@ impl KeyUseAuthorizer {
         }
     }
 
-    /// Tries the versions of `key`, newest first. The limit on versions per key bounds the work.
+    /// Tries up to [`VERSIONS_SEARCHED`] versions of `key`, newest first.
     async fn search<S: SignedMessage>(
         self: &Arc<Self>,
         call: &CallContext,
@@ -110,7 +111,11 @@ impl KeyUseAuthorizer {
         // Nobody can ask for an erased version, and with regular trims every wrong signature would be an error.
         let is_lost = |last: &u32| *last >= key.transit().erased_below;
         let mut newest_untried = skipped(key).map(|(_, last)| last).filter(is_lost).max();
-        for version in versions(key) {
+        let versions: Vec<u32> = key.version_numbers().take(VERSIONS_SEARCHED + 1).collect();
+        for (position, version) in versions.into_iter().enumerate() {
+            if position == VERSIONS_SEARCHED {
+                return Err(search_ended(version));
+            }
             let is_first = first_tried.is_none();
             if !is_first && call.deadline.is_over() {
                 let message = "the deadline passed before all versions of the key were tried";
@@ -167,19 +172,6 @@ impl KeyUseAuthorizer {
     }
 }
 
-/// Returns the numbers of the versions that exist, newest first. A skipped range can hold a billion numbers.
-fn versions(key: &KeyRecord) -> Vec<u32> {
-    let (mut all, mut version) = (Vec::new(), key.primary_version);
-    while version > 0 {
-        match skipped(key).find(|(first, last)| (*first..=*last).contains(&version)) {
-            Some((first, _)) => version = first,
-            None => all.push(version),
-        }
-        version = version.saturating_sub(1);
-    }
-    all
-}
-
 /// Returns the ranges of versions that were trimmed, or lost in a restore.
 fn skipped(key: &KeyRecord) -> impl Iterator<Item = (u32, u32)> {
     key.skipped_versions.iter().flatten().copied()
@@ -193,6 +185,15 @@ fn not_all_tried(newest_untried: u32) -> ApiError {
     let next =
         format!("{NAME_THE_VERSION}, and check in the key's list of versions that it is usable");
     ApiError::new(Reason::VersionState, message, next).with("version", newest_untried.to_string())
+}
+
+fn search_ended(newest_untried: u32) -> ApiError {
+    let message = format!(
+        "none of the newest {VERSIONS_SEARCHED} versions of the key matches, and version {newest_untried} and older ones were \
+         not tried"
+    );
+    ApiError::new(Reason::VersionState, message, NAME_THE_VERSION)
+        .with("version", newest_untried.to_string())
 }
 
 fn approval_needs_version() -> ApiError {

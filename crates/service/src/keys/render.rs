@@ -1,5 +1,6 @@
 //! Converts keys and key versions to API messages.
 
+use crate::limits::VERSIONS_IN_RESPONSE;
 use crate::time::timestamp;
 use conclave_core::access::AccessLookup;
 use conclave_core::access::roles::Action;
@@ -37,12 +38,23 @@ pub fn key_after(
     record.state = lifecycle;
     record.primary_version = primary_version;
     record.revision = revision;
-    let versions = state.versions_to(key, primary_version);
-    Some((key, Some(key_of(state, view, record, versions))))
+    Some((key, Some(self::key(state, view, record))))
+}
+
+/// Renders a key with its newest versions, up to the primary one.
+pub fn key(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
+    let (id, last) = (record.id, record.primary_version);
+    let versions = if record.version_count() <= VERSIONS_IN_RESPONSE {
+        state.versions_to(id, last)
+    } else {
+        let first = record.version_numbers().take(VERSIONS_IN_RESPONSE as usize).last();
+        state.versions_between(id, first.unwrap_or(last), last)
+    };
+    key_of(state, view, record, versions)
 }
 
 /// Renders a key with all its versions in `state`.
-pub fn key(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
+pub fn key_with_all_versions(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
     let versions = state.versions(record.id);
     key_of(state, view, record, versions)
 }
@@ -88,6 +100,8 @@ fn key_of(
         },
         exportable: origin.exportable,
         export_locked: record.is_export_locked(),
+        max_versions: record.version_limit(),
+        version_count: record.version_count(),
         awaits_import: record.awaits_import.is_some(),
         updated_at: record.updated_at_ms.map(timestamp),
         usage_limit: record

@@ -144,5 +144,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         lost_versions: None,
         holds_copy: None,
         export_locked: None,
+        max_versions: None,
     }
 }

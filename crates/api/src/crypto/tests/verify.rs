@@ -90,6 +90,31 @@ async fn a_search_reaches_the_oldest_version_and_has_one_audit_record() {
 }
 
 #[tokio::test]
+async fn only_get_key_and_a_named_version_reach_beyond_the_newest_hundred() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    let key = "hmac-sha256";
+    admin.key_of(key).await.unwrap();
+    let limit =
+        v1::SetVersionLimitRequest { key: key.into(), max_versions: 200, ..Default::default() };
+    admin.set_version_limit(limit).await.unwrap();
+    let first = signed(&admin, key).await;
+    rotate(&admin, key).await;
+    let second = signed(&admin, key).await;
+    for _ in 2..100 {
+        rotate(&admin, key).await;
+    }
+    let rotated = admin.rotate_key(TestCaller::of_key(key)).await.unwrap().key.unwrap();
+    assert_eq!(outcome(&admin, &second).await, "true 2");
+    assert_eq!(outcome(&admin, &first).await, "VERSION_STATE 1");
+    assert_eq!(outcome(&admin, &with_version(&first, 1)).await, "true 1");
+
+    let listed = admin.list_keys(v1::ListKeysRequest::default()).await.unwrap().keys.remove(0);
+    let shown = |key: v1::Key| (key.versions[0].version, key.versions.len(), key.version_count);
+    let keys = [rotated, listed, admin.look(key).await.unwrap()];
+    assert_eq!(keys.map(shown), [(2, 100, 101), (2, 100, 101), (1, 101, 101)]);
+}
+
+#[tokio::test]
 async fn a_version_that_cannot_be_tried_makes_a_mismatch_an_error() {
     let (_, admin, _) = FakeCluster::current(1).await;
     let key = "ed25519";

@@ -41,12 +41,16 @@ impl CommandDescriber<'_> {
             transit,
             awaits_import,
             access_policy,
+            max_versions,
             wrapped_import: _,
             in_home_ring: _,
         }) = options.as_deref()
         {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
             details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
+            details.extend(
+                max_versions.map(|it| format!("at most {}", counted(it.into(), "version"))),
+            );
             details.extend(format_values::extras(extras));
             details.extend(
                 access_policy
@@ -116,6 +120,11 @@ impl CommandDescriber<'_> {
             Some(at_ms) => format!("let {} expire {}", self.key(key), self.0.time(*at_ms)),
             None => format!("remove the expiry date of {}", self.key(key)),
         }
+    }
+
+    pub(super) fn set_version_limit(&self, command: &SetVersionLimit) -> String {
+        let SetVersionLimit { key, max_versions } = command;
+        format!("limit {} to {}", self.key(key), counted((*max_versions).into(), "version"))
     }
 
     pub(super) fn cancel_deletion(&self, CancelDeletion { key }: &CancelDeletion) -> String {

@@ -57,6 +57,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::DeleteKey(command) => words.delete_key(command),
         Command::TrimKey(command) => words.trim_key(command),
         Command::SetKeyExpiry(command) => words.set_key_expiry(command),
+        Command::SetVersionLimit(command) => words.set_version_limit(command),
         Command::LockKeyExport(LockKeyExport { key }) => format!("lock {} against export", words.key(key)),
         Command::ReplaceKey(command) => words.replace_key(command),
         Command::CancelDeletion(command) => words.cancel_deletion(command),
@@ -140,6 +141,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         | Command::AttestErasure(_)
         | Command::DropHistory(_)
         | Command::NoteDeliveries(_)
+        | Command::AnnounceDeadlines(_)
         | Command::TellAlarms(_)
         | Command::SignIn(_)
         | Command::SignOut(_)

@@ -39,6 +39,8 @@ impl CommandRules for DeleteInstance {
                 keys::may_purge(key, step.now_ms)?;
             }
             LimitKind::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
+            let versions = keys.iter().map(|key| key.version_count() as usize).sum();
+            LimitKind::VersionsAtOnce.check(versions, limits::VERSIONS_PURGED_PER_ENTRY)?;
             for key in &keys {
                 keys::remove(step, key, step.now_ms);
             }

@@ -61,9 +61,11 @@ fn note_credential(step: &mut ApplyContext, used: &CredentialUse) {
         Err(_) => (used.credential.clone(), state.owner_of(&used.credential)),
     };
     let at_ms = used.at_ms.min(step.time.unscaled_ms);
-    // The credential may have been removed or given to another principal since, and another node may know a later use.
-    if owner == Some(used.principal) && state.credential_used_at_ms(&id) < Some(at_ms) {
-        step.state.put_credential_use(&id, at_ms);
+    // The credential may have been removed or given to another principal since.
+    if owner == Some(used.principal) {
+        let mut record = state.credential_use(&id).unwrap_or_default();
+        record.add(at_ms, used.certificate);
+        step.state.put_credential_use(&id, &record);
     }
 }
 
@@ -90,8 +92,11 @@ fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
     records.values().for_each(|record| step.state.put_usage(id, record));
     step.state.put_last_use(id, &last);
     let today = hour_of(last.at_ms) / HOURS;
-    if today > day_before {
+    let daily = if today > day_before { limits::USAGE_PER_DAY } else { 0 };
+    // A key with more versions can add more records on one day than that removes.
+    let extra = if key.version_count() > limits::VERSIONS_PER_KEY { 2 * records.len() } else { 0 };
+    if daily + extra > 0 {
         let kept = today.saturating_sub(limits::USAGE_DAYS - 1);
-        step.state.delete_usage_before(id, kept);
+        step.state.delete_usage_before(id, kept, daily + extra);
     }
 }

@@ -11,6 +11,7 @@ use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::{KeyRecord, UsageLimit};
 use crate::keys::transit::NewTransitKey;
+use crate::keys::version_limit::check_version_limit;
 use crate::keys::wrapped_import::WrappedImport;
 use crate::keys::{self, check_texts, rotation};
 use crate::machine::outcome::KeyKindProblem;
@@ -42,6 +43,7 @@ impl CommandRules for CreateKey {
         let of_ring = if self.is_in_home_ring() { feature_levels::HOME_RINGS } else { 1 };
         let of_options =
             self.access_policy().map_or(of_options, |_| feature_levels::ACCESS_DOCUMENTS);
+        let of_options = self.max_versions().map_or(of_options, |_| feature_levels::VERSION_LIMITS);
         of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -55,6 +57,7 @@ impl CommandRules for CreateKey {
             .and_some("allow_plaintext_backup", allows_backup.then_some(true))
             .and_some("expires_at_ms", self.expires_at_ms)
             .and_some("rotate_every_s", self.rotate_every_ms.map(|ms| ms / 1_000))
+            .and_some("max_versions", self.max_versions())
             .and_some("dual_delete", options.and_then(|it| it.extras.dual_delete))
             .and_document(self.access_policy())
     }
@@ -112,6 +115,7 @@ impl CommandRules for CreateKey {
         if self.expires_at_ms.is_some_and(|end| end <= now_ms) {
             return Err(Refusal::ExpiryInThePast);
         }
+        options.max_versions.map_or(Ok(()), |limit| check_version_limit(limit, 1))?;
         check_texts(self.alias.as_deref(), &self.description, &self.labels)?;
         rotation::accept_generation(&seal, &self.material)?;
         let mut key = KeyRecord {
@@ -153,7 +157,11 @@ impl CommandRules for CreateKey {
             lost_versions: None,
             holds_copy: None,
             export_locked: None,
+            max_versions: options.max_versions,
         };
+        if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
+            key.upgrade_version_limit();
+        }
         let access = self
             .access_policy()
             .map(|it| DocumentChange::check(step, who, &key, it))
@@ -199,7 +207,8 @@ impl CreateKey {
         Ok(aliases)
     }
 
-    /// Returns the key's rotation period. Deviating from the instance's takes the right to change a key's policy.
+    /// Returns the key's rotation period. Deviating from the instance's, or stopping it with a low version limit, takes the
+    /// right to change a key's policy.
     fn rotation_period(
         &self,
         step: &ApplyContext,
@@ -214,7 +223,8 @@ impl CreateKey {
             && !options.transit.is_some_and(|it| it.features.convergent);
         let default = rules.rotate_every_ms.filter(|ms| *ms > 0 && can_rotate);
         let every_ms = self.rotate_every_ms.or(default.filter(|_| !options.no_default_rotation));
-        if default.is_some() && every_ms != default {
+        let stops_early = options.max_versions.is_some_and(|it| it < limits::VERSIONS_PER_KEY);
+        if default.is_some() && (every_ms != default || stops_early) {
             let on = Resource::Ring(self.instance, self.ring);
             access::authorize(&step.read(), who, Action::SetKeyPolicy, on, step.time.rights_ms())?;
         }
@@ -241,6 +251,10 @@ impl CreateKey {
 
     fn access_policy(&self) -> Option<&AccessDocument> {
         self.options.as_ref()?.access_policy.as_ref()
+    }
+
+    fn max_versions(&self) -> Option<u32> {
+        self.options.as_ref()?.max_versions
     }
 
     fn wrapped_import(&self) -> Option<WrappedImport> {

@@ -23,6 +23,7 @@ mod set_alias;
 mod set_key_expiry;
 mod set_key_policy;
 mod set_version_enabled;
+mod set_version_limit;
 mod sync_key;
 mod trim_key;
 mod unregister_resource;
@@ -142,7 +143,7 @@ pub struct UpdateKey {
     pub ring: Option<RingId>,
 }
 
-/// Rotates a key whose scheduled rotation is due. At the version limit, disables the schedule instead.
+/// Rotates a key whose scheduled rotation is due. At the version limit, stops the schedule instead.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct ScheduledRotation(#[n(0)] pub RotateKey);
@@ -489,6 +490,9 @@ pub struct KeyOptions {
     /// The key's access policy. One that names a principal needs the action `BindRole` and its approvals.
     #[n(7)]
     pub access_policy: Option<AccessDocument>,
+    /// The key's version limit.
+    #[n(8)]
+    pub max_versions: Option<u32>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.
@@ -541,4 +545,15 @@ pub struct ReplaceKey {
     /// The usable key of the same instance that takes its place.
     #[n(1)]
     pub successor: KeyId,
+}
+
+/// Changes how many versions a key may have. A schedule that has stopped at the former limit resumes.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetVersionLimit {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The new limit, which must not be below the key's number of versions.
+    #[n(1)]
+    pub max_versions: u32,
 }

@@ -10,7 +10,7 @@ use crate::keys::{decide, not_before, on_key, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
-use crate::{feature_levels, limits, seal};
+use crate::{feature_levels, seal};
 
 impl CommandRules for RotateKey {
     fn about(&self) -> CommandSpec {
@@ -46,8 +46,9 @@ impl CommandRules for RotateKey {
                 }
                 _ => {}
             }
-            if key.version_count() >= limits::VERSIONS_PER_KEY {
-                return Err(Refusal::VersionLimit);
+            // The first import replaces the placeholder, and so needs no room.
+            if !key.has_room_for_version() && key.awaits_import.is_none() {
+                return Err(Refusal::VersionLimit { limit: key.max_versions });
             }
             if self.is_reimport(step, key) {
                 rotation::accept_generation(&seal, &self.material)?;
@@ -117,8 +118,11 @@ impl RotateKey {
             key.rotated_at_ms = Some(step.now_ms);
         }
         rotation::put_version(step, key, self.version, &self.material);
-        if key.version_count() >= limits::VERSIONS_WARNED {
-            let kind = EventKind::VersionsNearLimit { versions: key.version_count() };
+        if key.warns_of_version_limit() {
+            let kind = EventKind::VersionsNearLimit {
+                versions: key.version_count(),
+                limit: key.max_versions,
+            };
             step.raise(key, step.now_ms, kind);
         }
     }

@@ -6,7 +6,7 @@ use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::Rotation;
 use crate::keys::{decide, on_key, timers};
 use crate::machine::prelude::*;
-use crate::{limits, seal};
+use crate::{feature_levels, seal};
 
 impl CommandRules for ScheduledRotation {
     fn about(&self) -> CommandSpec {
@@ -25,7 +25,7 @@ impl CommandRules for ScheduledRotation {
                 return Err(Refusal::NotDue);
             }
             let next = decide(key, KeyAction::ScheduledRotation, now_ms)?;
-            let full = key.version_count() >= limits::VERSIONS_PER_KEY;
+            let full = !key.has_room_for_version();
             if !full {
                 self.0.accept(&seal, key)?;
             }
@@ -38,6 +38,9 @@ impl CommandRules for ScheduledRotation {
                 }
             }
             if full {
+                if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
+                    key.upgrade_version_limit();
+                }
                 step.raise(key, now_ms, EventKind::RotationStopped);
             } else {
                 self.0.add_version(step, key);

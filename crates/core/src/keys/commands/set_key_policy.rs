@@ -156,22 +156,27 @@ impl SetKeyPolicy {
         }
     }
 
-    /// At its usage limit, a key either rotates or stops protecting new data.
     fn of_usage_limit(&self, key: &KeyRecord) -> Vec<Action> {
         let Some(change) = self.usage_limit else { return Vec::new() };
-        let uses_until = |usage_limit: Option<UsageLimit>, rotates: bool| {
-            let key = KeyRecord { state: KeyState::Enabled, usage_limit, ..key.clone() };
-            usage_limit.filter(|_| key.rotates_at_limit() == rotates).map_or(u64::MAX, |it| it.uses)
-        };
-        let (old, new) = (key.usage_limit, change.limit_of(key, 0));
-        let refusal = uses_until(new, false).cmp(&uses_until(old, false));
-        let actions = [
-            (Action::DisableKey, refusal.is_lt()),
-            (Action::EnableKey, refusal.is_gt()),
-            (Action::RotateKey, uses_until(new, true) < uses_until(old, true)),
-        ];
-        actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
+        let changed = KeyRecord { usage_limit: change.limit_of(key, 0), ..key.clone() };
+        actions_at_usage_limit(key, &changed)
     }
+}
+
+/// Returns the actions that a change from `old` to `new` implies. At its usage limit, a key either rotates or stops
+/// protecting new data.
+pub(super) fn actions_at_usage_limit(old: &KeyRecord, new: &KeyRecord) -> Vec<Action> {
+    let uses_until = |key: &KeyRecord, rotates: bool| {
+        let key = KeyRecord { state: KeyState::Enabled, ..key.clone() };
+        key.usage_limit.filter(|_| key.rotates_at_limit() == rotates).map_or(u64::MAX, |it| it.uses)
+    };
+    let refusal = uses_until(new, false).cmp(&uses_until(old, false));
+    let actions = [
+        (Action::DisableKey, refusal.is_lt()),
+        (Action::EnableKey, refusal.is_gt()),
+        (Action::RotateKey, uses_until(new, true) < uses_until(old, true)),
+    ];
+    actions.into_iter().filter_map(|(action, applies)| applies.then_some(action)).collect()
 }
 
 impl UsageLimitChange {

@@ -3,7 +3,7 @@
 use super::RaiseFeatureLevel;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::key_policy_sweep;
-use crate::keys::usage_coverage;
+use crate::keys::{usage_coverage, version_limit};
 use crate::machine::prelude::*;
 use crate::{erasure, feature_levels};
 
@@ -14,6 +14,8 @@ impl CommandRules for RaiseFeatureLevel {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let level = raise_level(step, self.level);
+        // Not in `raise_level`, which a restore calls while it holds copies of keys.
+        version_limit::continue_upgrade(step);
         Ok(Effect::FeatureLevel { level })
     }
 }
@@ -31,7 +33,16 @@ pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
     {
         usage_coverage::record_upgrade(step);
     }
+    let had_binding_expiries = step.machine.feature_level() >= feature_levels::BINDING_EXPIRIES;
+    if step.machine.feature_level() < feature_levels::VERSION_LIMITS
+        && level >= feature_levels::VERSION_LIMITS
+    {
+        version_limit::start_upgrade(step);
+    }
     step.machine.feature_level = Some(level);
+    if !had_binding_expiries && level >= feature_levels::BINDING_EXPIRIES {
+        binding_limits_and_gc::build_expiry_index(step);
+    }
     if level >= feature_levels::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
         step.machine.acceptances_since = Some(step.index);
         key_policy_sweep::start_index(step);

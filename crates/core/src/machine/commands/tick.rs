@@ -4,7 +4,7 @@ use super::Tick;
 use crate::access::{binding_limits_and_gc, login_rules, principal_helpers};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
-use crate::keys::due_timers;
+use crate::keys::{due_timers, version_limit};
 use crate::machine::idempotency;
 use crate::machine::prelude::*;
 use crate::restore::deletion_hold;
@@ -22,11 +22,13 @@ impl CommandRules for Tick {
         let lapsed = principal_helpers::end_tokens(step)
             + login_rules::forget_revocations(step)
             + binding_limits_and_gc::remove_orphans(step)
+            + binding_limits_and_gc::remove_expired(step)
             + idempotency::forget_old(step)
             + approvals::lapse(step)
             + due_timers::warn(step)
             + u32::from(erasure::sweep::advance(step));
         key_policy_sweep::sweep_next(step);
+        version_limit::continue_upgrade(step);
         audit_clock_jump(step);
         Ok(Effect::Ticked { keys, lapsed })
     }

@@ -325,9 +325,13 @@ pub enum Refusal {
     #[n(60)]
     Transit(#[n(0)] TransitProblem),
     /// The key has reached the maximum number of versions.
-    #[error("the key has reached the limit of {limit} versions", limit = limits::VERSIONS_PER_KEY)]
+    #[error("the key has reached the limit of {} versions", .limit.unwrap_or(limits::VERSIONS_PER_KEY))]
     #[n(24)]
-    VersionLimit,
+    VersionLimit {
+        /// The key's limit; `None` for the default.
+        #[n(0)]
+        limit: Option<u32>,
+    },
     /// The key version cannot be enabled or disabled as requested.
     #[error("version {version} {problem}")]
     #[n(25)]
@@ -423,6 +427,17 @@ pub enum Refusal {
     #[error("the expiry date is in the past")]
     #[n(32)]
     ExpiryInThePast,
+    /// The version limit is below the key's number of versions, or above the highest limit.
+    #[error(
+        "the version limit must be from {versions}, the key's number of versions, to {}",
+        limits::MAX_VERSIONS_PER_KEY
+    )]
+    #[n(63)]
+    VersionLimitRange {
+        /// The number of versions that the key has.
+        #[n(0)]
+        versions: u32,
+    },
     /// The command would exceed a limit of the replicated state.
     #[error("the limit is {limit} {what}")]
     #[n(33)]
@@ -514,8 +529,8 @@ impl Refusal {
                 Reason::KeyState
             }
             Self::VersionDisabled { .. } | Self::VersionTooOld { .. } => Reason::VersionState,
-            Self::Transit(_) => Reason::PolicyInvalid,
-            Self::VersionLimit => Reason::VersionLimit,
+            Self::Transit(_) | Self::VersionLimitRange { .. } => Reason::PolicyInvalid,
+            Self::VersionLimit { .. } => Reason::VersionLimit,
             Self::KeyKind { .. } | Self::KeyNotAdmitted => Reason::KeyKind,
             Self::SyncTooEarly { .. } => Reason::TooEarly,
             Self::Limit { .. } | Self::NodeRemoved { .. } => Reason::InvalidArgument,
@@ -602,8 +617,11 @@ impl Refusal {
             Self::NoApprover { role } | Self::TooFewApprovers { role, .. } => {
                 facts.insert("role", role.to_string());
             }
-            Self::VersionLimit => {
-                facts.insert("limit", limits::VERSIONS_PER_KEY.to_string());
+            Self::VersionLimit { limit } => {
+                facts.insert("limit", limit.unwrap_or(limits::VERSIONS_PER_KEY).to_string());
+            }
+            Self::VersionLimitRange { versions } => {
+                facts.insert("versions", versions.to_string());
             }
             Self::Limit { what, limit } => {
                 facts.insert("object", format!("{what:?}"));

@@ -315,6 +315,9 @@ pub enum LimitKind {
     /// Bytes of all context conditions of an access policy.
     #[n(34)]
     DocumentConditionBytes,
+    /// Versions of the keys that one command purges.
+    #[n(35)]
+    VersionsAtOnce,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -337,6 +340,9 @@ impl std::fmt::Display for LimitKind {
             Self::Instances => "instances per cluster",
             Self::Rings => "key rings per instance",
             Self::KeysAtOnce => "destroyed keys in one deletion; purge some first",
+            Self::VersionsAtOnce => {
+                "versions of destroyed keys in one deletion; purge some keys first"
+            }
             Self::Approvals => "open approval requests per principal",
             Self::Credentials => "credentials per principal, not counting tokens",
             Self::Issuers => "issuers per cluster",

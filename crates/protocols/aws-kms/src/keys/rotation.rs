@@ -4,9 +4,11 @@ use super::{DAY_S, check_enabled, time};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::key_spec::{KeySpec, SYMMETRIC};
 use crate::request::AwsRequest;
+use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 const PERIOD_DAYS: RangeInclusive<u32> = 90..=2560;
@@ -14,7 +16,10 @@ const PERIOD_DAYS: RangeInclusive<u32> = 90..=2560;
 /// Returns the key of the request, if it is one that rotates in AWS. Clients cannot name a version, so they could no
 /// longer use what an older version of another kind of key has made.
 async fn symmetric_key(request: &AwsRequest, action: Action) -> AwsResult<v1::Key> {
-    let key = request.key_for(action, &request.key_id("KeyId")?).await?;
+    symmetric(request.key_for(action, &request.key_id("KeyId")?).await?)
+}
+
+fn symmetric(key: v1::Key) -> AwsResult<v1::Key> {
     if KeySpec::of_algorithm(&key.algorithm)?.name != SYMMETRIC {
         return Err(Failure::unsupported("only symmetric encryption keys rotate"));
     }
@@ -83,9 +88,20 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let first = request
         .input()
         .choice("IncludeKeyMaterial", &[("ROTATIONS_ONLY", 2), ("ALL_KEY_MATERIAL", 1)])?;
-    let key = symmetric_key(request, Action::GetHistory).await?;
+    let purpose = LookupPurpose::required([Action::GetHistory]).with_all_versions();
+    let found = request.look_up_key(purpose, &request.key_id("KeyId")?).await?;
+    let key = symmetric(request.existing(found)?)?;
     let history =
         request.call::<rpc::GetHistory>(v1::GetKeyRequest { key: key.id.clone() }).await?.entries;
+    // Only the newest entries of the history are kept. The first rotation to each version is the one that made it.
+    let rotations: BTreeMap<_, _> = history
+        .iter()
+        .rev()
+        .filter(|it| {
+            it.refused.is_empty() && (it.action.contains("Rotat") || it.action == "ImportVersion")
+        })
+        .map(|it| (it.version, it))
+        .collect();
     let entry = |version: &v1::KeyVersion| {
         let state = if version.version == key.primary_version { "CURRENT" } else { "NON_CURRENT" };
         let mut entry = json!({"KeyId": key.id, "KeyMaterialState": state});
@@ -95,13 +111,7 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         if version.version > 1 {
             entry["RotationDate"] = time(version.created_at);
         }
-        // Only the newest entries of the history are kept.
-        let mut entries =
-            history.iter().filter(|it| it.version == version.version && it.refused.is_empty());
-        if let Some(made) = entries
-            .find(|it| it.action.contains("Rotat") || it.action == "ImportVersion")
-            .filter(|_| version.version > 1)
-        {
+        if let Some(made) = rotations.get(&version.version).filter(|_| version.version > 1) {
             entry["RotationType"] =
                 if made.principal.is_empty() { "AUTOMATIC" } else { "ON_DEMAND" }.into();
         }

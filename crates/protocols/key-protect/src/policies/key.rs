@@ -65,9 +65,10 @@ fn months(key: &v1::Key) -> Option<u64> {
 
 /// Returns the row of a policy, if the key has it or it was ever set.
 fn row(asked: &RestRequest, key: &v1::Key, kind: &str) -> Option<Value> {
-    let is_on = if kind == ROTATION { key.rotation.is_some() } else { key.dual_auth };
+    let is_set = if kind == ROTATION { key.rotation.is_some() } else { key.dual_auth };
+    let is_on = is_set && (kind != ROTATION || key.rotation.is_some_and(|it| it.on));
     let written = key.annotations.get(&annotation(kind));
-    if !is_on && written.is_none() {
+    if !is_set && written.is_none() {
         return None;
     }
     let mut row = super::row(written, (&key.created_by, key.created_at.as_ref()), "lastUpdateDate");

@@ -10,6 +10,9 @@ use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::v1::{self, TransitOperation};
 use serde_json::{Map, Value, json};
 
+/// The number of versions in one call. It stays within the size of a batch, and of the queue for slow operations.
+const VERSIONS_PER_CALL: usize = 100;
+
 /// Returns the versions of a key that are not below `min_decryption_version`.
 pub(super) fn listed_versions(key: &v1::Key) -> Vec<&v1::KeyVersion> {
     let oldest = key.transit.unwrap_or_default().min_decryption_version;
@@ -55,18 +58,22 @@ impl NamedKey<'_> {
             return Ok(Vec::new());
         }
         let context = self.request.params().bytes("context")?;
-        let items = versions.iter().map(|it| v1::TransitItem {
+        let item = |it: &&v1::KeyVersion| v1::TransitItem {
             version: it.version,
             context: context.clone(),
             ..Default::default()
-        });
-        let call = v1::TransitRequest {
-            key: key.id.clone(),
-            operation: operation.into(),
-            items: items.collect(),
-            ..Default::default()
         };
-        self.request.use_key(call).await
+        let mut results = Vec::new();
+        for part in versions.chunks(VERSIONS_PER_CALL) {
+            let call = v1::TransitRequest {
+                key: key.id.clone(),
+                operation: operation.into(),
+                items: part.iter().map(item).collect(),
+                ..Default::default()
+            };
+            results.extend(self.request.use_key(call).await?);
+        }
+        Ok(results)
     }
 
     /// Returns the public keys of the listed versions. Those of disabled ones are empty, those of a derived key without a
@@ -105,6 +112,17 @@ impl NamedKey<'_> {
 
     /// Describes a key that has just changed. The change has succeeded, even if its public keys cannot be read.
     pub(super) async fn changed(&self, key: &v1::Key) -> TransitResult {
+        // The response to a change has only the newest versions, whereas Vault lists all.
+        let mut complete = None;
+        if key.versions.len() < key.version_count as usize {
+            let purpose = LookupPurpose::optional([Action::GetKey]).with_all_versions();
+            let found = self.request.look_up_key(purpose, &key.id).await.unwrap_or_default();
+            complete = found.map(|mut found| {
+                found.versions.retain(|it| it.version <= key.primary_version);
+                v1::Key { versions: found.versions, ..key.clone() }
+            });
+        }
+        let key = complete.as_ref().unwrap_or(key);
         let shown = self.portable(key)?;
         Ok(describe(key, &shown, &self.public_keys(key, &shown).await.unwrap_or_default()))
     }
@@ -133,6 +151,15 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
         "supports_signing": algorithm.spec().kind == KeyKind::Signing,
         "supports_derivation": is_transit_key && (algorithm.is_cipher() || algorithm == Algorithm::Ed25519),
     });
+    if key.rotation.is_some_and(|it| !it.on) {
+        data["auto_rotate_period"] = 0.into();
+        data["auto_rotate_stopped"] = format!(
+            "the key has reached its limit of {} versions; rotation every {} s resumes when trimmed versions are erased, or \
+             when the limit is raised with conclave key policy --max-versions",
+            key.max_versions, shown.rotate_every_s
+        )
+        .into();
+    }
     if shown.is_imported {
         data["imported_key_allow_rotation"] = features.rotatable.into();
     }

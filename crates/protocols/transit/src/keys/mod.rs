@@ -190,6 +190,12 @@ impl<'a> NamedKey<'a> {
         Ok(self.request.look_up_key(purpose, &self.alias).await?.unwrap_or_default())
     }
 
+    /// Like [`Self::get_for`], with all versions of the key.
+    async fn get_all_versions_for(&self, action: Action) -> TransitResult<v1::Key> {
+        let purpose = LookupPurpose::required([action]).with_all_versions();
+        Ok(self.request.look_up_key(purpose, &self.alias).await?.unwrap_or_default())
+    }
+
     /// Returns the key if it exists and the caller has `action` on it.
     async fn find_for(&self, action: Action) -> TransitResult<Option<v1::Key>> {
         self.request.look_up_key(LookupPurpose::optional([action]), &self.alias).await
@@ -298,9 +304,10 @@ impl<'a> NamedKey<'a> {
             min_decryption_version: params.number("min_decryption_version")?,
         };
         let key = self.get_for(Action::SetKeyPolicy).await?;
-        // Setting the period again would restart it, and tools repeat their configuration.
-        let present_s = key.rotation.map_or(0, |it| it.every_s);
-        let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| *it != present_s);
+        // Setting the period again restarts it, and tools repeat their configuration. Only a stopped schedule needs that.
+        let is_present =
+            |every_s: u64| key.rotation.map_or(every_s == 0, |it| it.on && it.every_s == every_s);
+        let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| !is_present(*it));
         let change = v1::SetKeyPolicyRequest {
             key: key.id,
             transit: Some(transit),

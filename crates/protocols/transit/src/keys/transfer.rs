@@ -109,7 +109,7 @@ impl NamedKey<'_> {
     }
 
     pub(super) async fn import_version(&self) -> TransitResult {
-        let key = self.get_for(Action::RotateKey).await?;
+        let key = self.get_all_versions_for(Action::RotateKey).await?;
         let version = self.request.params().number("version")?;
         if key.versions.iter().any(|it| Some(it.version) == version) {
             return Err(Failure::bad(
@@ -146,7 +146,7 @@ impl NamedKey<'_> {
             "public-key" => (Action::Verify, TransitOperation::PublicKey),
             _ => (Action::ExportKey, TransitOperation::Export),
         };
-        let key = self.get_for(action).await?;
+        let key = self.get_all_versions_for(action).await?;
         let algorithm = self.portable(&key)?.algorithm;
         let has_part = match part {
             "encryption-key" => algorithm.is_cipher() || algorithm.rsa_bits().is_some(),
@@ -192,7 +192,7 @@ impl NamedKey<'_> {
     }
 
     pub(super) async fn backup(&self) -> TransitResult {
-        let key = self.get_for(Action::ExportKey).await?;
+        let key = self.get_all_versions_for(Action::ExportKey).await?;
         let shown = self.portable(&key)?;
         if key.export_locked {
             return Err(Failure::internal("exporting is disallowed on the policy; the key is permanently locked against export").because(Reason::KeyKind));

@@ -2,7 +2,7 @@
 
 use super::{PortableKey, PortableVersion, TYPES, algorithm_of, row_of, supported_period_s};
 use crate::params::base64;
-use conclave_core::limits::VERSIONS_PER_KEY;
+use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 use conclave_crypto::transit::encoding;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1;
@@ -182,7 +182,7 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
     let damaged = || "the backup is damaged, or lacks a private key".to_owned();
     let json = Zeroizing::new(base64(text).ok_or_else(damaged)?);
     // Each entry takes far more memory than `{}` takes bytes.
-    if json.iter().filter(|it| **it == b'{').count() > 10 * VERSIONS_PER_KEY as usize {
+    if json.iter().filter(|it| **it == b'{').count() > 3 * MAX_VERSIONS_PER_KEY as usize {
         return Err(too_many_versions());
     }
     let Backup { policy, archived_keys } = serde_json::from_slice(&json).map_err(|_| damaged())?;
@@ -203,7 +203,7 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
     if (policy.latest_version - first) as usize != entries.len() - 1 {
         return Err(damaged());
     }
-    if entries.len() > VERSIONS_PER_KEY as usize {
+    if entries.len() > MAX_VERSIONS_PER_KEY as usize {
         return Err(too_many_versions());
     }
     let is_old = |entry: &Entry| {
@@ -249,7 +249,7 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
 }
 
 fn too_many_versions() -> String {
-    format!("the key has more than {VERSIONS_PER_KEY} versions; trim it in its source first")
+    format!("the key has more than {MAX_VERSIONS_PER_KEY} versions; trim it in its source first")
 }
 
 fn secrets(algorithm: Algorithm, version: u32, entry: &Entry) -> Option<PortableVersion> {

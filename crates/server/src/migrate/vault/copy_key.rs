@@ -3,7 +3,7 @@
 use super::source::{Source, SourceError};
 use super::{unavailable, verify};
 use conclave_client::{Client, Error, Reason};
-use conclave_core::limits::VERSIONS_PER_KEY;
+use conclave_core::limits::{MAX_VERSIONS_PER_KEY, VERSIONS_PER_KEY};
 use conclave_crypto::transit::encoding::material_of_text;
 use conclave_formats::KeyKind;
 use conclave_formats::values::duration;
@@ -11,6 +11,7 @@ use conclave_proto::v1;
 use conclave_transit::portable::{self, PortableKey, PortableVersion};
 use data_encoding::BASE64;
 use serde::Deserialize;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use tonic::Code;
@@ -21,6 +22,8 @@ pub(super) struct KeyCopier<'a> {
     pub(super) client: &'a Client,
     pub(super) lock_export: bool,
     pub(super) dry_run: bool,
+    /// The version limit that a new copy gets, which is low until all nodes are upgraded.
+    pub(super) new_version_limit: u32,
 }
 
 pub(super) struct CopiedKey {
@@ -111,9 +114,9 @@ impl Description {
         if !self.exportable {
             return Err("it is not exportable; set exportable=true in its configuration, which is permanent".to_owned());
         }
-        if self.versions().count() > VERSIONS_PER_KEY as usize {
+        if self.versions().count() > MAX_VERSIONS_PER_KEY as usize {
             return Err(format!(
-                "it has more than {VERSIONS_PER_KEY} usable versions; rewrap its data and raise min_decryption_version"
+                "it has more than {MAX_VERSIONS_PER_KEY} usable versions; rewrap its data and raise min_decryption_version"
             ));
         }
         Ok(PortableKey {
@@ -194,7 +197,9 @@ impl KeyCopier<'_> {
                 )
             }
         };
-        let copied = CopiedKey { notes: described.notes(&key, &outcome), outcome, is_locked };
+        let mut notes = described.notes(&key, &outcome);
+        notes.extend(self.check_room(present.as_ref(), next..=*versions.end())?);
+        let copied = CopiedKey { outcome, is_locked, notes };
         if self.dry_run {
             return Ok(copied);
         }
@@ -243,6 +248,37 @@ impl KeyCopier<'_> {
             self.client.set_key_policy(policy).await?;
         }
         Ok(copied)
+    }
+
+    /// Checks that the copy can take the versions `added`. Returns a note if it then has no room for another.
+    fn check_room(
+        &self,
+        present: Option<&v1::Key>,
+        added: RangeInclusive<u32>,
+    ) -> Result<Option<String>, CopyError> {
+        let (count, limit) = match present {
+            None => (0, self.new_version_limit),
+            // A node of an earlier release reports neither number.
+            Some(key) if key.max_versions == 0 => (key.versions.len(), VERSIONS_PER_KEY),
+            Some(key) => (key.versions.len(), key.max_versions),
+        };
+        let count = count + added.count();
+        let advice = if self.new_version_limit < MAX_VERSIONS_PER_KEY {
+            "upgrade all nodes, which raises the limit"
+        } else if limit < MAX_VERSIONS_PER_KEY {
+            "raise the limit with conclave key policy --max-versions"
+        } else {
+            "trim old versions of the copy"
+        };
+        match count.cmp(&(limit as usize)) {
+            Ordering::Less => Ok(None),
+            Ordering::Equal => Ok(Some(format!(
+                "the copy has reached its limit of {limit} versions, and cannot be rotated; {advice}"
+            ))),
+            Ordering::Greater => Err(CopyError::Key(format!(
+                "its copy would have {count} versions, but the limit is {limit}; {advice}, and run again"
+            ))),
+        }
     }
 
     async fn export(

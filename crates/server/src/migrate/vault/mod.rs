@@ -6,6 +6,8 @@ mod verify;
 
 use conclave_cli::offline::{OfflineResult, VaultSource};
 use conclave_client::{Client, Error, Reason};
+use conclave_core::feature_levels;
+use conclave_core::limits::{MAX_VERSIONS_PER_KEY, VERSIONS_PER_KEY};
 use conclave_proto::v1;
 use conclave_transit::portable::DISABLE_UPSERT;
 use copy_key::{CopiedKey, CopyError, CopyOutcome, KeyCopier};
@@ -58,8 +60,14 @@ pub async fn run(
         }
         error
     })?;
-    let (copier, mut report) =
-        (KeyCopier { source: &source, client, lock_export, dry_run }, Report::default());
+    let copier = KeyCopier {
+        source: &source,
+        client,
+        lock_export,
+        dry_run,
+        new_version_limit: new_version_limit(client).await?,
+    };
+    let mut report = Report::default();
     let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let progress = ProgressBar::new_spinner().with_style(style);
@@ -89,6 +97,16 @@ pub async fn run(
             .push(("config/keys".to_owned(), format!("disable_upsert was not copied: {problem}")));
     }
     Ok(report.render(instance, dry_run))
+}
+
+/// Returns the version limit that the cluster gives a new transit key.
+async fn new_version_limit(client: &Client) -> Result<u32, Error> {
+    let level = client.get_caller().await?.feature_level;
+    Ok(if level >= feature_levels::VERSION_LIMITS {
+        MAX_VERSIONS_PER_KEY
+    } else {
+        VERSIONS_PER_KEY
+    })
 }
 
 async fn copy_upsert_setting(

@@ -12,6 +12,9 @@ use std::ops::RangeInclusive;
 /// The plaintext, the message and the context of a verification.
 const PROBE: &[u8] = b"conclave migrate vault";
 
+/// The number of versions in one batch, on both sides.
+const VERSIONS_PER_BATCH: usize = 100;
+
 pub(super) const ANOTHER_KEY: &str = "another key has its name in Conclave; keep that key, since data may need it, but give it another alias and run again";
 
 /// Verifies these versions of `target`. Those that may no longer protect data were verified before that was set.
@@ -28,6 +31,18 @@ pub(super) async fn versions(
     if versions.is_empty() {
         return Err(CopyError::Key("it cannot be verified, because its minimum versions in Conclave exclude all versions of the source".to_owned()));
     }
+    for part in versions.chunks(VERSIONS_PER_BATCH) {
+        batch(copier, key, target, part).await?;
+    }
+    Ok(())
+}
+
+async fn batch(
+    copier: &KeyCopier<'_>,
+    key: &PortableKey,
+    target: &v1::Key,
+    versions: &[u32],
+) -> Result<(), CopyError> {
     let own = match key.algorithm.spec().kind {
         KeyKind::Aead => Some((TransitOperation::Encrypt, "ciphertext")),
         KeyKind::Signing => Some((TransitOperation::Sign, "signature")),

@@ -22,7 +22,9 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         "RestoreKey" => &[Action::RestoreKey],
         "PurgeKey" | "DeleteInstance" => &[Action::PurgeKey],
         "AddAlias" | "RemoveAlias" => &[Action::ManageAliases],
-        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" => &[Action::SetKeyPolicy],
+        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" | "SetVersionLimit" => {
+            &[Action::SetKeyPolicy]
+        }
         "RegisterResource" | "UnregisterResource" => &[Action::RegisterResource],
         "SyncKey" => &[Action::SyncKey],
         "CreateRing" | "DeleteRing" => &[Action::ManageRings],

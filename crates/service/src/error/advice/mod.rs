@@ -139,7 +139,15 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "use a newer version, or lower the minimum in the key's transit configuration"
         }
         Refusal::Transit(_) => "read the key's versions and transit settings: `GetKey`",
-        Refusal::VersionLimit => "create a new key and switch your applications to it",
+        Refusal::VersionLimit { limit: Some(conclave_core::limits::MAX_VERSIONS_PER_KEY) } => {
+            "trim old versions, which makes room once they are erased, or create a new key"
+        }
+        Refusal::VersionLimit { .. } => {
+            "trim old versions, which makes room once they are erased, or raise the key's limit (--max-versions): `SetVersionLimit`"
+        }
+        Refusal::VersionLimitRange { .. } => {
+            "choose a limit in that range; for a lower one, trim old versions and wait until they are erased"
+        }
         Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
         Refusal::NodeRemoved { .. } => "give the new node a different node ID",
         Refusal::TimeHeld => {

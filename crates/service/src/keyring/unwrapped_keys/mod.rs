@@ -3,7 +3,7 @@
 
 use super::record_cache::RecordCacheKey;
 use super::seal_state::SealGeneration;
-use crate::limits::{KEYS_PER_SHARD, SHARDS};
+use crate::limits::{KEYS_PER_SHARD, SHARDS, VERSIONS_PER_SHARD};
 use conclave_core::ids::KeyId;
 use conclave_core::keys::use_permit::UsePermit;
 use conclave_core::mutants::Mutant;
@@ -22,8 +22,17 @@ pub struct UnwrappedKeys {
 #[derive(Default)]
 struct UnwrappedKeyShard {
     keys: BTreeMap<KeyId, BTreeMap<u32, UnwrappedKeyVersion>>,
+    /// The number of versions in `keys`.
+    versions: usize,
     /// The highest log index at which an entry was evicted from this shard.
     evicted_at: u64,
+}
+
+impl UnwrappedKeyShard {
+    fn clear(&mut self) {
+        self.keys.clear();
+        self.versions = 0;
+    }
 }
 
 struct UnwrappedKeyVersion {
@@ -72,19 +81,24 @@ impl UnwrappedKeys {
         if evicted || self.generation.now() != seal_generation {
             return false;
         }
-        if shard.keys.len() >= KEYS_PER_SHARD && !shard.keys.contains_key(&permit.key()) {
-            shard.keys.clear();
+        let has_no_room =
+            shard.keys.len() >= KEYS_PER_SHARD && !shard.keys.contains_key(&permit.key());
+        if has_no_room || shard.versions >= VERSIONS_PER_SHARD {
+            shard.clear();
         }
         let unwrapped =
             UnwrappedKeyVersion { changed_at: permit.changed_at(), seal_generation, key };
-        shard.keys.entry(permit.key()).or_default().insert(permit.version(), unwrapped);
+        let replaced =
+            shard.keys.entry(permit.key()).or_default().insert(permit.version(), unwrapped);
+        shard.versions += usize::from(replaced.is_none());
         true
     }
 
     /// Evicts all versions of `key`, because the log entry at `index` changed the key or one of its versions.
     pub(crate) fn evict(&self, key: KeyId, index: u64) {
         let mut shard = self.shard(key).write();
-        shard.keys.remove(&key);
+        let evicted = shard.keys.remove(&key).map_or(0, |versions| versions.len());
+        shard.versions -= evicted;
         shard.evicted_at = shard.evicted_at.max(index);
     }
 
@@ -93,7 +107,7 @@ impl UnwrappedKeys {
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
             let mut shard = shard.write();
-            shard.keys.clear();
+            shard.clear();
             shard.evicted_at = shard.evicted_at.max(index);
         }
     }
@@ -101,10 +115,7 @@ impl UnwrappedKeys {
     /// Returns the number of cached key versions.
     #[cfg(any(test, debug_assertions, feature = "testing"))]
     pub fn len(&self) -> usize {
-        let count = |shard: &RwLock<UnwrappedKeyShard>| {
-            shard.read().keys.values().map(BTreeMap::len).sum::<usize>()
-        };
-        self.shards.iter().map(count).sum()
+        self.shards.iter().map(|shard| shard.read().versions).sum()
     }
 
     fn shard(&self, key: KeyId) -> &RwLock<UnwrappedKeyShard> {

@@ -464,6 +464,21 @@ async fn enabling_an_enabled_key_succeeds_while_others_disable_it() {
 }
 
 #[tokio::test]
+async fn the_list_of_rotations_starts_at_the_oldest_of_many_versions() {
+    let (api, _, admin) = Api::new().await;
+    let options = Some(v1::KeyOptions { max_versions: 200, ..Default::default() });
+    let key =
+        api.0.admin.key_with(v1::CreateKeyRequest { options, ..Default::default() }).await.unwrap();
+    for _ in 0..105 {
+        api.0.admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
+    }
+    let body = json!({"KeyId": key, "Limit": 1_000});
+    let listed = api.send(&admin, "ListKeyRotations", body).await.is(200).json();
+    let types = listed["Rotations"].as_array().unwrap().iter().map(|it| &it["RotationType"]);
+    assert_eq!(types.collect::<Vec<_>>(), ["ON_DEMAND"; 105]);
+}
+
+#[tokio::test]
 async fn macs_stay_valid_when_a_usage_limit_rotates_their_key() {
     let (api, _, admin) = Api::new().await;
     let key = api.0.admin.key_of("hmac-sha256").await.unwrap();

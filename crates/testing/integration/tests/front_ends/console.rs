@@ -1,7 +1,7 @@
 //! The web console. JSON is disabled throughout, because the console must not depend on it.
 
 use crate::front_ends::fixture::{Node, Reply};
-use conclave_api::testing::{DAY, TestCaller, request_id};
+use conclave_api::testing::{DAY, SlowEraser, TestCaller, request_id};
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_proto::v1::{self, KeyState};
 use http::{Request, request};
@@ -192,6 +192,22 @@ async fn every_page_renders_with_the_security_headers() {
 }
 
 #[tokio::test]
+async fn the_overview_lists_what_runs_out_with_the_command_that_prevents_it() {
+    let node = node().await;
+    let request = v1::CreateKeyRequest {
+        alias: "daily".into(),
+        rotate_every_s: 86_400,
+        ..Default::default()
+    };
+    let key = node.admin.key_with(request).await.unwrap();
+    let limit = v1::SetVersionLimitRequest { request_id: request_id(), key, max_versions: 5 };
+    node.admin.set_version_limit(limit.clone()).await.unwrap();
+    let page = Browser::signed_in(&node, &node.admin).await.get("").await.is(200);
+    page.has("version limit at the present rate: the key daily")
+        .has(&format!("<code>conclave key policy {} --max-versions 50</code>", limit.key));
+}
+
+#[tokio::test]
 async fn text_from_users_is_escaped() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;
@@ -348,6 +364,28 @@ async fn the_erasure_of_trimmed_versions_has_a_page() {
     auditor.get(&path).await.is(200).has(&format!("The versions below 2 of key {key}"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_erasure_pages_show_the_progress_of_an_open_node() {
+    let node = node().await;
+    let zero = Some(0);
+    let at_once = v1::PolicyChange { grace_s: zero, restore_window_s: zero, ..Default::default() };
+    node.admin.instance("shop", at_once).await;
+    let auditor = Browser::signed_in(&node, &node.admin.colleague("audrey", "Auditor").await).await;
+    node.cluster.nodes[0].spawn_erasure_job(SlowEraser::taking(4));
+    let mut pages = Vec::new();
+    for alias in ["first", "second"] {
+        let key = node.admin.in_instance("shop").key(alias).await;
+        node.admin.delete(&key, false).await.unwrap();
+        node.cluster.clock.advance_ms(1_000);
+        node.cluster.tick();
+        tokio::time::sleep(std::time::Duration::from_secs(70)).await;
+        pages.push(format!("/erasures/{key}"));
+    }
+    auditor.get("/erasures").await.has("Node 1 is copying the state file, 50%.");
+    auditor.get(&pages[0]).await.has("Open: copying the state file, 50%");
+    auditor.get(&pages[1]).await.has("Open: an earlier pass must finish first");
+}
+
 #[tokio::test]
 async fn a_reader_is_offered_and_permitted_no_change() {
     let node = node().await;
@@ -428,6 +466,27 @@ async fn the_pages_show_a_home_ring_and_a_lock_against_export() {
     let browser = Browser::signed_in(&node, &node.admin).await;
     browser.get("/access").await.has("Home ring: default/team");
     browser.get(&format!("/keys/{key}")).await.has("permanently locked against export");
+}
+
+#[tokio::test]
+async fn a_key_page_has_the_version_limit_and_the_newest_versions() {
+    let node = node().await;
+    let options = Some(v1::KeyOptions { max_versions: 101, ..Default::default() });
+    let create = v1::CreateKeyRequest { options, rotate_every_s: 86_400, ..Default::default() };
+    let key = node.admin.key_with(create).await.unwrap();
+    for _ in 0..100 {
+        node.admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
+    }
+    node.cluster.clock.advance_ms(86_400_000);
+    let scheduler = node.cluster.nodes[0].shared().rotations();
+    let id = conclave_core::ids::KeyId(key.parse().unwrap());
+    scheduler.rotate_by_schedule(&scheduler.ctx.local(), id).await.unwrap();
+    let page = Browser::signed_in(&node, &node.admin).await.get(&format!("/keys/{key}")).await;
+    page.has("101 of at most 101")
+        .has("stopped at the version limit")
+        .has("the newest 100 versions")
+        .has("<tr><td>2</td>")
+        .lacks("<tr><td>1</td>");
 }
 
 #[tokio::test]

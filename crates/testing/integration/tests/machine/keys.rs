@@ -74,7 +74,7 @@ fn versions_are_contiguous_and_end_at_100() {
         script.admin().rotate("orders").unwrap();
     }
     assert_eq!(script.key("orders").primary_version, 100);
-    assert_eq!(script.admin().rotate("orders"), Err(Refusal::VersionLimit));
+    assert_eq!(script.admin().rotate("orders"), Err(Refusal::VersionLimit { limit: None }));
     let versions = script.machine.state().versions(key_id("orders"));
     let numbers: Vec<_> = versions.iter().map(|version| version.version).collect();
     assert_eq!(numbers, (1..=100).collect::<Vec<_>>());

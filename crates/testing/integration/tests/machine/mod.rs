@@ -61,5 +61,6 @@ mod trims;
 mod usage_counts;
 mod usage_coverage;
 mod use_permits;
+mod version_limits;
 mod wall_clocks;
 mod workload;

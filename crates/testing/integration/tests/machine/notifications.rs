@@ -92,7 +92,7 @@ fn whoever_can_do_something_is_told_of_what_is_to_be_done() {
     let operators = ["Administrator", "Operator"];
     let (key, cluster) = (of_key.clone(), EventRecord { key: None, instance: None, ..of_key });
     for (about, kind, expected) in [
-        (&key, EventKind::VersionsNearLimit { versions: 90 }, keepers),
+        (&key, EventKind::VersionsNearLimit { versions: 90, limit: None }, keepers),
         (&key, EventKind::RotationStopped, keepers),
         (&key, EventKind::ExpiresSoon { at_ms: 1 }, keepers),
         (&key, EventKind::DeletionHeld, keepers),

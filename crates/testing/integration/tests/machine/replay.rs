@@ -204,10 +204,11 @@ fn the_random_log_reaches_what_can_be_reached() {
             seen.note(&entry, &answer);
         }
     }
-    // These have no parameters to vary, so they are submitted directly.
+    // These have no parameters that change their outcome, so they are submitted directly.
     let mut script = crate::machine::script::ScriptedCluster::unsealed();
     for command in crate::machine::examples::commands().into_iter().filter(|command| {
-        ["NoteBackup", "DisableAutoUnseal", "RecordAutoUnseal"].contains(&command.name())
+        ["NoteBackup", "DisableAutoUnseal", "RecordAutoUnseal", "AnnounceDeadlines"]
+            .contains(&command.name())
     }) {
         for proposal in
             [script.cluster().proposal(command.clone()), script.admin().proposal(command)]
@@ -234,9 +235,21 @@ fn the_random_log_reaches_what_can_be_reached() {
             && !seen.done.contains_key(command.name())
     });
     for command in &later {
-        let proposal = script.cluster().proposal(command.clone());
-        let answer = script.apply(proposal.clone());
-        seen.note(&Entry { stamp: script.machine.counters().time(), proposal }, &answer);
+        for proposal in [
+            script.cluster().proposal(command.clone()),
+            script.custodian().proposal(command.clone()),
+        ] {
+            let answer = script.apply(proposal.clone());
+            seen.note(&Entry { stamp: script.machine.counters().time(), proposal }, &answer);
+        }
+    }
+    let mut full = crate::machine::approvals::current_company();
+    for command in
+        [create_key("k"), set_version_limit("k", 0), set_version_limit("k", 1), rotate("k", 2, 1)]
+    {
+        let proposal = full.admin().proposal(command);
+        let answer = full.apply(proposal.clone());
+        seen.note(&Entry { stamp: full.machine.counters().time(), proposal }, &answer);
     }
     let mut workload = crate::machine::workload::Workload::new(1, feature_levels::SUPPORTED);
     for command in later.iter().cycle().take(50 * later.len()) {
@@ -276,15 +289,14 @@ fn the_random_log_reaches_what_can_be_reached() {
         })
         .map(|refusal| format!("{refusal:?}"))
         .collect();
-    // Applying never uses a key version, and a random log does not rotate one key 100 times. `lone_attacker` covers
-    // random votes by fake approvers, `escalation` narrowed bindings, and `shared_logins` issuers with one URL.
+    // Applying never uses a key version. `lone_attacker` covers random votes by fake approvers,
+    // `escalation` narrowed bindings, and `shared_logins` issuers with one URL.
     let expected = [
         "FeatureLevel { needed: 2, level: 1 }",
         "Restriction(NotHeld { action: Decrypt })",
         "NotAccepted { what: Role(Manager) }",
         "VersionDisabled { version: 2 }",
         "VersionTooOld { version: 1, minimum: 2 }",
-        "VersionLimit",
         "Issuer(SharedKey { issuer: \"okta\" })",
     ];
     assert_eq!(missing, expected);

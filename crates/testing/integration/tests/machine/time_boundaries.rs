@@ -312,9 +312,9 @@ fn the_cap_of_100_versions() {
         warned.extend(s.told("k")[before..].iter().cloned());
     }
     let expected: Vec<_> =
-        (90..=100).map(|versions| EventKind::VersionsNearLimit { versions }).collect();
+        (90..=100).map(|versions| EventKind::VersionsNearLimit { versions, limit: None }).collect();
     assert_eq!(warned, expected);
-    assert_eq!(s.admin().rotate("k"), Err(Refusal::VersionLimit));
+    assert_eq!(s.admin().rotate("k"), Err(Refusal::VersionLimit { limit: None }));
     s.wait_ms(DAY);
     let due = s.machine.state().due_rotations(s.now_ms, 10);
     assert_eq!(due, [(s.now_ms, key_id("k"))]);

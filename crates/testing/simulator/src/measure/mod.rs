@@ -9,6 +9,7 @@ mod fixture;
 mod in_memory_replica;
 mod state_machine;
 mod storage;
+pub mod version_cost;
 
 use std::sync::Arc;
 

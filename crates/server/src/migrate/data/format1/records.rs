@@ -107,6 +107,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         lost_versions: None,
         holds_copy: None,
         export_locked: None,
+        max_versions: None,
     })
 }
 
@@ -205,7 +206,7 @@ pub fn event(from: &mut PostcardReader<'_>) -> PostcardResult<EventRecord> {
                 from: from.option(key_state)?,
                 to: from.option(key_state)?,
             },
-            1 => EventKind::VersionsNearLimit { versions: from.u32()? },
+            1 => EventKind::VersionsNearLimit { versions: from.u32()?, limit: None },
             2 => EventKind::RotationStopped,
             3 => EventKind::MaterialErased,
             4 => EventKind::DeletionHeld,

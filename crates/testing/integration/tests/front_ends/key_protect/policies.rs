@@ -51,6 +51,25 @@ async fn a_disabled_key_policy_keeps_its_row_and_interval() {
 }
 
 #[tokio::test]
+async fn rotation_that_has_stopped_at_the_version_limit_is_not_enabled() {
+    let api = Api::new().await;
+    let (key, cluster) = (api.root_key("root").await, &api.0.cluster);
+    let path = format!("keys/{key}/policies");
+    api.send(&format!("PUT {path}"), one(json!({"rotation": {"interval_month": 1}}))).await.is(200);
+    let limit =
+        v1::SetVersionLimitRequest { key: key.clone(), max_versions: 1, ..Default::default() };
+    api.0.admin.set_version_limit(limit).await.unwrap();
+    cluster.clock.advance_ms(31 * conclave_api::testing::DAY);
+    let scheduler = cluster.nodes[0].shared().rotations();
+    let id = conclave_core::ids::KeyId(key.parse().unwrap());
+    assert!(scheduler.rotate_by_schedule(&scheduler.ctx.local(), id).await.unwrap());
+    assert_eq!(
+        api.rows(&path).await[0]["rotation"],
+        json!({"enabled": false, "interval_month": 1})
+    );
+}
+
+#[tokio::test]
 async fn each_instance_policy_reads_back() {
     let api = Api::new().await;
     let access = json!({"create_root_key": true, "create_standard_key": false, "import_root_key": true, "import_standard_key": true, "enforce_token": false});

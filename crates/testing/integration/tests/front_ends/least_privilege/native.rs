@@ -120,6 +120,7 @@ fn keys() -> Vec<Row> {
         on_key("RemoveAlias", "ManageAliases", Cipher, json!({"alias": "$ALIAS"})),
         on_key("SetKeyPolicy", "SetKeyPolicy", Cipher, json!({"rotateEveryS": 0})),
         plain("SetKeyExpiry", "SetKeyPolicy", Cipher),
+        on_key("SetVersionLimit", "SetKeyPolicy", Cipher, json!({"maxVersions": 500})),
         plain("SyncKey", "SyncKey", Cipher),
         on_key("RegisterResource", "RegisterResource", Cipher, json!({"resource": "bucket"})),
         on_key("UnregisterResource", "RegisterResource", Registered, json!({"resource": "bucket"})),

@@ -6,6 +6,7 @@ mod home_rings;
 mod imports;
 mod keys;
 mod steps;
+mod versions;
 
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::TestCaller;

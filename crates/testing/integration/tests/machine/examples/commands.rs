@@ -14,6 +14,7 @@ use conclave_core::audit::journal::Operation;
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;
+use conclave_core::health::deadlines::{Deadline, DeadlineKind, DeadlineSubject};
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_core::keys::model::ImportExportFlags;
@@ -271,7 +272,27 @@ pub fn commands() -> Vec<Command> {
             document: access_document().id,
         }),
         Command::RetireGrant(RetireGrant { key: key_id("orders"), grant: access_document().id.id }),
+        Command::AnnounceDeadlines(AnnounceDeadlines { deadlines: deadlines() }),
+        Command::SetVersionLimit(SetVersionLimit { key: key_id("orders"), max_versions: 500 }),
     ]
+}
+
+/// Returns a deadline for each kind of subject.
+pub fn deadlines() -> Vec<Deadline> {
+    let (mary, key) = (principal_id("mary"), key_id("orders"));
+    let subject = Subject::Principal(mary);
+    let grant = Grant { role: Role::Manager, subject, scope: Scope::Cluster, source: None };
+    [
+        (DeadlineKind::LastAdministrator, DeadlineSubject::Cluster, Scope::Cluster),
+        (DeadlineKind::Credential, DeadlineSubject::Token(token_id("mary"), mary), Scope::Cluster),
+        (DeadlineKind::ClientCertificate, DeadlineSubject::Certificate(mary), Scope::Cluster),
+        (DeadlineKind::RoleBinding, DeadlineSubject::Binding(grant), Scope::Cluster),
+        (DeadlineKind::DiskSpace, DeadlineSubject::Node(2), Scope::Cluster),
+        (DeadlineKind::Share, DeadlineSubject::Share(3), Scope::Cluster),
+        (DeadlineKind::VersionLimit, DeadlineSubject::Key(key), Scope::Key(key)),
+    ]
+    .map(|(kind, subject, scope)| Deadline { kind, subject, at_ms: START_MS + DAY, scope })
+    .into()
 }
 
 /// Returns a grant with which bob decrypts for one tenant, and which eve may retire.
@@ -392,6 +413,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::RemoveSubscription(RemoveSubscription { .. }) => 64,
         Command::NoteDeliveries(NoteDeliveries { .. }) => 65,
         Command::TellAlarms(TellAlarms { .. }) => 66,
+        Command::AnnounceDeadlines(AnnounceDeadlines { .. }) => 94,
         Command::SignIn(SignIn { .. }) => 67,
         Command::SignOut(SignOut { .. }) => 68,
         Command::ProveShare(ProveShare { .. }) => 69,
@@ -419,6 +441,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::PutAccessDocument(_) => 91,
         Command::RemoveAccessDocument(_) => 92,
         Command::RetireGrant(_) => 93,
+        Command::SetVersionLimit(_) => 95,
     }
 }
 

@@ -239,3 +239,23 @@ fn a_principal_whose_home_ring_changed_is_named() {
         (Some(ring_id("till")), vec![])
     );
 }
+
+#[test]
+fn a_restore_keeps_a_raised_version_limit_and_skips_all_lost_versions() {
+    let mut backup = company();
+    raise(&mut backup, feature_levels::VERSION_LIMITS - 1);
+    backup.admin().create_key("orders").unwrap();
+    let mut lost = backup.clone();
+    raise(&mut lost, feature_levels::VERSION_LIMITS);
+    lost.admin().send(set_version_limit("orders", 500)).unwrap();
+    let later_backup = lost.clone();
+    lost.unchecked = true;
+    for _ in 1..150 {
+        lost.admin().rotate("orders").unwrap();
+    }
+    for (backup, lost, next) in [(&backup, Some(&lost), 151), (&later_backup, None, 501)] {
+        let (s, _) = restored(backup, lost);
+        assert_eq!((s.key("orders").version_limit(), s.key("orders").next_version()), (500, next));
+        assert_eq!(s.machine.counters().feature_level(), feature_levels::VERSION_LIMITS);
+    }
+}

@@ -322,7 +322,7 @@ fn lost_version_numbers_are_skipped_and_do_not_count_against_the_limit() {
         assert!(key.has_skipped(2) && key.has_skipped(next - 1) && !key.has_skipped(next));
         s.unchecked = true;
         while s.admin().rotate("orders").is_ok() {}
-        assert_eq!(s.admin().rotate("orders"), Err(Refusal::VersionLimit));
+        assert_eq!(s.admin().rotate("orders"), Err(Refusal::VersionLimit { limit: None }));
         assert_eq!(s.machine.state().versions(key.id).len(), 100);
         s.machine.assert_recomputable();
     }

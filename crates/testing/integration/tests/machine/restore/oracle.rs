@@ -106,6 +106,9 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     assert!(key.is_erased() || key.next_version() >= later.next_version(), "{key:?}");
     assert_includes(restored, &key.approvals, &later.approvals);
     assert_as_long(&key.policy, &later.policy);
+    // The upgrade raises the limit of a transit key again.
+    let is_upgraded = key.max_versions.is_some() || key.transit().features.is_none();
+    assert!(!is_upgraded || key.version_limit() >= later.version_limit(), "{key:?}");
     let is_locked = key.is_export_locked() && !can_leave(key);
     assert!(is_locked || !later.is_export_locked(), "a lock against export is lost: {key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);

@@ -45,7 +45,10 @@ fn trimmed_versions_are_erased_as_late_as_a_deleted_key_and_make_room() {
     trim(&mut s, 99).unwrap();
     assert_eq!(set_minimum(&mut s, 98), Err(Refusal::Transit(TransitProblem::Trimmed)));
     pass_time(&mut s, DELAY_MS);
-    assert_eq!((versions(&s).len(), s.admin().rotate("stock")), (100, Err(Refusal::VersionLimit)));
+    assert_eq!(
+        (versions(&s).len(), s.admin().rotate("stock")),
+        (100, Err(Refusal::VersionLimit { limit: None }))
+    );
 
     let mut regretted = s.clone();
     trim(&mut regretted, 1).unwrap();

@@ -142,6 +142,10 @@ pub fn lock_export(alias: &str) -> Command {
     Command::LockKeyExport(LockKeyExport { key: key_id(alias) })
 }
 
+pub fn set_version_limit(alias: &str, max_versions: u32) -> Command {
+    Command::SetVersionLimit(SetVersionLimit { key: key_id(alias), max_versions })
+}
+
 pub fn replace_key(alias: &str, successor: &str) -> Command {
     Command::ReplaceKey(ReplaceKey { key: key_id(alias), successor: key_id(successor) })
 }

@@ -32,6 +32,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::SetAlias => (10, Workload::set_alias),
         K::SetKeyPolicy => (55, Workload::set_key_policy),
         K::SetKeyExpiry => (10, Workload::set_key_expiry),
+        K::SetVersionLimit => (8, Workload::set_version_limit),
         K::LockKeyExport => (8, Workload::lock_key_export),
         K::ReplaceKey => (4, Workload::replace_key),
         K::TrimKey => (25, Workload::trim_key),
@@ -39,7 +40,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::UnregisterResource => (6, Workload::unregister_resource),
         K::UseKey => (5, Workload::use_key),
         K::ReserveUses => (12, Workload::reserve_uses),
-        K::RotateAtLimit => (4, Workload::rotate_at_limit),
+        K::RotateAtLimit => (10, Workload::rotate_at_limit),
         K::CountUses => (2, Workload::count_uses),
         K::SyncKey => (2, Workload::sync_key),
         // Instances.
@@ -114,6 +115,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::AnchorAudit => (1, Workload::anchor_audit),
         K::NoteDeliveries => (1, Workload::note_deliveries),
         K::TellAlarms => (1, Workload::tell_alarms),
+        K::AnnounceDeadlines => (1, Workload::announce_deadlines),
         K::AttestErasure => (5, Workload::attest_erasure),
         K::DropHistory => (2, Workload::drop_history),
     };

@@ -71,6 +71,9 @@ impl Workload {
                 .maybe(30, Self::wrapped_import)
                 .filter(|_| imported && !awaits_import),
             in_home_ring: self.maybe(30, |_| true).filter(|_| ring == instance.default_ring()),
+            max_versions: self
+                .maybe(10, |it| *it.rng.pick(&[3, 500]))
+                .filter(|_| self.level() >= conclave_core::feature_levels::VERSION_LIMITS),
         };
         let command = CreateKey {
             key: KeyId(self.fresh_id()),
@@ -160,6 +163,21 @@ impl Workload {
         let is_small = |key: &KeyRecord| key.usage_limit.is_some_and(|limit| limit.uses < 10);
         let is_suitable = |key: &KeyRecord| key.rotates_at_limit() && is_small(key);
         let key = with_key!(self, self.key_where(KeyAction::ScheduledRotation, is_suitable));
+        if !is_suitable(&key) && self.flip() {
+            let is_cipher = |key: &KeyRecord| key.algorithm.is_cipher() && key.generates_versions();
+            let key = with_key!(self, self.key_where(KeyAction::Encrypt, is_cipher)).id;
+            let usage_limit = Some(UsageLimitChange { uses: 1, rotates: true });
+            let windows = Default::default();
+            let limit = SetKeyPolicy {
+                key,
+                rotation: None,
+                windows,
+                usage_limit,
+                extras: None,
+                transit: None,
+            };
+            return self.by_staff(Command::SetKeyPolicy(limit));
+        }
         if self.uses_left(&key) > 0 {
             return self.reservation(&key);
         }
@@ -321,6 +339,14 @@ impl Workload {
         }
     }
 
+    /// Prefers limits that the key has reached, or soon will.
+    pub(super) fn set_version_limit(&mut self) -> (Caller, Command) {
+        let key = with_key!(self, self.key_for(KeyAction::SetPolicy));
+        let count = key.version_count();
+        let max_versions = *self.rng.pick(&[count - 1, count, count, count + 1, 500, 10_000]);
+        self.by_staff(Command::SetVersionLimit(SetVersionLimit { key: key.id, max_versions }))
+    }
+
     pub(super) fn set_key_expiry(&mut self) -> (Caller, Command) {
         let key = with_key!(self, self.key_for(KeyAction::SetPolicy)).id;
         let expires_at_ms = self.maybe(75, Self::expiry);
@@ -407,7 +433,7 @@ impl Workload {
         let (member, status) = (MemberId(1 + self.rng.below(2)), self.maybe(80, status));
         let credentials = self.maybe(50, |it| {
             let (credential, principal) = (token_id("mary").to_string(), principal_id("mary"));
-            vec![CredentialUse { credential, principal, at_ms: it.now_ms() }]
+            vec![CredentialUse { credential, principal, at_ms: it.now_ms(), certificate: None }]
         });
         let command = CountUses { member, report, counts: vec![count], status, credentials };
         (Caller::Cluster, Command::CountUses(command))

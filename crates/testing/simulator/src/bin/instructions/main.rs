@@ -13,7 +13,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
+use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 use conclave_simulator::measure::CASES;
+use conclave_simulator::measure::version_cost::VersionCost;
 
 use budget::InstructionBudget;
 use comparison::BudgetComparison;
@@ -34,6 +36,9 @@ struct Cli {
     /// Writes what was counted into the budget
     #[arg(long, conflicts_with_all = ["cases", "count"])]
     record: bool,
+    /// Compares the CPU time of calls with a key of 10,000 versions and a key of one, without valgrind
+    #[arg(long, conflicts_with_all = ["cases", "record", "count"])]
+    version_cost: bool,
     /// Runs one case so that callgrind can count it
     #[arg(long, hide = true, value_name = "CASE", conflicts_with = "cases")]
     count: Option<String>,
@@ -55,6 +60,11 @@ fn run(cli: &Cli) -> Result<bool, String> {
     if let Some(case) = &cli.count {
         println!("{}", case_runner::run(case));
         return Ok(true);
+    }
+    if cli.version_cost {
+        let cost = VersionCost::measure(MAX_VERSIONS_PER_KEY, 5_000);
+        println!("{cost:.3?}");
+        return Ok(cost.is_acceptable());
     }
     check_machine()?;
     let valgrind = callgrind::version()?;
