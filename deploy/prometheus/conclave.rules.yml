@@ -3,12 +3,15 @@
 groups:
   - name: conclave
     rules:
+      # A pod that does not exist is no target, so it has no `up` series either.
       - alert: ConclaveNodeDown
-        expr: up{job="conclave"} == 0
+        expr: up{job="conclave"} == 0 or absent(up{job="conclave"})
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is unreachable"
+          summary: >-
+            {{ if $labels.instance }}{{ $labels.instance }} of cluster {{ $labels.cluster }} is
+            unreachable{{ else }}Prometheus finds no Conclave node{{ end }}
           runbook: docs/operations/monitoring.md#alerts
 
       # The other reasons not to be ready have alerts of their own.

@@ -102,6 +102,14 @@ fn a_certificate_is_renewed_without_a_seal(cluster: &mut Cluster, id: u32) -> Re
         })
     };
     warned("certificate_expires")?;
+    let calendar = cluster.cli().json(&["operator", "upcoming", "--within", "3660d"])?;
+    let items = calendar["items"].as_array().unwrap();
+    let count = |kind: &str| items.iter().filter(|it| it["kind"] == kind).count();
+    let command = format!("conclave pki issue --dir pki --node {id} --host {host}");
+    let is_first =
+        items[0]["warning"] == true && items[0]["next"].as_str().unwrap().starts_with(&command);
+    let counts = (count("node_certificate"), count("ca_certificate"));
+    ensure(is_first && counts == (3, 1), || calendar.to_string())?;
     is_ready(cluster, id, "certificate_expired")?;
     warned("certificate_expired")?;
 

@@ -78,9 +78,9 @@ pub(crate) struct GrpcServiceFactory<'a>(pub(crate) &'a NodeComponents);
 
 impl GrpcServiceFactory<'_> {
     pub(crate) fn keys(&self) -> KeysService {
-        let NodeComponents { ctx, entropy, mutations, key_use, backups, ceremonies, .. } =
+        let NodeComponents { ctx, entropy, mutations, key_use, backups, ceremonies, watch, .. } =
             self.0.clone();
-        KeysService { ctx, entropy, mutations, key_use, backups, ceremonies }
+        KeysService { ctx, entropy, mutations, key_use, backups, ceremonies, health: watch }
     }
 
     pub(crate) fn crypto(&self, journal: Arc<DataPlaneLogWriter>) -> CryptoService {

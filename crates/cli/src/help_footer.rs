@@ -13,6 +13,8 @@ pub const EXAMPLES: &[&str] = &[
     "conclave status -o json",
     "conclave operator init --shares-dir shares --token-out admin.token",
     "conclave operator seal",
+    "conclave operator upcoming",
+    "conclave operator upcoming --within 365d",
     "conclave operator unseal",
     "conclave operator unseal --share-file conclave-dev/shares/share-1.txt",
     "conclave instance create shop --preset scheduled",

@@ -91,9 +91,6 @@ pub const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 /// The interval between certificate and disk checks. Their alarms are for humans, who take minutes to react.
 pub const SELF_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long before a certificate expires the alarm is raised. Some CAs take weeks to issue a new one.
-pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-
 /// A Raft log write that takes this long raises an alarm. Every write request waits for one, and a good disk needs a
 /// millisecond. At three times this latency, a leader steps down.
 pub const SLOW_COMMIT: Duration = Duration::from_millis(500);

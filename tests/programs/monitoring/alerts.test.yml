@@ -109,3 +109,24 @@ tests:
       - alertname: ConclaveAlarm
         eval_time: 16m
         exp_alerts: []
+
+  - name: a node is down, and then there is no node at all
+    interval: 1m
+    input_series:
+      - series: up{job="conclave", cluster="c", instance="one"}
+        values: 0x4 stale
+    alert_rule_test:
+      - alertname: ConclaveNodeDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: conclave, cluster: c, instance: one}
+            exp_annotations:
+              summary: "one of cluster c is unreachable"
+              runbook: docs/operations/monitoring.md#alerts
+      - alertname: ConclaveNodeDown
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: conclave}
+            exp_annotations:
+              summary: "Prometheus finds no Conclave node"
+              runbook: docs/operations/monitoring.md#alerts

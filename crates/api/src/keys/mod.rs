@@ -18,6 +18,7 @@ use crate::handler_macro::handlers;
 use conclave_core::ports::platform::Entropy;
 use conclave_proto::v1::keys_server::Keys;
 use conclave_service::backup::BackupManager;
+use conclave_service::health::ClusterHealth;
 use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::mutation::MutationPipeline;
 use conclave_service::request::node_context::NodeContext;
@@ -32,6 +33,7 @@ pub struct KeysService {
     pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) backups: Arc<BackupManager>,
     pub(crate) ceremonies: Arc<CeremonyCoordinator>,
+    pub(crate) health: Arc<ClusterHealth>,
 }
 
 conclave_proto::keys_calls! { handlers Keys for KeysService, into_inner }

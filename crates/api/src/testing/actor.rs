@@ -129,6 +129,7 @@ impl TestCaller {
             name,
             sha256: [9; 32],
             key_sha256: [9; 32],
+            since_ms: 0,
             over_ms: u64::MAX,
         });
         let peer = PeerIdentity { certificate, ..PeerIdentity::default() };

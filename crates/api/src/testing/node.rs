@@ -7,6 +7,7 @@ use conclave_core::machine::apply::apply;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::FileEraser;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
     AppliedStateRecords, Barrier, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
@@ -25,7 +26,7 @@ use conclave_service::testing::{FakeJournal, ManualClock, SeededEntropy};
 use parking_lot::{Mutex, RwLock};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -52,6 +53,8 @@ pub struct FakeNode {
     /// The nodes that are waiting to join the cluster.
     pub applicants: Mutex<Vec<Member>>,
     pub journal: Arc<FakeJournal>,
+    /// The eraser of this node's files. A node without one reports no erasure pass, as an older release does.
+    pub eraser: OnceLock<Box<dyn FileEraser>>,
 }
 
 /// The in-memory parts of a fake node, which a restart discards.
@@ -103,6 +106,7 @@ impl FakeNode {
             alarms: Alarms::default(),
             applicants: Mutex::default(),
             journal: Arc::default(),
+            eraser: OnceLock::new(),
         })
     }
 
@@ -248,7 +252,9 @@ impl FakeNode {
             state_digest: Some(state.digest.to_string()),
             wall_ms: self.clock.wall_ms(),
             alarms: self.alarms.list(),
+            deadlines: Some(self.alarms.deadlines()),
             feature_level: Some(1),
+            erasure_pass: self.eraser.get().and_then(|_| self.peer_seal().erasure_pass()),
             ..NodeReport::default()
         }
     }
@@ -374,6 +380,10 @@ impl Replica for FakeReplica {
 
     fn member_id(&self) -> MemberId {
         self.0.member_id()
+    }
+
+    fn eraser(&self) -> Option<&dyn FileEraser> {
+        self.0.eraser.get().map(|eraser| &**eraser)
     }
 
     fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateSnapshotFile>>> {

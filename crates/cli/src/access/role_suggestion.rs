@@ -4,6 +4,7 @@ use super::role::{binding_json, restriction_json};
 use crate::io::output::{CommandOutput, escape_hidden_chars};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use conclave_client::v1;
+use conclave_formats::values::shell;
 use serde_json::{Value, json};
 
 pub(super) fn output(answer: &v1::SuggestRolesAnswer) -> CommandOutput {
@@ -108,22 +109,7 @@ fn command(principal: &str, change: &v1::SuggestedChange) -> String {
     let pairs = restriction.context.iter();
     options.extend(pairs.map(|pair| ("context", format!("{}={}", pair.name, pair.value))));
     let verb = if change.unbind { "unbind" } else { "bind" };
-    let mut text = format!("conclave role {verb} {}", quoted(&change.role));
-    for (name, value) in options.iter().filter(|(_, value)| !value.is_empty()) {
-        // On its own, a value that begins with a dash would be read as an option.
-        let separator = if value.starts_with('-') { '=' } else { ' ' };
-        text += &format!(" --{name}{separator}{}", quoted(value));
-    }
-    text
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.,:/@=".contains(c);
-    match word.chars().all(is_plain) && !word.starts_with('=') {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    format!("conclave role {verb} {}{}", shell::quoted(&change.role), shell::options(options))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
+use crate::erasure::render::pass_json;
 use crate::io::value_formats::{text_json, time_json};
 
 /// Formats the status with all fields present. For unauthenticated callers most are `null` or empty.
@@ -67,6 +68,7 @@ fn node(node: &v1::NodeStatus) -> Value {
         "state_digest": node.state_digest,
         "clock_skew_ms": node.clock_skew_ms,
         "certificate_expires_at": time_json(node.certificate_expires_at),
+        "erasure_pass": node.erasure_pass.as_ref().map(pass_json),
     })
 }
 
@@ -108,15 +110,15 @@ mod tests {
                  "state": "unreachable", "sealed": null, "version": null, "last_log_index": null,
                  "commit_index": null, "applied_index": null, "state_digest": null,
                  "clock_skew_ms": null,
-                 "certificate_expires_at": null},
+                 "erasure_pass": null, "certificate_expires_at": null},
                 {"id": 2, "api": "h2:7400", "peer": "h2:7401", "role": "voter", "state": "leader",
                  "sealed": false, "version": "0.1.0", "last_log_index": 9, "commit_index": 9,
                  "applied_index": 9, "state_digest": "ab", "clock_skew_ms": -3,
-                 "certificate_expires_at": null},
+                 "erasure_pass": null, "certificate_expires_at": null},
                 {"id": 3, "api": "h3:7400", "peer": "h3:7401", "role": "voter", "state": "follower",
                  "sealed": true, "version": "0.1.0", "last_log_index": 9, "commit_index": 8,
                  "applied_index": 8, "state_digest": "cd", "clock_skew_ms": 4,
-                 "certificate_expires_at": null},
+                 "erasure_pass": null, "certificate_expires_at": null},
             ],
         });
         assert_eq!(status(&example()), expected);

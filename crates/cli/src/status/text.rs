@@ -1,6 +1,7 @@
 //! Formats the cluster status as human-readable text.
 
 use super::json;
+use crate::erasure::render::pass_line;
 use crate::error_advice::with_cli_names;
 use crate::io::table;
 use crate::io::value_formats::{counted, time_or_empty, time_text};
@@ -15,6 +16,7 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
         text.push_str(&format!("{}\n", super::seal::seal_text(&seal)));
     }
     text.extend(mixed_versions(&status.nodes));
+    text.extend(status.nodes.iter().filter_map(|node| node.erasure_pass.as_ref()).map(pass_line));
     for alarm in &cluster.alarms {
         let v1::Alarm { kind, node, since, text: wrong, next } = alarm;
         let since = time_or_empty(*since);
@@ -185,6 +187,16 @@ pub(super) mod tests {
             state: state.into(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_running_erasure_pass_has_a_line() {
+        let mut shown = example();
+        assert!(!status(&shown).contains("erasure"));
+        let text = "purging the log".to_owned();
+        shown.nodes[1].erasure_pass = Some(v1::ErasurePass { node: 2, text, ..Default::default() });
+        assert!(status(&shown).contains("\nerasure pass, node 2: purging the log\n"));
+        assert_eq!(json::status(&shown)["nodes"][1]["erasure_pass"]["text"], "purging the log");
     }
 
     /// Returns the status of a cluster with three voters: one unreachable, the leader, and a sealed follower.

@@ -130,11 +130,16 @@ impl SealRecord {
         (1..=u8::MAX).zip(&self.last_proven_ms).map(move |(at, proven)| drilled(at).max(*proven))
     }
 
+    /// Returns the index of each share with the last time at which it is known to have been held.
+    pub fn known_held_ms(&self) -> impl Iterator<Item = (u8, u64)> {
+        let from_ms = self.drills.as_ref().map(|drills| drills.from_ms);
+        let last = (1..=u8::MAX).zip(self.proven_ms());
+        last.filter_map(move |(index, proven_ms)| Some((index, proven_ms.or(from_ms)?)))
+    }
+
     /// Returns the indexes of the shares whose possession has not been proven since `since_ms`.
     pub fn unproven_since(&self, since_ms: u64) -> Vec<u8> {
-        let from_ms = self.drills.as_ref().map(|drills| drills.from_ms);
-        let last = (1..=u8::MAX).zip(self.proven_ms().map(|proven| proven.or(from_ms)));
-        last.filter(|(_, last)| last.is_some_and(|ms| ms < since_ms)).map(|(at, _)| at).collect()
+        self.known_held_ms().filter(|(_, at_ms)| *at_ms < since_ms).map(|(at, _)| at).collect()
     }
 
     /// Returns the total number of shares.

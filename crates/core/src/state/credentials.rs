@@ -26,13 +26,18 @@ impl State<'_> {
 
     /// Returns when the token or other credential with this id last authenticated a call, if that is recorded.
     pub fn credential_used_at_ms(&self, id: &str) -> Option<u64> {
-        self.read::<CredentialUseRecord>(Table::CredentialUses, id.as_bytes()).map(|it| it.at_ms)
+        self.credential_use(id).map(|it| it.at_ms)
+    }
+
+    /// Returns what is recorded about the use of the token or other credential with this id.
+    pub fn credential_use(&self, id: &str) -> Option<CredentialUseRecord> {
+        self.read(Table::CredentialUses, id.as_bytes())
     }
 }
 
 impl StateMut<'_> {
     /// Writes the last use of a credential.
-    pub(crate) fn put_credential_use(&mut self, id: &str, at_ms: u64) {
-        self.put(Table::CredentialUses, id.as_bytes(), &CredentialUseRecord { at_ms });
+    pub(crate) fn put_credential_use(&mut self, id: &str, record: &CredentialUseRecord) {
+        self.put(Table::CredentialUses, id.as_bytes(), record);
     }
 }

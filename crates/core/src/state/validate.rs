@@ -3,7 +3,7 @@
 use super::changes::{ChangeRecord, ChangeSegment};
 use super::record_store::Table;
 use super::requests::IdempotencyRecord;
-use super::usage_and_notifications::USAGE_COVERAGE;
+use super::usage_and_notifications::{DEADLINES, USAGE_COVERAGE};
 use super::{MACHINE, MEMBERS, SEAL, alias_of, subject_of};
 use crate::access::document::DocumentRecord;
 use crate::access::issuers::IssuerRecord;
@@ -16,6 +16,7 @@ use crate::audit::model::AuditRecord;
 use crate::codec::{self, Encodable, is_counter};
 use crate::erasure::model::ErasureRecord;
 use crate::erasure::receipt::SignedErasureReceipt;
+use crate::events::announced::AnnouncedDeadlines;
 use crate::events::model::{DeliveryRecord, SubscriptionRecord};
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
@@ -42,6 +43,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
             .is_ok_and(|machine| is_counter(machine.next_audit) && is_counter(machine.next_event)),
         Table::Meta if key == MEMBERS => is::<MembersRecord>(value),
         Table::Meta if key == USAGE_COVERAGE => is::<UsageCoverage>(value),
+        Table::Meta if key == DEADLINES => is::<AnnouncedDeadlines>(value),
         Table::Keys => is_id && is::<KeyRecord>(value),
         Table::Versions => is::<VersionRecord>(value),
         Table::Aliases => alias_of(key).is_some() && is::<KeyId>(value),

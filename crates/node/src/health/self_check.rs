@@ -5,13 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::health::alarms::{AlarmKind, Alarms};
+use conclave_core::health::deadlines::{DeadlineKind, NodeDeadline};
 use conclave_core::ports::platform::Clock;
+use conclave_formats::values::warning_period::warning_start_ms;
 use conclave_raft::RaftNode;
+use conclave_service::health::deadlines::space::{SpaceForecast, SpaceReading};
+use conclave_storage::AuditJournals;
 use conclave_storage::limits::disk_headroom;
 use tokio::time::sleep;
 
 use crate::limits::{
-    CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, SELF_CHECK_INTERVAL,
+    DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, SELF_CHECK_INTERVAL,
     SLOW_COMMIT,
 };
 use crate::process::clock_and_entropy::SystemClock;
@@ -28,6 +32,10 @@ pub struct CertAndDiskMonitor<'a> {
     pub data_dir: &'a Path,
     /// The Raft node, which reports write latency and is notified when the disk is full.
     pub member: RaftNode,
+    /// The use records, whose remaining space is forecast.
+    pub uses: Arc<AuditJournals>,
+    /// Whether a sink gets a copy of the use records.
+    pub has_sink: bool,
 }
 
 /// The result of a check: a problem description and a suggested fix, or `None` if the check passed.
@@ -36,10 +44,11 @@ pub type SelfCheckFinding = Option<(String, String)>;
 impl CertAndDiskMonitor<'_> {
     /// Checks at intervals; runs until it is dropped.
     pub async fn keep_checking(&self) {
+        let mut forecast = SpaceForecast::default();
         loop {
             self.certificate();
             self.commits();
-            self.space().await;
+            self.space(&mut forecast).await;
             sleep(SELF_CHECK_INTERVAL).await;
         }
     }
@@ -47,6 +56,8 @@ impl CertAndDiskMonitor<'_> {
     /// Raises or clears the alarms for an expired or soon-to-expire certificate in the node's chain.
     pub fn certificate(&self) {
         let (expiries, now_s) = (self.tls.expiries(), SystemClock.wall_ms() / 1_000);
+        let kinds = [DeadlineKind::NodeCertificate, DeadlineKind::CaCertificate];
+        self.alarms.set_deadlines(&kinds, expiries.iter().map(deadline).collect());
         let kind_of =
             |expiry: &CertificateExpiry| match (certificate(expiry.ends_s, now_s), &expiry.link) {
                 // The node keeps working with an expired root, so it must stay ready.
@@ -79,9 +90,21 @@ impl CertAndDiskMonitor<'_> {
         }
     }
 
-    async fn space(&self) {
+    async fn space(&self, forecast: &mut SpaceForecast) {
         match self.free_and_size().await {
-            Ok((free, size)) => self.found(AlarmKind::DiskNearlyFull, nearly_full(free, size)),
+            Ok((free, size)) => {
+                self.found(AlarmKind::DiskNearlyFull, nearly_full(free, size));
+                let uses = self.uses.clone();
+                // A journal's lock is held during its writes, which may hang with the disk.
+                let Ok(audit_bytes) = tokio::task::spawn_blocking(move || uses.room_bytes()).await
+                else {
+                    return;
+                };
+                let disk_bytes = free.saturating_sub(disk_headroom(size));
+                forecast.add(SpaceReading { at_ms: SystemClock.wall_ms(), disk_bytes, audit_bytes });
+                let kinds = [DeadlineKind::DiskSpace, DeadlineKind::AuditSpace];
+                self.alarms.set_deadlines(&kinds, forecast.deadlines(self.has_sink));
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot read the data directory's free disk space")
             }
@@ -125,7 +148,20 @@ fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
     if now_s > ends_s {
         return Some(AlarmKind::CertificateExpired);
     }
-    (ends_s - now_s <= CERTIFICATE_WARNING.as_secs()).then_some(AlarmKind::CertificateExpires)
+    let is_near = warning_start_ms(None, ends_s.saturating_mul(1_000)) / 1_000 <= now_s;
+    DeadlineKind::NodeCertificate.rules().alarm.filter(|_| is_near)
+}
+
+/// Returns the calendar's entry for a certificate of the chain. Its warning period is a full month, however short its
+/// lifetime, because the node cannot serve or be reached without it.
+fn deadline(expiry: &CertificateExpiry) -> NodeDeadline {
+    let (kind, name) = match &expiry.link {
+        ChainLink::Own => (DeadlineKind::NodeCertificate, String::new()),
+        ChainLink::Intermediate(name) | ChainLink::Trusted(name) => {
+            (DeadlineKind::CaCertificate, name.clone())
+        }
+    };
+    NodeDeadline { name, ..NodeDeadline::new(kind, None, expiry.ends_s.saturating_mul(1_000)) }
 }
 
 fn slow(slowest: Duration) -> SelfCheckFinding {

@@ -107,11 +107,14 @@ fn certificate(der: &CertificateDer<'_>) -> CertificateIdentity {
     if let Err(why) = &name {
         tracing::debug!(%why, "a client certificate does not name a principal, operator or node");
     }
-    let key = X509Certificate::from_der(der).map(|(_, parsed)| sha256(parsed.public_key().raw));
+    let parsed = X509Certificate::from_der(der).ok().map(|(_, parsed)| parsed);
+    let key = parsed.as_ref().map(|it| sha256(it.public_key().raw));
+    let since_s = parsed.and_then(|it| u64::try_from(it.validity().not_before.timestamp()).ok());
     CertificateIdentity {
         name: name.ok(),
         sha256: sha256(der),
         key_sha256: key.unwrap_or_default(),
+        since_ms: since_s.unwrap_or(0).saturating_mul(1_000),
         over_ms: over_ms(der),
     }
 }

@@ -80,6 +80,8 @@ pub struct CertificateIdentity {
     pub sha256: [u8; 32],
     /// SHA-256 of the certificate's public key.
     pub key_sha256: [u8; 32],
+    /// The start of its validity, in milliseconds since the Unix epoch.
+    pub since_ms: u64,
     /// The expiry time in milliseconds since the Unix epoch, to be compared with the node's wall clock.
     pub over_ms: u64,
 }

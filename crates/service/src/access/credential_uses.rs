@@ -1,8 +1,8 @@
 //! The uses of credentials that this node has not reported to the cluster yet.
 
-use conclave_core::access::last_use::CredentialUse;
+use conclave_core::access::last_use::{CredentialUse, Validity};
 use conclave_core::audit::caller_credential::CredentialId;
-use conclave_core::ids::PrincipalId;
+use conclave_core::ids::{PrincipalId, TokenId};
 use conclave_core::limits::CREDENTIAL_USES_PER_ENTRY;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub(crate) struct CredentialUses {
     unreported: Mutex<Unreported>,
 }
 
-type Uses = BTreeMap<CredentialId, (PrincipalId, u64)>;
+type Uses = BTreeMap<(CredentialId, Option<Validity>), (PrincipalId, u64)>;
 
 /// Reports take from `due` until it is empty, so that busy credentials cannot keep others waiting.
 #[derive(Default)]
@@ -41,9 +41,15 @@ impl Default for CredentialUses {
 }
 
 impl CredentialUses {
-    /// Notes that a credential of `principal` has authenticated a call.
-    pub(crate) fn note(&self, id: &CredentialId, principal: PrincipalId, at_ms: u64) {
-        let fingerprint = fingerprint(id);
+    /// Notes that a credential of `principal` has authenticated a call, with its validity if it is a certificate.
+    pub(crate) fn note(
+        &self,
+        id: &CredentialId,
+        principal: PrincipalId,
+        at_ms: u64,
+        certificate: Option<Validity>,
+    ) {
+        let fingerprint = fingerprint(id) ^ certificate.map_or(0, |it| it.until_ms / 1_000);
         let (slot, mark) =
             (&self.noted[fingerprint as usize % SLOTS], fingerprint ^ (at_ms / 1_000));
         if slot.load(Ordering::Relaxed) == mark {
@@ -51,10 +57,17 @@ impl CredentialUses {
         }
         slot.store(mark, Ordering::Relaxed);
         let newer = &mut self.unreported.lock().newer;
-        if newer.len() < MAX_WAITING || newer.contains_key(id) {
-            let earlier_ms = newer.get(id).map_or(0, |(_, at_ms)| *at_ms);
-            newer.insert(id.clone(), (principal, at_ms.max(earlier_ms)));
+        let key = (id.clone(), certificate);
+        if newer.len() < MAX_WAITING || newer.contains_key(&key) {
+            let (_, used_ms) = newer.get(&key).copied().unwrap_or((principal, 0));
+            newer.insert(key, (principal, at_ms.max(used_ms)));
         }
+    }
+
+    /// Returns the last use of a token that this node has not reported yet.
+    pub(crate) fn token_used_at_ms(&self, token: TokenId) -> Option<u64> {
+        let (unreported, key) = (self.unreported.lock(), (CredentialId::Token(token), None));
+        unreported.newer.get(&key).or(unreported.due.get(&key)).map(|(_, at_ms)| *at_ms)
     }
 
     /// Removes as many uses as fit into one report.
@@ -64,10 +77,11 @@ impl CredentialUses {
             std::mem::swap(due, newer);
         }
         let taken = std::iter::from_fn(|| due.pop_first()).take(CREDENTIAL_USES_PER_ENTRY);
-        let used = |(id, (principal, at_ms)): (CredentialId, _)| CredentialUse {
+        let used = |((id, certificate), (principal, at_ms)): ((CredentialId, _), _)| CredentialUse {
             credential: id.to_string(),
             principal,
             at_ms,
+            certificate,
         };
         taken.map(used).collect()
     }
@@ -90,7 +104,8 @@ mod tests {
     use super::*;
 
     fn note(uses: &CredentialUses, number: usize, at_ms: u64) {
-        uses.note(&CredentialId::parse(&format!("jwt:a:{number:04}")), PrincipalId::NOBODY, at_ms);
+        let id = CredentialId::parse(&format!("jwt:a:{number:04}"));
+        uses.note(&id, PrincipalId::NOBODY, at_ms, None);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::access::login_contents::{LoginProof, OpenedLogin};
 use crate::config::ApiConfig;
+use crate::erasure::progress::PassTracker;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
 use crate::keys::usage_counters::UsageCounters;
@@ -52,6 +53,8 @@ pub struct NodeContext {
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
     /// Limits the concurrent checks of webhook destinations.
     pub webhook_checks: FairSlots<PrincipalId>,
+    /// The progress of this node's erasure pass.
+    pub(crate) erasure_pass: Arc<PassTracker>,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
@@ -68,6 +71,7 @@ impl NodeContext {
         let (view, metrics) = (ArcSwap::default(), Arc::default());
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
         Self {
+            erasure_pass: Arc::new(PassTracker::new(clock.clone())),
             config,
             clock,
             view,

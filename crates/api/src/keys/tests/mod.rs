@@ -1,5 +1,6 @@
 mod changes;
 mod deletion;
+mod erasure_progress;
 mod generation_queue;
 mod imports;
 mod listing;

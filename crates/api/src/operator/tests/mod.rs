@@ -1,5 +1,6 @@
 mod accept_time;
 mod backup;
+mod deadlines;
 mod diagnose;
 mod membership;
 mod seal;

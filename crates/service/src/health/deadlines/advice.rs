@@ -198,11 +198,13 @@ impl<'a> Advisor<'a> {
             return advice(format!("the access key {id} of {name}"), id, next);
         }
         let (id, expires_ms) = (token.id, token.expires_at_ms.unwrap_or(u64::MAX));
-        let last_ms = final_ms(token);
+        let (last_ms, lifetime_ms) = (final_ms(token), lifetime_ms(token));
+        let since_ms = expires_ms.saturating_sub(lifetime_ms);
+        let renews_ms = now_ms.max(warning_start_ms(Some(since_ms), expires_ms));
+        // A renewal helps only if it gives a whole lifetime, and does not lead straight into the last warning.
         let can_renew = now_ms < expires_ms
-            && expires_ms < last_ms
-            && now_ms.max(warning_start_ms(Some(expires_ms - lifetime_ms(token)), expires_ms))
-                < warning_start_ms(Some(token.created_at_ms), last_ms);
+            && renews_ms.saturating_add(lifetime_ms) <= last_ms
+            && renews_ms < warning_start_ms(Some(token.created_at_ms), last_ms);
         let next = if can_renew {
             let file = format!("{name}.token");
             let with = options([("ttl", ttl), ("token-file", file.clone()), ("token-out", file)]);

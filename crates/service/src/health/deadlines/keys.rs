@@ -73,7 +73,13 @@ fn unscheduled_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Optio
     if span_ms < DAY_MS && !key.is_near_version_limit() {
         return None;
     }
-    let every_ms = span_ms / u64::from(RECENT_VERSIONS);
+    let rotated_ms = key.rotated_at_ms.unwrap_or(now_ms);
+    let every_ms = rotated_ms.saturating_sub(oldest.created_at_ms) / u64::from(RECENT_VERSIONS);
+    // Once the next rotation is late, the rate falls with every day of waiting.
+    let (from_ms, every_ms) = match span_ms / u64::from(RECENT_VERSIONS + 1) {
+        slower_ms if slower_ms > every_ms => (now_ms, slower_ms),
+        _ => (rotated_ms, every_ms),
+    };
     // The schedule's own forecast is exact.
     if key.rotation.is_some_and(|rotation| every_ms >= rotation.every_ms / 10 * 9) {
         return None;
@@ -85,7 +91,7 @@ fn unscheduled_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Optio
     let date_of = |versions: u32| {
         // A full key that nobody rotates any more moves out of the warning period as its rate falls.
         let room = u64::from(limit.saturating_sub(versions)).max(1);
-        now_ms.saturating_add(every_ms.saturating_mul(room))
+        from_ms.saturating_add(every_ms.saturating_mul(room))
     };
     let trims = key.pending_trims().into_iter();
     let with_room = |at_ms, trim: PendingTrim| {

@@ -226,6 +226,11 @@ impl SegmentDirectory {
         AUDIT_SEGMENT_BYTES.min(share)
     }
 
+    /// Returns the total size from which segments may be deleted. Once they are, the total stays above it.
+    pub(super) fn deletes_from_bytes(&self) -> u64 {
+        self.config.keep_bytes.saturating_sub(self.segment_bytes() * (self.workers() + 1))
+    }
+
     fn workers(&self) -> u64 {
         self.config.workers.clone().count().max(1) as u64 + u64::from(self.config.records_copies)
     }

@@ -113,6 +113,14 @@ impl AuditJournals {
         open.into_iter().chain(self.directory.lengths()).collect()
     }
 
+    /// Returns how many more bytes the journals can take before their oldest records are deleted.
+    pub fn room_bytes(&self) -> u64 {
+        let lengths = self.lengths().into_iter().map(|(_, length)| match length {
+            ExpectedFileLength::AtLeast(bytes) | ExpectedFileLength::Exactly(bytes) => bytes,
+        });
+        self.directory.deletes_from_bytes().saturating_sub(lengths.sum())
+    }
+
     /// Handles a deleted or modified segment file. An active segment is restored from its open handle if possible.
     pub(crate) fn put_back(&self, name: &str) -> io::Result<()> {
         self.directory.has_changed(name)?;

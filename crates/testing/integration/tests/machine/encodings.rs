@@ -3,7 +3,7 @@
 use crate::machine::examples::*;
 use crate::machine::replay::{log_of, replay};
 use crate::machine::script::*;
-use conclave_core::access::last_use::{CredentialUse, CredentialUseRecord};
+use conclave_core::access::last_use::{CredentialUse, CredentialUseRecord, Validity};
 use conclave_core::access::roles::Role;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::model::AuditRecord;
@@ -138,12 +138,19 @@ fn patterns_request_ids_and_credential_uses_as_bytes() {
     hex(
         &mut table,
         "CredentialUse",
-        &bytes_of(&CredentialUse { credential, principal, at_ms: START_MS }),
+        &bytes_of(&CredentialUse { credential, principal, at_ms: START_MS, certificate: None }),
     );
     hex(
         &mut table,
         "CredentialUseRecord",
-        &codec::encode(&CredentialUseRecord { at_ms: START_MS }),
+        &codec::encode(&CredentialUseRecord { at_ms: START_MS, certificates: None }),
+    );
+    let validity = Validity { since_ms: START_MS - 1, until_ms: START_MS + 1 };
+    let certificates = Some([(validity, START_MS)].into());
+    hex(
+        &mut table,
+        "CredentialUseRecord of a certificate",
+        &codec::encode(&CredentialUseRecord { at_ms: START_MS, certificates }),
     );
     insta::assert_snapshot!("credentials", table);
 }

@@ -174,6 +174,7 @@ fn the_cluster_itself_does_only_what_is_due() {
             | Command::CountUses(_)
             | Command::NoteBackup(_)
             | Command::NoteDeliveries(_)
+            | Command::AnnounceDeadlines(_)
             | Command::TellAlarms(_) => {
                 assert_eq!(answer, Ok(Effect::Ticked { keys: 0, lapsed: 0 }));
             }

@@ -157,6 +157,7 @@ impl BenchmarkFixture {
             name: name.ok(),
             sha256: [7; 32],
             key_sha256: [7; 32],
+            since_ms: 0,
             over_ms: u64::MAX,
         };
         let certificate = Some(certificate);

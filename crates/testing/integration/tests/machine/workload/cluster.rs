@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::machine::erasure::attest;
-use crate::machine::examples::{backup_schedule, journal_end, member, standing_alarm};
+use crate::machine::examples::{backup_schedule, deadlines, journal_end, member, standing_alarm};
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::events::model::DeliveryRecord;
 use conclave_core::ids::MemberId;
@@ -118,6 +118,12 @@ impl Workload {
     pub(super) fn tell_alarms(&mut self) -> (Caller, Command) {
         let standing = self.maybe(50, |_| standing_alarm()).into_iter().collect();
         (Caller::Cluster, Command::TellAlarms(TellAlarms { standing }))
+    }
+
+    pub(super) fn announce_deadlines(&mut self) -> (Caller, Command) {
+        let mut deadlines = deadlines();
+        deadlines.iter_mut().for_each(|it| it.at_ms = self.now_ms());
+        (Caller::Cluster, Command::AnnounceDeadlines(AnnounceDeadlines { deadlines }))
     }
 
     pub(super) fn attest_erasure(&mut self) -> (Caller, Command) {
