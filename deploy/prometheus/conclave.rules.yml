@@ -3,15 +3,21 @@
 groups:
   - name: conclave
     rules:
-      # A pod that does not exist is no target, so it has no `up` series either.
+      # A pod that does not exist is no target, so it has no `up` series either. Its peers report it, and a cluster
+      # that has lost all pods is remembered for a day.
       - alert: ConclaveNodeDown
-        expr: up{job="conclave"} == 0 or absent(up{job="conclave"})
+        expr: |
+          up{job="conclave"} == 0
+          or (max by (cluster, node) (conclave_alarm{kind="node_unreachable"}) unless on (cluster) up{job="conclave"} == 0)
+          or (count by (cluster) (max_over_time(up{job="conclave"}[1d])) unless count by (cluster) (up{job="conclave"}))
+          or (absent(up{job="conclave"}) unless on () max_over_time(up{job="conclave"}[1d]))
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: >-
             {{ if $labels.instance }}{{ $labels.instance }} of cluster {{ $labels.cluster }} is
-            unreachable{{ else }}Prometheus finds no Conclave node{{ end }}
+            unreachable{{ else if $labels.node }}Node {{ $labels.node }} of cluster {{ $labels.cluster }} is
+            unreachable{{ else }}Prometheus finds no Conclave node{{ with $labels.cluster }} of cluster {{ . }}{{ end }}{{ end }}
           runbook: docs/operations/monitoring.md#alerts
 
       # The other reasons not to be ready have alerts of their own.

@@ -195,6 +195,9 @@ pub const PRINCIPALS_SCANNED: usize = 10_000;
 pub const PRINCIPALS_PER_SCAN_PAGE: usize = 100;
 /// Maximum entitlements that one command accepts: approvers must be able to review them all.
 pub const ENTITLEMENTS_PER_COMMAND: usize = 100;
+/// The newest acceptances of one approver's credentials that an instance or key keeps even after they have ended, for the
+/// votes that were cast with them.
+pub const ACCEPTANCES_PER_APPROVER: usize = 64;
 /// How long a finished approval request is kept for later review.
 pub const APPROVAL_KEPT_MS: u64 = 30 * 24 * 3_600 * 1_000;
 /// Maximum approval requests that one tick expires or deletes.

@@ -195,6 +195,11 @@ check-restore-from-volume() {
     kubectl -n kms exec conclave-1 -- conclave operator snapshot copy /var/lib/conclave/data/ledger --out - >newest-ledger
     kubectl -n kms delete statefulset conclave --cascade=foreground
     kubectl -n kms delete pvc data-conclave-{1,2}
+    # The volume also has the files from before the first restore, between which the Job would refuse to choose.
+    local folder newest
+    folder=/tmp/pods/$(kubectl -n kms get pvc backups-conclave-1 -o 'jsonpath={.metadata.uid}')/scheduled
+    newest=$(find "$folder" -name '*.backup' -printf '%T@ %f\n' | sort -n | tail -1 | cut -d' ' -f2)
+    find "$folder" -name '*.backup' ! -name "${newest%-node-*}-node-*" -delete
     upgrade -f restore.yaml
     kubectl -n kms attach -i job/conclave-restore -c ledger <newest-ledger
     kubectl -n kms wait job/conclave-restore --for condition=complete --timeout 50s

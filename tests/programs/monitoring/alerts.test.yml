@@ -126,6 +126,33 @@ tests:
       - alertname: ConclaveNodeDown
         eval_time: 9m
         exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations:
+              summary: "Prometheus finds no Conclave node of cluster c"
+              runbook: docs/operations/monitoring.md#alerts
+
+  - name: only its peers know of a pod that is missing
+    interval: 1m
+    input_series:
+      - series: up{job="conclave", cluster="c", instance="one"}
+        values: 1x9
+      - series: conclave_alarm{cluster="c", instance="one", kind="node_unreachable", node="5"}
+        values: 1x9
+    alert_rule_test:
+      - alertname: ConclaveNodeDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c, node: 5}
+            exp_annotations:
+              summary: "Node 5 of cluster c is unreachable"
+              runbook: docs/operations/monitoring.md#alerts
+
+  - name: Prometheus has never found a node
+    interval: 1m
+    alert_rule_test:
+      - alertname: ConclaveNodeDown
+        eval_time: 4m
+        exp_alerts:
           - exp_labels: {severity: critical, job: conclave}
             exp_annotations:
               summary: "Prometheus finds no Conclave node"

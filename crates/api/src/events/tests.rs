@@ -473,7 +473,9 @@ async fn a_deadline_is_announced_to_its_owner_once_a_week_by_whichever_node_deli
     let token = admin.token("app", 90 * DAY_S).await.unwrap();
     admin.showing(&token.secret).alarms().await;
     let services = cluster.nodes[0].services();
-    tokio::time::timeout(Duration::from_secs(12), services.keep_reporting_uses()).await.unwrap_err();
+    tokio::time::timeout(Duration::from_secs(12), services.keep_reporting_uses())
+        .await
+        .unwrap_err();
     let recipients_after = async |days: u64| {
         cluster.clock.advance_ms(days * DAY_S * 1_000);
         run_for(&cluster, 25).await;

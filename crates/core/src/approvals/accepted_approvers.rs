@@ -18,6 +18,7 @@ use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::{Authenticated, Resource};
 use crate::feature_levels;
 use crate::ids::PrincipalId;
+use crate::limits::ACCEPTANCES_PER_APPROVER;
 use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
 use crate::state::State;
@@ -169,8 +170,24 @@ pub(crate) fn accept(step: &mut ApplyContext, id: Uuid, entitlements: &[Entitlem
     for entitlement in entitlements {
         let mut accepted = step.read().accepted(id, entitlement.principal);
         accepted.0.insert(entitlement.index);
+        if step.machine.feature_level() >= feature_levels::BOUNDED_ACCEPTANCES {
+            forget_oldest(&step.read(), entitlement.principal, &mut accepted.0);
+        }
         step.state.put_accepted(id, entitlement.principal, &accepted);
     }
+}
+
+/// Removes the oldest acceptances beyond the limit, except those of entitlements that the principal still holds.
+fn forget_oldest(state: &State<'_>, principal: PrincipalId, indexes: &mut BTreeSet<u64>) {
+    let Some(&newest_old) = indexes.iter().rev().nth(ACCEPTANCES_PER_APPROVER) else { return };
+    let Some(who) = state.principal(principal) else { return };
+    let bindings = bindings_with_groups(state, &Subject::Principal(principal));
+    let tokens = state.tokens(None, usize::MAX);
+    let held = (bindings.iter().flat_map(|it| of_binding(&who, it)))
+        .chain(tokens.iter().filter(|it| it.principal == principal).flat_map(of_token))
+        .chain(who.credentials().flat_map(|it| of_credential(state, &who, &it)));
+    let held: BTreeSet<u64> = held.map(|it| it.index).collect();
+    indexes.retain(|index| *index > newest_old || held.contains(index));
 }
 
 /// When approvers grant a first role to a principal that is newer than their policy, accepts that principal with the

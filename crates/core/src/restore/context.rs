@@ -72,7 +72,7 @@ impl<'a> RestoreContext<'a> {
             fates,
             disables_keys,
             audit_records: machine.next_audit,
-            knows_rotations: is_current && !disables_keys,
+            knows_rotations: is_current && !disables_keys && !ledgers.is_saved(),
             bound_rings: BTreeSet::new(),
             closed_instances: closed.map(|instance| instance.id).collect(),
             administrators: BTreeSet::new(),

@@ -15,8 +15,7 @@ use conclave_storage::limits::disk_headroom;
 use tokio::time::sleep;
 
 use crate::limits::{
-    DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, SELF_CHECK_INTERVAL,
-    SLOW_COMMIT,
+    DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, SELF_CHECK_INTERVAL, SLOW_COMMIT,
 };
 use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
@@ -101,7 +100,11 @@ impl CertAndDiskMonitor<'_> {
                     return;
                 };
                 let disk_bytes = free.saturating_sub(disk_headroom(size));
-                forecast.add(SpaceReading { at_ms: SystemClock.wall_ms(), disk_bytes, audit_bytes });
+                forecast.add(SpaceReading {
+                    at_ms: SystemClock.wall_ms(),
+                    disk_bytes,
+                    audit_bytes,
+                });
                 let kinds = [DeadlineKind::DiskSpace, DeadlineKind::AuditSpace];
                 self.alarms.set_deadlines(&kinds, forecast.deadlines(self.has_sink));
             }

@@ -27,10 +27,10 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
-use conclave_formats::values::warning_period::warning_start_ms;
 use cert_resolver::NodeCertResolver;
 pub use client_tls::ClientTls;
 use conclave_config::{Config, ConfigErrors};
+use conclave_formats::values::warning_period::warning_start_ms;
 use expiry::CertificateExpiry;
 use verifiers::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
 

@@ -17,7 +17,7 @@ pub(crate) fn write_ledger(path: &Path, out: File) -> OfflineResult {
     let OpenedBackup { header, snapshot, .. } = OpenedBackup::open(path)?;
     let failed = |error| unusable(&"the ledger's file", &error);
     let (mut out, mut meta) = (BufWriter::new(out), MemoryRecords::default());
-    let mut text = LedgerWriter::heading(header.cluster);
+    let mut text = LedgerWriter::saved_heading(header.cluster);
     for item in snapshot {
         let item = item.map_err(|error| damaged(&path.display(), &error))?;
         let SnapshotItem::Record { table, key, value } = item else { continue };

@@ -98,8 +98,11 @@ async fn build(
     apply_increments(&files, &mut backup.points, name).await?;
     // Check again after replay: a forged snapshot could use its appended log entries to install the real seal.
     backup.check_seal(name, &files.read())?;
-    let (read, notes) = read_ledgers(ledgers, backup.header.cluster)?;
+    let (read, mut notes) = read_ledgers(ledgers, backup.header.cluster)?;
     let unknown = unknown(&backup.header, &read, ledgers.is_empty(), accepted_s)?;
+    if unknown == LedgerGapPolicy::Unchanged {
+        notes.extend(outdated(&backup.header, &read));
+    }
     let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
     mark_ready(disk)?;
@@ -161,6 +164,20 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<Stri
         }
     }
     Ok((ledgers, notes))
+}
+
+/// Returns a warning if the ledgers are known to end before the old cluster did.
+fn outdated(header: &BackupHeader, ledgers: &LedgerSet) -> Option<String> {
+    let cause = match (ledgers.reach(header.at_ms), ledgers.is_saved()) {
+        (false, _) => "the ledger ends before the backup",
+        (true, true) => "the ledger was saved while the old cluster was running",
+        (true, false) => return None,
+    };
+    Some(format!(
+        "{cause}, so keys that were disabled and credentials that were revoked after {} work again; if an \
+         old node's `ledger` file survives, restore again with it",
+        time(header.at_ms.max(ledgers.until_ms()))
+    ))
 }
 
 /// Decides how to treat keys for the period that no revocation log covers. With no log, the operator must opt in.

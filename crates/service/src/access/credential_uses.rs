@@ -77,11 +77,8 @@ impl CredentialUses {
             std::mem::swap(due, newer);
         }
         let taken = std::iter::from_fn(|| due.pop_first()).take(CREDENTIAL_USES_PER_ENTRY);
-        let used = |((id, certificate), (principal, at_ms)): ((CredentialId, _), _)| CredentialUse {
-            credential: id.to_string(),
-            principal,
-            at_ms,
-            certificate,
+        let used = |((id, certificate), (principal, at_ms)): ((CredentialId, _), _)| {
+            CredentialUse { credential: id.to_string(), principal, at_ms, certificate }
         };
         taken.map(used).collect()
     }

@@ -13,8 +13,8 @@ use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
-use conclave_core::access::last_use::Validity;
 use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
+use conclave_core::access::last_use::Validity;
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::caller_credential::{CallerCredential, CredentialId};
 use conclave_core::audit::client_request::ClientRequestId;
@@ -258,7 +258,8 @@ impl CallContext {
     pub(super) fn note_use(&self, id: &CredentialId, principal: PrincipalId, at_ms: u64) {
         let is_certificate = matches!(self.claim(), Ok(PresentedCredential::Principal(_)));
         let certificate = self.peer.certificate.as_ref().filter(|_| is_certificate);
-        let validity = certificate.map(|it| Validity { since_ms: it.since_ms, until_ms: it.over_ms });
+        let validity =
+            certificate.map(|it| Validity { since_ms: it.since_ms, until_ms: it.over_ms });
         self.quota.credential_uses.note(id, principal, at_ms, validity);
     }
 

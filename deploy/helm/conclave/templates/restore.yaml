@@ -75,6 +75,12 @@ spec:
             claimName: {{ $claim }}
         - name: received
           emptyDir: {}
+        {{- $backups := printf "backups-%s-%d" $name ($restore.pod | default 1 | int) }}
+        {{- if and (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $backups) (not (contains (quote $backups) (toJson $restore.volumes))) }}
+        # The pod will need both volumes, so the new one must be created in the zone of this one.
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ $backups }}, readOnly: true}
+        {{- end }}
         {{- range $restore.volumes }}
         - {{ merge (dict "name" (printf "from-%s" .name)) . | toJson }}
         {{- end }}

@@ -1,12 +1,13 @@
 //! `conclave operator snapshot copy`. It copies only backups and ledgers, so that it cannot print a node's private keys.
 
 use std::io::{self, Read};
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use super::newest::backup_at;
 use super::save::backup_output;
 use crate::error::CliError;
-use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::OverwritePolicy;
 use crate::io::value_formats::counted;
 use crate::offline::{OfflineRunner, OfflineTask};
@@ -27,7 +28,7 @@ pub struct CopyArgs {
 }
 
 pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
-    let path = backup_at(args.file)?;
+    let path = backup_at(args.file, offline).await?;
     let out = backup_output(&args.out)?;
     let target = out.handle()?;
     let mut input = conclave_formats::text::open(&path)
@@ -43,6 +44,11 @@ pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
     };
     if let Some((temporary, _)) = out.paths().filter(|_| kind == BACKUP) {
         offline(OfflineTask::Verify { file: temporary.to_owned() }).await?;
+    } else if out.paths().is_some_and(|(temporary, _)| !ends_a_line(temporary, bytes)) {
+        // This is no error, because a node that has crashed leaves such a ledger.
+        output::warn(
+            "the ledger ends in the middle of a line; if the transfer was cut off, copy it again",
+        );
     }
     let file = out.finish(OverwritePolicy::Replace)?.display().to_string();
     let text = format!("copied the {kind} to {file} ({})", counted(bytes, "byte"));
@@ -50,6 +56,12 @@ pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
 }
 
 const BACKUP: &str = "backup";
+
+fn ends_a_line(file: &Path, length: u64) -> bool {
+    let mut last = [0];
+    let read = std::fs::File::open(file).and_then(|it| it.read_exact_at(&mut last, length - 1));
+    read.is_ok() && last == *b"\n"
+}
 
 /// Returns the kind of file and its length. Writes nothing, and returns `None`, if it has neither kind.
 fn copy(

@@ -82,14 +82,19 @@ pub(super) async fn run(
         SnapshotSubcommand::Copy(args) => return copy::run(args, offline).await,
         SnapshotSubcommand::Schedule(args) => return schedule::run(args, globals).await,
         SnapshotSubcommand::Inspect(BackupFileArg { file }) => {
-            OfflineTask::Inspect { file: backup_at(file)? }
+            OfflineTask::Inspect { file: backup_at(file, offline).await? }
         }
         SnapshotSubcommand::Verify(BackupFileArg { file }) => {
-            OfflineTask::Verify { file: backup_at(file)? }
+            OfflineTask::Verify { file: backup_at(file, offline).await? }
         }
         SnapshotSubcommand::Restore { file, data_dir, ledgers, accept_ledger_as_of } => {
             let accepted_s = accept_ledger_as_of.map(|time| time.seconds);
-            OfflineTask::Restore { file: backup_at(file)?, data_dir, ledgers, accepted_s }
+            OfflineTask::Restore {
+                file: backup_at(file, offline).await?,
+                data_dir,
+                ledgers,
+                accepted_s,
+            }
         }
     };
     let (json, text) = offline(work).await?;

@@ -1,64 +1,58 @@
 //! Finds the newest file in a directory of scheduled backups.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::error::CliError;
 use crate::io::output;
+use crate::offline::{OfflineRunner, OfflineTask};
 use conclave_client::{Error, Reason};
 
-/// Returns `path` or, if that is a directory, its newest scheduled backup.
-pub(super) fn backup_at(path: PathBuf) -> Result<PathBuf, CliError> {
+/// Returns `path` or, if that is a directory, the scheduled backup in it with the newest state.
+pub(super) async fn backup_at(path: PathBuf, offline: OfflineRunner) -> Result<PathBuf, CliError> {
     if !path.is_dir() {
         return Ok(path);
     }
     let entries = path.read_dir().map_err(|error| CliError::file(&path, "read", &error))?;
     let names: Vec<String> =
         entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    let name = newest(&names).map_err(|problem| {
-        let problem = format!("{} is a directory with {problem}", path.display());
-        Error::new(Reason::LocalFile, problem, "name a backup file")
-    })?;
-    let file = path.join(name);
-    output::note(&format!("the newest backup is {}", file.display()));
-    Ok(file)
+    // A name has the time at which the file was started. It then grows for as long as its node runs.
+    let mut newest_of_cluster = BTreeMap::new();
+    for (cluster, name) in last_of_each_node(&names) {
+        let file = path.join(name);
+        let (inspected, _) = offline(OfflineTask::Inspect { file: file.clone() }).await?;
+        let found = (inspected["backup"]["log_index"].as_u64(), file);
+        let newest = newest_of_cluster.entry(cluster).or_insert_with(|| found.clone());
+        *newest = found.max(newest.clone());
+    }
+    let mut files: Vec<PathBuf> = newest_of_cluster.into_values().map(|(_, file)| file).collect();
+    let (problem, next) = match &files[..] {
+        [file] => {
+            output::note(&format!("the newest backup is {}", file.display()));
+            return Ok(files.remove(0));
+        }
+        [] => ("no scheduled backup", "name a backup file".to_owned()),
+        // A restore makes a new cluster, whose log indexes and times may be lower than those of the old one.
+        all => {
+            let all: Vec<_> = all.iter().map(|file| file.display().to_string()).collect();
+            let next = format!("name a backup file; the newest of each are {}", all.join(", "));
+            ("the backups of several clusters, or from before and after a restore", next)
+        }
+    };
+    let problem = format!("{} is a directory with {problem}", path.display());
+    Err(Error::new(Reason::LocalFile, problem, next).into())
 }
 
-fn newest(names: &[String]) -> Result<&str, &'static str> {
-    let backups = names.iter().filter_map(|name| Some((cluster_and_time(name)?, name.as_str())));
-    let clusters: BTreeSet<_> = backups.clone().map(|((cluster, _), _)| cluster).collect();
-    match backups.max() {
-        None => Err("no scheduled backup"),
-        Some(_) if clusters.len() > 1 => Err("the backups of several clusters"),
-        Some((_, name)) => Ok(name),
+/// Returns each node's last file, with the part of its name that identifies the cluster. The names have the form
+/// `CLUSTER-CLUSTER_ID-node-N-TIME.backup`, and the times sort chronologically.
+fn last_of_each_node(names: &[String]) -> Vec<(&str, &str)> {
+    let mut last = BTreeMap::new();
+    for name in names {
+        let parts = name.strip_suffix(".backup").map(|it| it.rsplitn(4, '-').collect::<Vec<_>>());
+        if let Some([_, node, "node", cluster]) = parts.as_deref() {
+            let latest = last.entry((*cluster, *node)).or_insert(name.as_str());
+            *latest = name.as_str().max(latest);
+        }
     }
-}
-
-/// Takes apart the name `CLUSTER-CLUSTER_ID-node-N-TIME.backup`. The times sort chronologically.
-fn cluster_and_time(name: &str) -> Option<(&str, &str)> {
-    match name.strip_suffix(".backup")?.rsplitn(5, '-').collect::<Vec<_>>()[..] {
-        [time, _, "node", _, cluster] => Some((cluster, time)),
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_newest_backup_has_the_latest_time_whatever_its_node_and_cluster_id() {
-        let latest = "eu-kms-00000000-node-1-20270102T000000Z.backup";
-        let mut names = [
-            "eu-kms-ffffffff-node-3-20270101T000000Z.backup",
-            latest,
-            "eu-kms-00000000-node-1-20270103T000000Z.backup.new",
-            "saved.backup",
-        ]
-        .map(str::to_owned);
-        assert_eq!(newest(&names), Ok(latest));
-        assert_eq!(newest(&names[2..]), Err("no scheduled backup"));
-        names[0] = names[0].replace("eu-", "us-");
-        assert_eq!(newest(&names), Err("the backups of several clusters"));
-    }
+    last.into_iter().map(|((cluster, _), name)| (cluster, name)).collect()
 }

@@ -95,6 +95,11 @@ pub(super) fn heading(cluster: Uuid) -> String {
     with_checksum(&format!("conclave-ledger-v3 {cluster}"))
 }
 
+/// The first line of a ledger that was saved with a backup.
+pub(super) fn saved_heading(cluster: Uuid) -> String {
+    with_checksum(&format!("conclave-ledger-v3 {cluster} saved"))
+}
+
 /// The first line of format 2, which release d65ea7e5 wrote. The other lines have the same syntax.
 pub(super) fn format_2_heading(cluster: Uuid) -> String {
     with_checksum(&format!("conclave-ledger-v2 {cluster}"))

@@ -57,9 +57,11 @@ impl LedgerSet {
         let mut lines = (1..).zip(lines.map(|line| str::from_utf8(line).unwrap_or_default()));
         let heading = lines.next().map_or("", |(_, line)| line);
         let is_format_2 = heading == line::format_2_heading(cluster);
-        let used = if is_format_2 || heading == line::heading(cluster) {
+        let is_saved = heading == line::saved_heading(cluster);
+        let used = if is_format_2 || is_saved || heading == line::heading(cluster) {
             let (ledger, used) = Ledger::read(lines, is_format_2)?;
-            let order = |ledger: &Ledger| (ledger.position.index, ledger.position.at_ms);
+            let ledger = Ledger { is_saved, ..ledger };
+            let order = |it: &Ledger| (it.position.index, it.position.at_ms, !it.is_saved);
             if self.newest.as_ref().is_none_or(|newest| order(newest) < order(&ledger)) {
                 self.newest = Some(ledger);
             }
@@ -115,6 +117,11 @@ impl LedgerSet {
         self.until_ms() > 0 && self.until_ms().saturating_add(LAG_MS) >= state_ms
     }
 
+    /// Whether the newest ledger was saved with a backup. The cluster was still running then, so it lacks the last changes.
+    pub fn is_saved(&self) -> bool {
+        self.newest.as_ref().is_some_and(|ledger| ledger.is_saved)
+    }
+
     /// A ledger describes a whole state, so the newest one supersedes the others.
     pub(super) fn newest(&self) -> Option<&Ledger> {
         self.newest.as_ref()
@@ -130,6 +137,7 @@ impl LedgerSet {
 pub(super) struct Ledger {
     pub(super) position: LedgerPosition,
     pub(super) is_format_2: bool,
+    is_saved: bool,
     /// The facts, kept encoded because that needs a fraction of the memory.
     facts: Facts,
     /// In format 2, the number of audit records when each key last changed, if that was after the file's first batch.
@@ -171,7 +179,7 @@ impl Ledger {
             }
         }
         let (position, used) = end.ok_or(LedgerError::Incomplete)?;
-        Ok((Self { position, is_format_2, facts, keys_written }, used))
+        Ok((Self { position, is_format_2, is_saved: false, facts, keys_written }, used))
     }
 
     pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {

@@ -45,7 +45,7 @@ impl LedgerWriter {
         cluster: Uuid,
         mut write: impl FnMut(&str) -> Result<(), E>,
     ) -> Result<Self, E> {
-        write(&Self::heading(cluster))?;
+        write(&(line::heading(cluster) + "\n"))?;
         for table in Table::ALL {
             if ledger_fact::of_table(table).is_none() {
                 continue;
@@ -65,9 +65,10 @@ impl LedgerWriter {
         Ok(writer)
     }
 
-    /// Returns the first line of a new ledger. The lines of all records follow in any order, and then a [mark](Self::mark).
-    pub fn heading(cluster: Uuid) -> String {
-        line::heading(cluster) + "\n"
+    /// Returns the first line of a ledger that is saved with a backup. The lines of all records follow in any order, and then
+    /// a [mark](Self::mark).
+    pub fn saved_heading(cluster: Uuid) -> String {
+        line::saved_heading(cluster) + "\n"
     }
 
     /// Appends the line that a new ledger has for a record, if it has one.

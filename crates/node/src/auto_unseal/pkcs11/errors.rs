@@ -22,7 +22,7 @@ pub(super) fn failed(error: Error) -> DeviceError {
         ),
         Error::Pkcs11(RvError::MechanismInvalid | RvError::MechanismParamInvalid, _) => (
             "the token does not support the mechanism for this key",
-            "use an AES key if the token has AES-GCM, or else an RSA key pair for RSA-OAEP",
+            "use an AES key if the token has AES-GCM, or else an RSA key pair for RSA-OAEP under another label",
         ),
         Error::Pkcs11(RvError::KeyFunctionNotPermitted, _) => (
             "the key may not be used for encryption or decryption",

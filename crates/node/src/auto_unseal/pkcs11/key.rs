@@ -166,7 +166,7 @@ impl<'a> TokenKey<'a> {
         match ciphertext.starts_with(&[0; NONCE_BYTES]) {
             true => Err(DeviceError::new(
                 "the token refuses a random AES-GCM nonce, but returns none of its own",
-                "use an RSA key pair on this token",
+                "use an RSA key pair on this token, under another label",
             )),
             false => Ok(ciphertext),
         }

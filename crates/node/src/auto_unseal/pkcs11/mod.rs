@@ -91,7 +91,9 @@ fn use_token(
     request: &HelperRequest,
 ) -> Result<DeviceOutput, HelperResponse> {
     let (slot, token) = find_token(library, token_label)?;
-    let session = library.open_ro_session(slot).map_err(failed)?;
+    // Some versions of the AWS CloudHSM module refuse a read-only session.
+    let session = library.open_ro_session(slot).or_else(|_| library.open_rw_session(slot));
+    let session = session.map_err(failed)?;
     let token_now = || library.get_token_info(slot).ok();
     pin.log_in(&session, &token, request.rejected_pin, token_now)?;
     let key = TokenKey::find(&session, key_label, request)?;

@@ -14,8 +14,11 @@ use conclave_core::approvals::roster::{ApproverRoster, has_unsatisfiable_policy}
 use conclave_core::feature_levels;
 use conclave_core::ids::ApprovalId;
 use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::limits::ACCEPTANCES_PER_APPROVER;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, Refusal};
+use conclave_core::state::record_store::Table;
+use std::ops::Bound::Unbounded;
 
 fn unaccepted(script: &ScriptedCluster, scope: Scope) -> Vec<Entitlement> {
     ApproverRoster::read(&script.machine.state(), script.now_ms).unaccepted(scope)
@@ -93,6 +96,28 @@ fn a_new_role_membership_or_token_counts_only_after_acceptance() {
         assert_eq!(script.by_token(who, token).send(approve(id)), agreed(id));
         assert_eq!(script.state_of("orders"), Some(KeyState::PendingDeletion));
     }
+}
+
+#[test]
+fn acceptances_of_deleted_tokens_do_not_accumulate_but_a_held_one_stays() {
+    let mut script = current_company();
+    script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDelete)).unwrap();
+    script.admin().send(create_token("mary", "lasting", 300 * DAY)).unwrap();
+    accept(&mut script, home_scope());
+    let bytes = |script: &ScriptedCluster| {
+        let all = script.machine.state().0.range(Table::Accepted, Unbounded, Unbounded, usize::MAX);
+        all.iter().map(|(_, value)| value.len()).sum::<usize>()
+    };
+    let mut sizes = Vec::new();
+    for number in 0..3 * ACCEPTANCES_PER_APPROVER {
+        script.admin().send(create_token("mary", &format!("brief-{number}"), HOUR)).unwrap();
+        accept(&mut script, home_scope());
+        script.now_ms += 3 * HOUR;
+        script.cluster().send(Command::Tick(Tick)).unwrap();
+        sizes.push(bytes(&script));
+    }
+    assert_eq!(sizes[2 * ACCEPTANCES_PER_APPROVER + 8], *sizes.last().unwrap(), "{sizes:?}");
+    assert_eq!(unaccepted(&script, home_scope()), []);
 }
 
 #[test]

@@ -137,8 +137,7 @@ async fn the_last_administrator_is_announced_before_and_after_the_expiry() {
     carol.bind("Administrator", "chris").await.unwrap();
     let (_, chris) = token_for(&carol, "chris", 60).await;
     assert_eq!(olga.days("last_administrator").await, []);
-    let request =
-        v1::PrincipalRequest { request_id: request_id(), principal: "carol".into() };
+    let request = v1::PrincipalRequest { request_id: request_id(), principal: "carol".into() };
     chris.disable_principal(request).await.unwrap();
     assert_eq!(olga.days("last_administrator").await, [(0, false)]);
     cluster.clock.advance_ms(40_000);

@@ -16,8 +16,7 @@ async fn cluster() -> (Arc<FakeCluster>, TestCaller) {
     let (cluster, first, _) = FakeCluster::current(2).await;
     let carol = first.colleague("carol", "Administrator").await;
     first.bind("Manager", "carol").await.unwrap();
-    let request =
-        v1::PrincipalRequest { request_id: request_id(), principal: "admin".into() };
+    let request = v1::PrincipalRequest { request_id: request_id(), principal: "admin".into() };
     carol.disable_principal(request).await.unwrap();
     (cluster, carol)
 }
