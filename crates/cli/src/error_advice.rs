@@ -28,8 +28,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 62] = [
-    ("ListDeadlines", "conclave operator upcoming"),
+const CLI_EQUIVALENTS: [(&str, &str); 61] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),

@@ -10,6 +10,9 @@ use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 
 use super::authority::{self, ClusterCa};
 use super::{CertFiles, internal, write_pair};
+use crate::error::CliError;
+use crate::io::output::note;
+use crate::io::output_file::make_private_dir;
 use crate::io::value_formats::counted;
 
 /// The holder of a certificate to be issued.
@@ -35,6 +38,16 @@ pub enum CertificateSubject {
 /// `INVALID_ARGUMENT` for an invalid name or host, for a CA that is unusable or would expire first, or if one of the
 /// files exists; `LOCAL_FILE` if a file cannot be read or written.
 pub fn issue(dir: &Path, subject: &CertificateSubject, days: u32) -> Result<CertFiles, Error> {
+    issue_or_renew(dir, subject, days, false)
+}
+
+/// Like [`issue`]. With `renews`, existing files of that name are moved to `dir/old` once the new certificate is ready.
+pub(super) fn issue_or_renew(
+    dir: &Path,
+    subject: &CertificateSubject,
+    days: u32,
+    renews: bool,
+) -> Result<CertFiles, Error> {
     let authority = ClusterCa::read(dir)?;
     check_end(&authority, days)?;
     let (stem, name) = subject.names(&authority.cluster)?;
@@ -51,7 +64,30 @@ pub fn issue(dir: &Path, subject: &CertificateSubject, days: u32) -> Result<Cert
     }
     let key = authority::new_key()?;
     let cert = params.signed_by(&key, &authority.issuer).map_err(|error| internal(&error))?;
+    if renews {
+        move_aside(dir, &stem).map_err(|failure| failure.error().clone())?;
+    }
     write_pair(dir, &stem, &cert.pem(), &authority::pem_of(&key))
+}
+
+/// Moves a pair to `dir/old`, under a name that is free there. The certificate is needed to revoke it.
+fn move_aside(dir: &Path, stem: &str) -> Result<(), CliError> {
+    let (old, extensions) = (dir.join("old"), ["pem", "key"]);
+    let names =
+        std::iter::once(stem.to_owned()).chain((2..u32::MAX).map(|it| format!("{stem}.{it}")));
+    let is_free =
+        |name: &String| extensions.iter().all(|it| !old.join(format!("{name}.{it}")).exists());
+    let name = { names }.find(is_free).unwrap_or_default();
+    for extension in extensions {
+        let (from, to) =
+            (dir.join(format!("{stem}.{extension}")), old.join(format!("{name}.{extension}")));
+        if from.exists() {
+            make_private_dir(&old)?;
+            std::fs::rename(&from, &to).map_err(|error| CliError::file(&from, "moved", &error))?;
+            note(&format!("moved {} to {}", from.display(), to.display()));
+        }
+    }
+    Ok(())
 }
 
 impl CertificateSubject {

@@ -59,6 +59,9 @@ pub struct IssueArgs {
     /// Validity of the certificate in days
     #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
+    /// Move the existing certificate and key to DIR/old, instead of refusing to overwrite them
+    #[arg(long)]
+    renew: bool,
 }
 
 #[derive(Debug, Args)]
@@ -98,7 +101,8 @@ pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
         }
         PkiSubcommand::Issue(args) => {
             let subject = subject(args.subject, args.hosts)?;
-            let files = issue(&args.dir, &subject, args.days).map_err(CliError::of_local_work)?;
+            let issued = issue::issue_or_renew(&args.dir, &subject, args.days, args.renew);
+            let files = issued.map_err(CliError::of_local_work)?;
             let ends_s = certificate::read(&files.cert)?.ends_s;
             let ends = Timestamp { seconds: ends_s, nanos: 0 };
             let json = json!({

@@ -77,6 +77,20 @@ fn operators_and_principals_are_clients_only() {
 }
 
 #[test]
+fn a_renewal_keeps_every_earlier_pair_and_a_refused_one_moves_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path().join("pki");
+    init(&dir, "demo").unwrap();
+    let renew = |days| issue::issue_or_renew(&dir, &node(1), days, true);
+    let read = |name: &str| {
+        ["pem", "key"].map(|it| std::fs::read(dir.join(format!("{name}.{it}"))).unwrap())
+    };
+    let pairs = [(); 3].map(|()| renew(1).map(|_| read("node-1")).unwrap());
+    assert!(renew(100_000).is_err());
+    assert_eq!(["old/node-1", "old/node-1.2", "node-1"].map(read), pairs);
+}
+
+#[test]
 fn files_are_private_and_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path().join("pki");

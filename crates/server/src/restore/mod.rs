@@ -194,7 +194,9 @@ fn unknown(
         None if has_no_ledger => {
             let message =
                 format!("without a revocation ledger, revocations after {until} are unknown");
-            let next = format!("pass an old node's `ledger` file with --ledger FILE, or {accept}");
+            let next = format!(
+                "pass an old node's `ledger` file, or else the one that was saved with the backup, with --ledger FILE, or {accept}"
+            );
             Err(Error::new(Reason::InvalidArgument, message, next))
         }
         None => Ok(LedgerGapPolicy::Unchanged),

@@ -205,19 +205,25 @@ impl<'a> Advisor<'a> {
         let can_renew = now_ms < expires_ms
             && renews_ms.saturating_add(lifetime_ms) <= last_ms
             && renews_ms < warning_start_ms(Some(token.created_at_ms), last_ms);
+        let bound = |extension: &str| {
+            token.bound_certificate.map(|_| format!("{name}.{extension}")).unwrap_or_default()
+        };
         let next = if can_renew {
             let file = format!("{name}.token");
-            let with = options([("ttl", ttl), ("token-file", file.clone()), ("token-out", file)]);
+            let with = options([
+                ("ttl", ttl),
+                ("token-file", file.clone()),
+                ("token-out", file),
+                ("client-cert", bound("pem")),
+                ("client-key", bound("key")),
+            ]);
             format!("conclave token renew{with}")
         } else {
             let longest = token.max_expires_at_ms.map(|it| it.saturating_sub(token.created_at_ms));
             let with = options([
                 ("ttl", ttl),
                 ("max-ttl", longest.map(rounded).unwrap_or_default()),
-                (
-                    "bind-cert",
-                    token.bound_certificate.map(|_| format!("{name}.pem")).unwrap_or_default(),
-                ),
+                ("bind-cert", bound("pem")),
                 ("token-out", format!("{name}-new.token")),
             ]);
             let handover = self.handover(token);
@@ -239,8 +245,9 @@ impl<'a> Advisor<'a> {
                 uri.rsplit('/').next().map(str::to_owned)
             });
         let with = options([("principal", named.unwrap_or_else(|| name.clone()))]);
-        let next =
-            format!("conclave pki issue --dir pki{with}  # then give the files to the client");
+        let next = format!(
+            "conclave pki issue --dir pki{with} --renew  # then give the files to the client"
+        );
         advice(format!("the client certificate of {name}"), &name, next)
     }
 
@@ -310,6 +317,10 @@ impl<'a> Advisor<'a> {
                 more_versions
             }
             (DeadlineKind::UsageLimit, _) => format!("conclave key rotate {id}"),
+            (_, Some(key)) if key.expires_at_ms.is_some_and(|it| it <= self.point.now.at_ms) => {
+                "conclave key create  # a new key for new data; the expired one still decrypts"
+                    .to_owned()
+            }
             _ => format!("{policy} --expires never  # or a later date, or switch to a new key"),
         };
         advice(subject, id, next)
@@ -338,7 +349,7 @@ fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
                 "" => format!("a certificate that reads the metrics of node {id}"),
                 name => format!("the certificate {name:?}, which reads the metrics"),
             },
-            "conclave pki issue --dir pki --principal prometheus  # then give the files to Prometheus"
+            "conclave pki issue --dir pki --principal prometheus --renew  # then give the files to Prometheus"
                 .to_owned(),
         ),
         DeadlineKind::DiskSpace => (
@@ -357,7 +368,7 @@ fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
             let hosts = if detail.is_empty() { "HOST" } else { detail };
             let with = options([("node", id.to_string()), ("host", hosts.to_owned())]);
             let next = format!(
-                "conclave pki issue --dir pki{with}  # install the files on the node, then: conclave operator reload"
+                "conclave pki issue --dir pki{with} --renew  # install the files on the node, then: conclave operator reload"
             );
             (format!("the certificate of node {id}"), next)
         }

@@ -69,7 +69,7 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
     Some((text, NEXT))
 }
 
-const NEXT: &str = "see what it is, and the command that prevents it: `ListDeadlines`";
+const NEXT: &str = "see what it is, and the command that prevents it: conclave operator upcoming";
 
 fn of_shares(entries: &[&CalendarEntry]) -> (String, &'static str) {
     let index = |it: &&CalendarEntry| match it.deadline.subject {

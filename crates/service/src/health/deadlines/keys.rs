@@ -16,17 +16,30 @@ use conclave_formats::values::warning_period::warning_start_ms;
 const RATE_DAYS: [u64; 2] = [2, 32];
 /// The number of recent versions from which the rate of unscheduled rotations is measured.
 const RECENT_VERSIONS: u32 = 10;
+/// How long a key that expired while in use stays in the calendar.
+const EXPIRED_SHOWN_MS: u64 = 7 * DAY_MS;
 /// The usage records of a version are not read until it has reserved this fraction of its limit.
 const NEGLIGIBLE_DIVISOR: u64 = 100;
 
-/// Returns the entries for a key at cluster time `now_ms`. Only an enabled key protects new data, and so has any.
+/// Returns the entries for a key at cluster time `now_ms`.
 pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<CalendarEntry> {
-    let key = timers::as_of(stored, now_ms).filter(|key| key.state == KeyState::Enabled);
-    let Some(key) = key else { return Vec::new() };
+    let Some(key) = timers::as_of(stored, now_ms) else { return Vec::new() };
     let entry = |kind, since_ms, at_ms| {
         let warns_at_ms = warning_start_ms(Some(since_ms), at_ms);
         CalendarEntry::new(kind, DeadlineSubject::Key(key.id), at_ms, Some(warns_at_ms))
     };
+    if let Some(at_ms) = key.expires_at_ms.filter(|_| key.state == KeyState::Deactivated) {
+        // A key that was in use up to its expiry has left an application without a key.
+        let was_busy = |(used_ms, _): &(u64, u64)| used_ms.saturating_add(DAY_MS) >= at_ms;
+        let is_recent = now_ms < at_ms.saturating_add(EXPIRED_SHOWN_MS);
+        let is_shown = is_recent && daily_uses(state, &key, None, now_ms).iter().any(was_busy);
+        return Vec::from_iter(
+            is_shown.then(|| entry(DeadlineKind::KeyExpiry, key.created_at_ms, at_ms)),
+        );
+    }
+    if key.state != KeyState::Enabled {
+        return Vec::new();
+    }
     let mut found = Vec::new();
     let scheduled_ms = scheduled_stop_ms(&key, now_ms);
     let stops_ms = scheduled_ms.into_iter().chain(unscheduled_stop_ms(state, &key, now_ms)).min();
@@ -67,16 +80,21 @@ fn scheduled_stop_ms(key: &KeyRecord, now_ms: u64) -> Option<u64> {
 
 /// Forecasts when a key that is rotated on request or by its usage limit has no room left, from its recent versions.
 fn unscheduled_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<u64> {
-    let oldest = state.version(key.id, key.version_numbers().nth(RECENT_VERSIONS as usize)?)?;
+    let rotations = RECENT_VERSIONS.min(key.version_count().saturating_sub(1));
+    // A few rotations give no reliable rate, so they count only for a key with a low limit.
+    if rotations == 0 || rotations < RECENT_VERSIONS.min(key.version_limit() / 2) {
+        return None;
+    }
+    let oldest = state.version(key.id, key.version_numbers().nth(rotations as usize)?)?;
     let span_ms = now_ms.saturating_sub(oldest.created_at_ms);
     // A migration or a test creates many versions at once, which says nothing about the rate.
     if span_ms < DAY_MS && !key.is_near_version_limit() {
         return None;
     }
     let rotated_ms = key.rotated_at_ms.unwrap_or(now_ms);
-    let every_ms = rotated_ms.saturating_sub(oldest.created_at_ms) / u64::from(RECENT_VERSIONS);
+    let every_ms = rotated_ms.saturating_sub(oldest.created_at_ms) / u64::from(rotations);
     // Once the next rotation is late, the rate falls with every day of waiting.
-    let (from_ms, every_ms) = match span_ms / u64::from(RECENT_VERSIONS + 1) {
+    let (from_ms, every_ms) = match span_ms / u64::from(rotations + 1) {
         slower_ms if slower_ms > every_ms => (now_ms, slower_ms),
         _ => (rotated_ms, every_ms),
     };
@@ -110,17 +128,21 @@ fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64
     let left = u128::from(limit.uses.saturating_sub(reserved));
     let left_ms = RATE_DAYS.into_iter().filter_map(|period| {
         let from_day = (now_ms / DAY_MS + 1).saturating_sub(period);
-        let uses: u64 = days.iter().filter(|(day, _)| *day >= from_day).map(|(_, uses)| uses).sum();
+        let uses: u64 =
+            days.iter().filter(|(at_ms, _)| at_ms / DAY_MS >= from_day).map(|(_, uses)| uses).sum();
         let span_ms = now_ms.saturating_sub(version.created_at_ms.max(from_day * DAY_MS));
         u64::try_from((left * u128::from(span_ms)).checked_div(u128::from(uses))?).ok()
     });
-    let at_ms = now_ms.saturating_add(left_ms.min()?);
+    let at_ms = match left {
+        0 => days.last()?.0,
+        _ => now_ms.saturating_add(left_ms.min()?),
+    };
     let has_room = key.version_count() < key.version_limit();
     let rotates_first = has_room && timers::rotation_due_ms(key).is_some_and(|due| due < at_ms);
     (!rotates_first).then_some((version.created_at_ms, at_ms))
 }
 
-/// Returns the recent days on which a key, or one version of it, protected new data, each with the number of uses.
+/// Returns the last use and the number of uses for each recent day on which a key, or one version of it, protected new data.
 fn daily_uses(
     state: &State<'_>,
     key: &KeyRecord,
@@ -134,8 +156,8 @@ fn daily_uses(
         let counts = |it: &&PrincipalOperationCount| {
             it.operation.key_use().is_some_and(|spec| spec.counts_against_limit)
         };
-        let uses = record.uses.iter().filter(counts).map(|it| it.count);
-        (u64::from(record.day), uses.fold(0, u64::saturating_add))
+        let uses = record.uses.iter().filter(counts);
+        uses.fold((0, 0), |(at_ms, sum), it| (it.last_ms.max(at_ms), it.count.saturating_add(sum)))
     });
     days.filter(|(_, uses)| *uses > 0).collect()
 }

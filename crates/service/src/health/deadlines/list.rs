@@ -61,7 +61,7 @@ impl ClusterHealth {
                 principal: deadline.owner().map(|id| name_of(&state, id)).unwrap_or_default(),
                 warning: entry.is_warning(now),
                 warns_at: entry.warns_at_ms.map(timestamp),
-                estimated: deadline.kind.rules().is_estimate,
+                estimated: deadline.kind.rules().is_estimate && deadline.at_ms > entry.now_ms(now),
             }
         };
         Ok(v1::ListDeadlinesAnswer {

@@ -142,6 +142,8 @@ impl Site {
 
     fn issue_certificate(&mut self, line: &mut CommandLine) -> Result<(), String> {
         line.require("dir")?;
+        // The files of the old certificate are still in that directory.
+        line.require("renew")?;
         let days = line.take("days").map_or(Ok(365), |days| number(&days))?;
         if let Some(name) = line.take("principal") {
             self.install(&name, Credential::certificate(&self.cluster, &name, days));

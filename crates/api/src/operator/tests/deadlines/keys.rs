@@ -75,6 +75,13 @@ async fn rotations_on_request_are_forecast_from_their_rate_but_a_migration_is_no
         rotate(&carol, &daily).await;
     }
     assert_eq!(carol.days("version_limit").await, [(99, true)]);
+    let small = key(&carol, 0, None).await;
+    limit_versions(&carol, &small, 5).await;
+    for _ in 0..3 {
+        cluster.clock.advance_ms(DAY_MS);
+        rotate(&carol, &small).await;
+    }
+    assert_eq!(carol.days("version_limit").await[0], (79, true));
 }
 
 #[tokio::test(start_paused = true)]
@@ -121,6 +128,14 @@ async fn an_expiring_key_raises_the_alarm_only_while_it_protects_new_data() {
     pass_ms(&cluster, 0).await;
     assert_eq!(carol.days("key_expiry").await, [(99, true)]);
     assert!(carol.has_alarm("key_expires").await);
+    pass_ms(&cluster, 29 * DAY_MS + HOUR_MS).await;
+    carol.encrypt_bytes(&key, b"x").await.unwrap();
+    pass_ms(&cluster, 0).await;
+    pass_ms(&cluster, DAY_MS).await;
+    let [item] = &carol.upcoming("key_expiry").await[..] else { panic!() };
+    assert!(item.warning && item.next.starts_with("conclave key create"), "{item:?}");
+    pass_ms(&cluster, 7 * DAY_MS).await;
+    assert!(!carol.has_alarm("key_expires").await);
 }
 
 #[tokio::test(start_paused = true)]
