@@ -180,7 +180,7 @@ impl Services {
         self.0.ceremonies.request_device_check();
     }
 
-    /// Seals this node for good and erases its auto-unseal file, because it was removed from the cluster.
+    /// Permanently seals this node and erases its auto-unseal file, because it was removed from the cluster.
     pub fn erase_keys_after_removal<'a>(
         &'a self,
         hardware: &'a dyn UnsealHardware,

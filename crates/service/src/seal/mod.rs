@@ -140,7 +140,7 @@ impl CeremonyCoordinator {
         }
     }
 
-    /// Seals this node for good and wipes its shares, because it was removed from the cluster.
+    /// Permanently seals this node and wipes its shares, because it was removed from the cluster.
     pub(crate) fn seal_after_removal(&self) {
         self.key_use.seal.seal_after_removal();
         self.key_use.unwrapped.clear(self.ctx.view.load().index());

@@ -103,7 +103,7 @@ fn keys() -> Vec<Row> {
         row("CreateKey", "CreateKey", Cipher, &json!({"alias": "$NEW"})).on(Instance),
         row("ImportKey", "CreateKey", Cipher, &json!({"alias": "$NEW", "plain": "$MATERIAL"}))
             .on(Instance),
-        // Whoever supplies the material of a version can decrypt with it.
+        // A principal that supplies the material of a version can decrypt with it.
         row(
             "ImportKey",
             "RotateKey CreateKey",
