@@ -243,13 +243,12 @@ def run_out_of_versions(prometheus):
     prometheus.fires("it has room again")
 
 
-def lose_administrators(prometheus, *others):
-    """Leaves one Administrator, whose token lasts a minute. The alerts in `others` are already firing."""
+def leave_one_administrator():
+    """Leaves one Administrator, whose token lasts a minute."""
     conclave("principal", "create", "carol")
     conclave("role", "bind", "Administrator", "--principal", "carol")
     conclave("token", "create", "carol", "--ttl", "60s", "--token-out", f"{DEV}/carol.token")
-    conclave("--token-file", f"{DEV}/carol.token", "principal", "disable", "admin", "--yes")
-    prometheus.fires("the last Administrator's token expires", "ConclaveLockout", "ConclaveDeadline", *others)
+    conclave("--token-file", f"{DEV}/carol.token", "principal", "disable", "admin")
 
 
 def cause_troubles(prometheus, cleanup):
@@ -272,11 +271,11 @@ def cause_troubles(prometheus, cleanup):
     # A key gets its schedule only now: nodes without a majority, or with old data, would call its rotation overdue.
     seal_and_unseal(prometheus)
     run_out_of_versions(prometheus)
+    leave_one_administrator()
     issue_for_a_day(node)
     restart(node, newest, cleanup, **an_hour_ahead())
-    prometheus.fires("a wrong clock and a short certificate", "ConclaveClockDiffers", "ConclaveCertificateExpires")
-    restart(node, newest, cleanup)
-    lose_administrators(prometheus, "ConclaveCertificateExpires")
+    expiring = ("ConclaveCertificateExpires", "ConclaveLockout", "ConclaveDeadline")
+    prometheus.fires("a wrong clock, a short certificate and a short token", "ConclaveClockDiffers", *expiring)
 
 
 def check_rules(prometheus):
