@@ -1,5 +1,7 @@
 //! The limits: `table` states each with its constant and a probe, and `docs/reference/limits.md` is generated from it.
 
+#[path = "../../crates/key-file/src/limits.rs"]
+mod key_file;
 mod other_apis;
 mod probe;
 #[allow(dead_code, reason = "the tests do not link the server")]
@@ -43,6 +45,8 @@ const INTERNAL_SUFFIXES: &[&str] = &[
     "STREAM_CHUNK",
     "DATA_KEY_BYTES",
     "MAX_ESCAPED_ALIAS",
+    "MAX_ESCAPED_LABEL_KEY",
+    "LIST_PAGE_BYTES",
     "MAX_WRAPPED_DATA_KEY",
     "MAX_REPAIRED_BODY",
     "SUBSCRIPTIONS",

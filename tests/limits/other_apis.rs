@@ -22,7 +22,7 @@ pub const SECTION: Section = Section {
             Size(|node, n| node.http(&format!("/v1/transit/keys/{}", text(n)), &[], "{}")),
         ),
         size(
-            "Transit: data in one item",
+            "Transit: data to encrypt or sign in one item",
             MAX_SIGNED_MESSAGE,
             Size(|node, n| {
                 node.http(
@@ -47,6 +47,15 @@ pub const SECTION: Section = Section {
             "Transit: random bytes",
             transit::MAX_RANDOM_BYTES as usize,
             Size(|node, n| node.http(&format!("/v1/transit/random/{n}"), &[], "{}")),
+        ),
+        count(
+            "Transit: characters in a mount's settings, as JSON",
+            transit::MAX_MOUNT_SETTINGS,
+            Size(|node, n| {
+                let description = text(n - r#"{"description":""}"#.len());
+                let body = json!({"description": description}).to_string();
+                node.http("/v1/sys/mounts/transit/tune", &[], body)
+            }),
         ),
         count(
             "Transit: JSON values",
@@ -76,6 +85,13 @@ pub const SECTION: Section = Section {
             aws::MAX_NAME,
             Size(|node, n| {
                 node.aws("CreateAlias", json!({"AliasName": format!("alias/{}", text(n)), "TargetKeyId": node.must("Keys/CreateKey", json!({}))?["keyId"]}))
+            }),
+        ),
+        count(
+            "AWS: characters in a tag key",
+            aws::MAX_TAG_KEY,
+            Size(|node, n| {
+                node.aws("CreateKey", json!({"Tags": [{"TagKey": "é".repeat(n), "TagValue": ""}]}))
             }),
         ),
         count(

@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use serde_json::{Map, Value, json};
 
 use super::probe::Probe::{self, Burst, Count, Huge, In, NoRefusal, OutOfReach, Size};
-use super::{Limit, Section, server};
+use super::{Limit, Section, key_file, server};
 
 pub(super) const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
     Limit { what, value, is_bytes: false, probe }
@@ -46,6 +46,7 @@ const KEY_SET: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
+const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
 
 pub const SECTIONS: &[Section] = &[
@@ -86,6 +87,14 @@ pub const SECTIONS: &[Section] = &[
                         "Crypto/BatchEncrypt",
                         json!({"items": vec![json!({"key": "data"}); n]}),
                     )
+                }),
+            ),
+            count(
+                "Changes in one `CheckKeyChanges` call",
+                service::CHANGES_CHECKED,
+                Size(|node, n| {
+                    let changes = vec![json!({"setKeyPolicy": {"key": "data"}}); n];
+                    node.call("Keys/CheckKeyChanges", json!({"changes": changes}))
                 }),
             ),
             count(
@@ -147,6 +156,14 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
+                "Signature, public key or public-key ciphertext as text",
+                MAX_SAVED_PUBLIC_VALUE,
+                Size(|node, n| {
+                    let saved = BASE64.encode(("5a".repeat(64) + &" ".repeat(n - 128)).as_bytes());
+                    node.call("Crypto/Verify", json!({"key": "signer", "signature": saved}))
+                }),
+            ),
+            size(
                 "Random bytes",
                 MAX_RANDOM,
                 Size(|node, n| node.call("Crypto/Random", json!({"bytes": n}))),
@@ -175,6 +192,13 @@ pub const SECTIONS: &[Section] = &[
                     node.call("Keys/ImportKey", json!({"algorithm": "ed25519", "plain": bytes(n)}))
                 }),
             ),
+            count(
+                "PBKDF2 iterations of a key file",
+                key_file::MAX_PBKDF2_ITERATIONS,
+                KEY_FILE_TESTS,
+            ),
+            size("Memory for the scrypt of a key file", key_file::MAX_SCRYPT_BYTES, KEY_FILE_TESTS),
+            count("bcrypt rounds of an OpenSSH key", key_file::MAX_BCRYPT_ROUNDS, KEY_FILE_TESTS),
             count(
                 "Highest first version of an import",
                 state::MAX_FIRST_VERSION as usize,
@@ -273,13 +297,20 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
-                "Description",
+                "Description of a registered resource",
                 MAX_DESCRIPTION,
                 Size(|node, n| {
-                    node.call(
-                        "Keys/UpdateKey",
-                        json!({"key": "data", "description": "é".repeat(n)}),
-                    )
+                    let key = node.must("Keys/CreateKey", json!({}))?["keyId"].take();
+                    let body = json!({"key": key, "resource": "r", "description": "é".repeat(n)});
+                    node.call("Keys/RegisterResource", body)
+                }),
+            ),
+            count(
+                "Description of a key",
+                MAX_KEY_DESCRIPTION,
+                Size(|node, n| {
+                    let body = json!({"key": "data", "description": "é".repeat(n)});
+                    node.call("Keys/UpdateKey", body)
                 }),
             ),
             count(
@@ -290,9 +321,7 @@ pub const SECTIONS: &[Section] = &[
             count(
                 "Label value",
                 MAX_LABEL_VALUE,
-                Size(|node, n| {
-                    node.call("Keys/CreateKey", json!({"labels": {"a": "é".repeat(n)}}))
-                }),
+                Size(|it, n| it.call("Keys/CreateKey", json!({"labels": {"a": "é".repeat(n)}}))),
             ),
             size(
                 "Registered resource",
@@ -380,6 +409,15 @@ pub const SECTIONS: &[Section] = &[
                 MAX_LABELS,
                 Size(|node, n| {
                     node.call("Keys/CreateKey", json!({"labels": (0..n).map(|it| (format!("l{it}"), Value::from("a"))).collect::<Map<_, _>>()}))
+                }),
+            ),
+            count(
+                "Annotations per key or instance",
+                state::ANNOTATIONS,
+                Size(|node, n| {
+                    let all: Map<_, _> = (0..n).map(|it| (format!("a{it}"), "a".into())).collect();
+                    let options = json!({"extras": {"annotations": all}});
+                    node.call("Keys/CreateKey", json!({"options": options}))
                 }),
             ),
             count(

@@ -5,6 +5,8 @@ import hashlib
 import hmac
 import json
 import os
+import re
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -100,10 +102,11 @@ def test_public_key_encryption_agreement_encapsulation_and_data_key_pairs(kms):
 def wrapped(kms, key, material, scheme="RSAES_OAEP_SHA_256"):
     given = kms.get_parameters_for_import(KeyId=key, WrappingAlgorithm=scheme, WrappingKeySpec="RSA_4096")
     public, ephemeral = load_der_public_key(given["PublicKey"]), os.urandom(32)
+    bits = scheme.rpartition("_")[2]
     if scheme.startswith("RSAES"):
-        blob = public.encrypt(material, oaep())
+        blob = public.encrypt(material, oaep(bits))
     else:
-        blob = public.encrypt(ephemeral, oaep()) + keywrap.aes_key_wrap_with_padding(ephemeral, material)
+        blob = public.encrypt(ephemeral, oaep(bits)) + keywrap.aes_key_wrap_with_padding(ephemeral, material)
     lasting = {"ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
     return {"KeyId": key, "ImportToken": given["ImportToken"], "EncryptedKeyMaterial": blob} | lasting
 
@@ -111,12 +114,13 @@ def wrapped(kms, key, material, scheme="RSAES_OAEP_SHA_256"):
 @pytest.mark.generates_rsa_keys
 def test_imported_material_is_the_one_in_use(kms):
     key, secret = create(kms, "HMAC_224", "GENERATE_VERIFY_MAC", Origin="EXTERNAL"), os.urandom(32)
-    call, mac = wrapped(kms, key, secret), {"KeyId": key, "Message": MESSAGE, "MacAlgorithm": "HMAC_SHA_224"}
+    call = wrapped(kms, key, secret, "RSAES_OAEP_SHA_1")
+    mac = {"KeyId": key, "Message": MESSAGE, "MacAlgorithm": "HMAC_SHA_224"}
     other = create(kms, Origin="EXTERNAL")
     for change, expected in [
         ({"EncryptedKeyMaterial": bytes(512)}, "InvalidCiphertext"),
         ({"KeyId": other}, "InvalidImportToken"),
-        ({"ExpirationModel": "KEY_MATERIAL_EXPIRES", "ValidTo": 2**32}, "UnsupportedOperation"),
+        ({"ExpirationModel": "KEY_MATERIAL_EXPIRES", "ValidTo": 1}, "Validation"),
     ]:
         assert error(kms.import_key_material, **call | change) == expected
     assert error(kms.generate_mac, **mac) == "KMSInvalidState"
@@ -129,8 +133,13 @@ def test_imported_material_is_the_one_in_use(kms):
     call = wrapped(kms, other, secret)
     kms.import_key_material(**call)
     blob = kms.encrypt(KeyId=other, Plaintext=MESSAGE)["CiphertextBlob"]
-    assert error(kms.import_key_material, **call) == "UnsupportedOperation"
-    kms.import_key_material(**wrapped(kms, other, os.urandom(32)), ImportType="NEW_KEY_MATERIAL")
+    valid_to = datetime.now(UTC).replace(microsecond=0) + timedelta(days=30)
+    first = kms.import_key_material(**call | {"ExpirationModel": "KEY_MATERIAL_EXPIRES", "ValidTo": valid_to})
+    assert kms.describe_key(KeyId=other)["KeyMetadata"]["ValidTo"] == valid_to
+    call = wrapped(kms, other, os.urandom(32), "RSA_AES_KEY_WRAP_SHA_1")
+    assert error(kms.import_key_material, **call) == "IncorrectKeyMaterial"
+    kms.import_key_material(**call, ImportType="NEW_KEY_MATERIAL")
+    assert kms.decrypt(CiphertextBlob=blob)["KeyMaterialId"] == first["KeyMaterialId"]
     kms.rotate_key_on_demand(KeyId=other)
     assert len(kms.list_key_rotations(KeyId=other)["Rotations"]) == 1
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == MESSAGE
@@ -156,11 +165,20 @@ def test_aliases_and_tags_have_the_alphabet_of_aws(kms):
         listed = kms.get_paginator("list_aliases").paginate(PaginationConfig={"PageSize": size}).build_full_result()
         assert sorted(alias["AliasName"] for alias in listed["Aliases"]) == sorted(names)
     assert kms.describe_key(KeyId=names[1])["KeyMetadata"]["KeyId"] == keys[1]
-    for name in ("alias/c", "alias/d"):
-        kms.create_alias(AliasName=name, TargetKeyId=keys[2])
-    assert error(kms.create_alias, AliasName="alias/sixth", TargetKeyId=keys[2]) == "LimitExceeded"
     kms.untag_resource(KeyId=keys[1], TagKeys=[tags.pop(1)["TagKey"]])
     assert kms.list_resource_tags(KeyId=keys[1])["Tags"] == tags
+
+
+def test_the_largest_key_fits_into_a_request_and_a_51st_tag_is_not_retried(kms):
+    # boto3 escapes each of these characters with twelve bytes.
+    description = " \n" + "𠮷" * 8190
+    tags = [{"TagKey": f"{number:02}" + "𠮷" * 126, "TagValue": "𠮷" * 256} for number in range(50)]
+    key = create(kms, Description=description, Tags=tags)
+    assert kms.describe_key(KeyId=key)["KeyMetadata"]["Description"] == description
+    assert kms.list_resource_tags(KeyId=key)["Tags"] == tags
+    with pytest.raises(kms.exceptions.TagException) as refused:
+        kms.tag_resource(KeyId=key, Tags=[{"TagKey": "one more", "TagValue": ""}])
+    assert refused.value.response["ResponseMetadata"]["RetryAttempts"] == 0
 
 
 def test_what_would_not_be_enforced_is_refused(kms):
@@ -185,8 +203,26 @@ def test_what_would_not_be_enforced_is_refused(kms):
     assert error(kms.create_key, Policy=json.dumps(policy | {"Statement": []})) == "MalformedPolicyDocument"
     assert error(kms.create_key, Policy="my policy") == "MalformedPolicyDocument"
     assert error(kms.create_grant, KeyId=key, GranteePrincipal="app", Operations=["Decrypt"]) == "InvalidArn"
-    assert error(kms.encrypt, KeyId=key, Plaintext=MESSAGE, DryRun=True) == "UnsupportedOperation"
     assert len(kms.list_keys()["Keys"]) == 1
+
+
+def test_dry_runs_follow_the_model_and_are_no_use_of_a_key(site):
+    aws = Aws(site)
+    kms = aws.client()
+    key, model = create(kms, MultiRegion=True), kms.meta.service_model
+    inputs = {name: model.operation_model(name).input_shape for name in model.operation_names}
+    with_dry_run = {name for name, shape in inputs.items() if "DryRun" in shape.members}
+    source = (Path(__file__).parents[2] / "crates/protocols/aws-kms/src/dry_run.rs").read_text()
+    assert set(re.findall(r'^    "(\w+)",$', source, re.MULTILINE)) == with_dry_run
+
+    assert error(kms.encrypt, KeyId=key, Plaintext=MESSAGE, DryRun=True) == "DryRunOperation"
+    assert error(kms.decrypt, KeyId=key, DryRun=True, DryRunModifiers=["IGNORE_CIPHERTEXT"]) == "DryRunOperation"
+    unused = kms.get_key_last_usage(KeyId=key)
+    assert unused["KeyLastUsage"] == {} and unused["TrackingStartDate"] == unused["KeyCreationDate"]
+    # Had the dry runs counted, the day would have several operations, and none would be named.
+    kms.generate_data_key(KeyId=key, KeySpec="AES_256")
+    used = wait("the use is counted", lambda: kms.get_key_last_usage(KeyId=key)["KeyLastUsage"])
+    assert used["Operation"] == "GenerateDataKey" and used["Timestamp"] >= unused["KeyCreationDate"]
 
 
 def test_the_guide_lists_every_operation(kms):
@@ -231,6 +267,19 @@ def test_revocation_audit_and_quota_hold_on_every_node(site):
 
     kms.meta.events.register("response-received", note)
     wait("the quota is reached", is_throttled)
+
+
+def test_a_request_of_several_calls_is_one_request_on_every_node(site):
+    aws = Aws(site, 3)
+    keys = [create(aws.client()) for _ in site.nodes]
+    site.run("instance", "quota", ACCOUNT, "--calls-per-second", 1)
+    for node, key in zip(site.nodes, keys, strict=True):
+        kms = aws.client(url=f"https://{site.ip(node)}:7400")
+        metadata = kms.enable_key_rotation(KeyId=key)["ResponseMetadata"]
+        assert metadata["RetryAttempts"] == 0
+        [record] = site.json("audit", "list", "--request", metadata["RequestId"])["records"]
+        assert (record["action"], record["about"]["client_operation"]) == ("SetKeyPolicy", "aws-kms:EnableKeyRotation")
+    assert len(site.json("audit", "list", "--action", "aws-kms:EnableKeyRotation")["records"]) == 3
 
 
 def test_an_access_key_survives_a_new_wrapping_key_and_a_restart(site):

@@ -121,8 +121,8 @@ pub const EXPORT_LOCKS: u32 = 14;
 /// From this level on, a JWT subject can be a pattern, and several issuers can have the same URL.
 pub const SHARED_LOGINS: u32 = 14;
 
-/// From this level on, change records name the caller's credential and the request ID that its client saw, and the state
-/// records the last use of each credential.
+/// From this level on, change records name the caller's credential, and the request ID and the operation that its
+/// client saw, and the state records the last use of each credential.
 pub const CREDENTIALS_AUDITED: u32 = 14;
 
 /// From this level on, a key can have access documents: the grants and the key policy of AWS KMS.
@@ -142,3 +142,22 @@ pub const VERSION_LIMITS: u32 = 14;
 
 /// From this level on, a policy forgets the oldest acceptances of credentials that no longer exist.
 pub const BOUNDED_ACCEPTANCES: u32 = 14;
+
+/// From this level on, a key version can be a public key alone, and can receive its private key later.
+pub const PUBLIC_KEYS: u32 = 14;
+
+/// From this level on, a key can have as many aliases and labels, and as long a description, as in AWS KMS, and records
+/// the dates of its aliases.
+pub const AWS_METADATA: u32 = 14;
+
+/// From this level on, an instance can be renamed.
+pub const INSTANCE_RENAMES: u32 = 14;
+
+/// From this level on, a transit key can have Vault's rotation periods, and an imported one records that it was rotated.
+pub const TRANSIT_ROTATION: u32 = 14;
+
+/// From this level on, imported material can expire, and be imported again.
+pub const MATERIAL_EXPIRY: u32 = 14;
+
+/// From this level on, a rotation period can have up to 2,560 days.
+pub const LONG_ROTATION: u32 = 14;

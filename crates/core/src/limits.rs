@@ -47,9 +47,12 @@ pub const RINGS_PER_INSTANCE: u32 = 1_000;
 pub const KEYS_PER_BULK: usize = 256;
 /// Maximum duration in a deletion policy: ten years. A longer one indicates a wrong unit.
 pub const MAX_WINDOW_MS: u64 = 3_650 * 24 * 3_600 * 1_000;
-/// The shortest and the longest period of a rotation schedule: 1 and 730 days.
-pub const ROTATION_MS: std::ops::RangeInclusive<u64> =
-    24 * 3_600 * 1_000..=730 * 24 * 3_600 * 1_000;
+/// The shortest and the longest period of a rotation schedule: 1 and 2,560 days, which is the longest in AWS KMS.
+pub const LONG_ROTATION_MS: std::ops::RangeInclusive<u64> = DAY_MS..=2_560 * DAY_MS;
+/// The same below [`crate::feature_levels::LONG_ROTATION`]: 1 and 730 days.
+pub const ROTATION_MS: std::ops::RangeInclusive<u64> = DAY_MS..=730 * DAY_MS;
+/// The same for a transit key: one hour and 292 years, as in Vault.
+pub const TRANSIT_ROTATION_MS: std::ops::RangeInclusive<u64> = 3_600 * 1_000..=106_751 * DAY_MS;
 /// How far a majority of wall clocks may jump ahead before cluster time stops following them. Clock drift or a brief
 /// power loss cannot explain a larger jump.
 pub const TIME_STEP_MS: u64 = 3_600 * 1_000;
@@ -114,7 +117,11 @@ pub const LABELS_PER_KEY: usize = texts::MAX_LABELS;
 pub const LABEL_NAME_BYTES: usize = texts::MAX_LABEL_KEY;
 /// Maximum size of a label value, in bytes.
 pub const LABEL_VALUE_BYTES: usize = texts::MAX_LABEL_VALUE * BYTES_PER_CHARACTER;
+/// Maximum annotations of a key or an instance. Front ends keep a few settings in them.
+pub const ANNOTATIONS: usize = 20;
 /// Maximum size of a key's description, in bytes.
+pub const KEY_DESCRIPTION_BYTES: usize = texts::MAX_KEY_DESCRIPTION * BYTES_PER_CHARACTER;
+/// Maximum size of a registered resource's description, in bytes.
 pub const DESCRIPTION_BYTES: usize = texts::MAX_DESCRIPTION * BYTES_PER_CHARACTER;
 /// Maximum bytes in an alias, principal name or group name, which are table keys. Aliases are the longest.
 pub const NAME_BYTES: usize = texts::MAX_ALIAS;

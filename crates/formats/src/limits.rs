@@ -80,14 +80,17 @@ pub const MAX_SIGNED_MESSAGE: usize = 512 * 1024;
 /// Maximum size of a signature, a peer's public key or a public-key ciphertext. ML-DSA-87 signatures have 4627 bytes.
 pub const MAX_PUBLIC_VALUE: usize = 8 * 1024;
 
+/// Maximum size of such a value as text: the longest signature in hex with separators, in UTF-32, with text around it.
+pub const MAX_SAVED_PUBLIC_VALUE: usize = 128 * 1024;
+
 /// Maximum size of the context from which a key is derived.
 pub const MAX_DERIVATION_CONTEXT: usize = 1024;
 
 /// Maximum length of a key ring's name, as in IBM Key Protect.
 pub const MAX_RING_NAME: usize = 100;
 
-/// Maximum number of aliases per key. Keeps the key record small enough to read on every use.
-pub const MAX_ALIASES_PER_KEY: usize = 5;
+/// Maximum number of aliases per key, as in AWS KMS.
+pub const MAX_ALIASES_PER_KEY: usize = 50;
 
 /// Longest principal name, characters: fits an e-mail address in practice and one table column.
 pub const MAX_PRINCIPAL_NAME: usize = 64;
@@ -95,18 +98,24 @@ pub const MAX_PRINCIPAL_NAME: usize = 64;
 /// Longest cluster name, characters: one DNS label, since it is the authority of our SAN URIs.
 pub const MAX_CLUSTER_NAME: usize = 63;
 
-/// Maximum length of a description, in characters, as in IBM Key Protect.
+/// Maximum length of a key's description, in characters, as in AWS KMS.
+pub const MAX_KEY_DESCRIPTION: usize = 8_192;
+
+/// Maximum length of a registered resource's description, in characters, as in IBM Key Protect.
 pub const MAX_DESCRIPTION: usize = 240;
 
 /// Maximum length of an approval request's reason, in bytes of UTF-8: a few sentences and a ticket URL.
 /// Percent-encoding can triple it, and it must fit with a JWT into a node's limit on request headers.
 pub const MAX_APPROVAL_REASON: usize = 500;
 
-/// Maximum number of labels per key.
-pub const MAX_LABELS: usize = 20;
+/// Maximum number of labels per key, as for tags in AWS KMS.
+pub const MAX_LABELS: usize = 50;
 
 /// Longest label key, characters.
 pub const MAX_LABEL_KEY: usize = 63;
+
+/// Maximum length of the label key that stands for an AWS tag key, whose 128 characters may all have four bytes to escape.
+pub const MAX_ESCAPED_LABEL_KEY: usize = 1_541;
 
 /// Longest label value, characters.
 pub const MAX_LABEL_VALUE: usize = 256;

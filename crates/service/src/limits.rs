@@ -26,8 +26,15 @@ pub const LIST_SCANNED: usize = 5_000;
 pub const VERSIONS_IN_RESPONSE: u32 = 100;
 /// A verification without a version tries only this many of a key's newest versions. Bounds the cost of a wrong signature.
 pub const VERSIONS_SEARCHED: usize = 100;
+/// The most changes in one `CheckKeyChanges` call. Each copies the effects of the earlier ones, so the cost is quadratic.
+pub const CHANGES_CHECKED: usize = 100;
 /// A page of keys is cut short once its keys have this many registrations, because the response includes them.
 pub const LIST_REGISTRATIONS: u32 = 2_000;
+/// A page of keys or of approval requests is cut short once its texts have this many bytes, which keeps it below the size
+/// limit of gRPC clients.
+pub const LIST_PAGE_BYTES: usize = 1 << 20;
+/// Maximum bytes of key metadata that are read for one page. Bounds the work and the memory of one call.
+pub const LIST_BYTES_SCANNED: usize = 32 << 20;
 /// Maximum number of aliases that one search scans. Checking an alias costs a tenth of reading its key.
 pub const ALIASES_SEARCHED: usize = 60_000;
 

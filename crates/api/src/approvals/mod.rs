@@ -16,6 +16,7 @@ use conclave_proto::v1::approvals_server::Approvals;
 use conclave_proto::{rpc, v1};
 use conclave_service::approvals::render;
 use conclave_service::error::ApiError;
+use conclave_service::limits::LIST_PAGE_BYTES;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
@@ -44,7 +45,7 @@ impl ApprovalsService {
         let caller = who.caller().principal();
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let mut approvals = Vec::new();
+        let (mut approvals, mut bytes) = (Vec::new(), 0);
         loop {
             let page = state.approvals(after, limit);
             let Some(last) = page.last() else { break };
@@ -54,8 +55,10 @@ impl ApprovalsService {
                 if wanted.is_none_or(|wanted| wanted == now)
                     && is_visible_to(&state, &who, record, point.now.rights_ms())
                 {
-                    approvals.push(render::approval(&state, &point, record, caller));
-                    if approvals.len() == limit {
+                    let approval = render::approval(&state, &point, record, caller);
+                    bytes += prost::Message::encoded_len(&approval);
+                    approvals.push(approval);
+                    if approvals.len() == limit || bytes >= LIST_PAGE_BYTES {
                         let next_cursor = record.id.to_string();
                         return Ok(v1::ListApprovalsAnswer { approvals, next_cursor });
                     }

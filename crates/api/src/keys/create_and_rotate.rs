@@ -1,17 +1,18 @@
 //! RPCs that create keys and key versions, which need new key material.
 
 use super::import::ImportedMaterial;
-use super::{KeysService, parse_deletion_policy, parse_options};
+use super::{KeysService, metadata, parse_deletion_policy, parse_options};
 use crate::access::parse_document::NewDocument;
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
-use conclave_core::machine::command::{Command, CreateKey, RotateKey};
-use conclave_core::ports::platform::time_ordered_uuid;
+use conclave_core::keys::use_purpose::sha256;
+use conclave_core::machine::command::{Command, CreateKey, KeyPairPart, RotateKey};
+use conclave_core::ports::platform::key_uuid;
 use conclave_core::state::State;
-use conclave_formats::{Algorithm, Reason};
+use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
@@ -43,11 +44,11 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let alias = validate::alias(&request.alias)?;
         let algorithm = validate::algorithm(&request.algorithm)?;
-        validate::description(&request.description)?;
+        metadata::validate_description(call, &request.description)?;
         let labels = validate::labels("labels", request.labels)?;
         let policy = request.options.as_ref().and_then(|it| it.access_policy.as_ref());
         let policy = policy.map(NewDocument::policy).transpose()?;
-        let options = parse_options::key_options(request.options)?;
+        let mut options = parse_options::key_options(request.options)?;
         let ring = selector::ring_of_new_key(&request.ring)?;
         let expires_at_ms = validate::time("expires_at", request.expires_at)?;
         let rotate_every_ms = match request.rotate_every_s {
@@ -65,6 +66,13 @@ impl KeysService {
             Some(given) if request.algorithm.is_empty() => given.detected()?.unwrap_or(algorithm),
             _ => algorithm,
         };
+        // Only now is the length of wrapped material known.
+        if let Some(given) = given.as_ref().filter(|_| algorithm.spec().kind == KeyKind::Mac)
+            && let Some(transit) = options.as_mut().and_then(|it| it.transit.as_mut())
+            && transit.features.key_size == 0
+        {
+            transit.features.key_size = u32::try_from(given.secret.len()).unwrap_or_default();
+        }
         let transit = options.as_ref().and_then(|it| it.transit);
         transit.map(|it| parse_options::check_transit_key(it, algorithm)).transpose()?;
         let first = transit.map_or(1, |it| it.first_version);
@@ -80,22 +88,28 @@ impl KeysService {
             request.exportable || algorithm == Algorithm::Secret,
         );
         let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
-        let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
+        let key = KeyId(key_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
             .with_material(mutation, given.as_ref(), None, &|basis, material| {
                 // A key that is created on its first use must not remain if that use is refused.
                 if let Some(purpose) = &call.lookup_purpose {
                     basis.point.authorize_purpose(call, purpose, &basis.state, on)?;
                 }
+                metadata::check_description_level(basis.point, &request.description)?;
                 let in_home_ring = ring == RingSelector::Home
                     && basis.point.check_level(feature_levels::HOME_RINGS).is_ok();
                 let (instance, ring) = basis.ring(&ring)?;
-                let material = self.key_use.wrap(basis.point, key, first, &material(algorithm)?)?;
+                let features = transit.map(|it| it.features).filter(|_| given.is_none());
+                let material = material(algorithm)?.sized_for(&*self.entropy, features);
+                let material = self.key_use.wrap(basis.point, key, first, &material)?;
                 let mut options = options.clone();
                 if let Some(policy) = &policy {
                     let ring = Resource::Ring(instance, ring);
                     options.get_or_insert_default().access_policy =
                         Some(policy.resolve_for_new_key(call, basis, ring, key)?);
+                }
+                if given.as_ref().is_some_and(|it| it.is_public) {
+                    options.get_or_insert_default().public_only = Some(true);
                 }
                 if in_home_ring {
                     options.get_or_insert_default().in_home_ring = Some(true);
@@ -121,7 +135,7 @@ impl KeysService {
             .await
             .map_err(|error| {
                 taken(
-                    explain(error),
+                    self.explain_earlier_limit(explain(error)),
                     alias
                         .as_deref()
                         .filter(|_| options.iter().all(|it| it.more_aliases.is_empty())),
@@ -157,10 +171,29 @@ impl KeysService {
         let done = self
             .with_material(mutation, given.as_ref(), expected, &|basis, material| {
                 let key = basis.key(selector)?;
-                let version = new_version(basis, &key, expected)?;
-                let (key, algorithm) = (key.id, key.algorithm);
-                let material =
-                    self.key_use.wrap(basis.point, key, version, &material(algorithm)?)?;
+                let features = key.transit().features.filter(|_| given.is_none());
+                let material = material(key.algorithm)?.sized_for(&*self.entropy, features);
+                let (completed, part) = match &given {
+                    Some(given) if given.is_public => {
+                        (None, Some(KeyPairPart::Public(sha256(given.secret.expose()))))
+                    }
+                    Some(_) => {
+                        let completed = self.completed_version(basis, &key, expected, &material)?;
+                        let part = completed.as_ref().map(|_| KeyPairPart::Private);
+                        (completed, part)
+                    }
+                    None => (None, None),
+                };
+                let (version, material, is_renewal) = match completed {
+                    Some((version, material)) => (version, material, false),
+                    None => match self.renewed_version(basis, &key, expected, &material)? {
+                        Some(version) => (version, material, true),
+                        None => (new_version(basis, &key, expected)?, material, false),
+                    },
+                };
+                let terms = super::renewal::import_terms(basis, &key, is_renewal);
+                let key = key.id;
+                let material = self.key_use.wrap(basis.point, key, version, &material)?;
                 let imported = given.is_some().then_some(true);
                 let wrapped_import = given.as_ref().and_then(|it| it.wrapped_import(basis));
                 Ok(Command::RotateKey(RotateKey {
@@ -169,6 +202,8 @@ impl KeysService {
                     material,
                     imported,
                     wrapped_import,
+                    part,
+                    terms,
                 }))
             })
             .await?;

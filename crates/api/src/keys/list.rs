@@ -12,7 +12,7 @@ use conclave_core::state::State;
 use conclave_proto::v1::{self, KeyOrder};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
-use conclave_service::limits::LIST_SCANNED;
+use conclave_service::limits::{LIST_BYTES_SCANNED, LIST_SCANNED};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::visibility::Visibility;
@@ -87,6 +87,11 @@ impl KeysService {
             (running.contains(&Some(at_ms)) && seen.insert(id)).then_some(())?;
             held.permit(Action::ListKeys, Resource::of_key(&key)).ok()?;
             timers::as_of(&key, point.now.at_ms)
+        });
+        let mut bytes = 0;
+        let keys = keys.take_while(|key| {
+            bytes += key.metadata_bytes();
+            bytes <= LIST_BYTES_SCANNED
         });
         Ok(v1::ListUpcomingAnswer {
             keys: keys.take(limit).map(|key| self.shown(&state, &point, key)).collect(),

@@ -1,15 +1,19 @@
 //! The service `conclave.v1.Keys`.
 
+mod check_changes;
 mod create_and_rotate;
 mod erasure;
 mod home_ring;
 mod import;
+mod import_public_key;
 mod import_retry;
 mod list;
+mod metadata;
 mod new_material;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
 mod read;
+mod renewal;
 mod scan;
 mod state_and_metadata;
 mod usage;

@@ -9,7 +9,9 @@ use conclave_core::keys::timers;
 use conclave_core::state::{AliasEntry, State};
 use conclave_proto::v1::KeyOrder;
 use conclave_service::error::ApiError;
-use conclave_service::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
+use conclave_service::limits::{
+    ALIASES_SEARCHED, LIST_BYTES_SCANNED, LIST_PAGE_BYTES, LIST_REGISTRATIONS, LIST_SCANNED,
+};
 use conclave_service::request::validate;
 use uuid::Uuid;
 
@@ -79,8 +81,38 @@ impl KeyListFilter {
     }
 }
 
+/// What a page has cost so far, apart from its number of keys.
+#[derive(Default)]
+struct PageCost {
+    registrations: u32,
+    listed_bytes: usize,
+    scanned_bytes: usize,
+}
+
+impl PageCost {
+    fn is_at_limit(&self) -> bool {
+        self.registrations >= LIST_REGISTRATIONS
+            || self.listed_bytes >= LIST_PAGE_BYTES
+            || self.scanned_bytes >= LIST_BYTES_SCANNED
+    }
+
+    /// Reads a key and counts it. Returns it if `select` chooses it for the page.
+    fn read(&mut self, state: &State<'_>, id: KeyId, select: &Selection<'_>) -> Option<KeyRecord> {
+        let key = state.key(id)?;
+        let bytes = key.metadata_bytes();
+        self.scanned_bytes += bytes;
+        let key = select(&key)?;
+        self.listed_bytes += bytes;
+        self.registrations += key.registrations;
+        Some(key)
+    }
+}
+
+/// Returns a key as the page shows it, or `None` to leave it out.
+type Selection<'a> = dyn Fn(&KeyRecord) -> Option<KeyRecord> + 'a;
+
 /// Returns up to `limit` keys by age, and the cursor of the next page. The page may be short if many non-matching keys
-/// had to be scanned.
+/// had to be scanned, or if the keys are large.
 pub(super) fn by_id(
     state: &State<'_>,
     order: KeyOrder,
@@ -92,7 +124,7 @@ pub(super) fn by_id(
         KeyOrder::NewestFirst => listed.ids_below(state, after),
         _ => listed.ids(state, after),
     };
-    page(&ids, after, limit, &|id| listed.select(&state.key(id)?))
+    page(state, &ids, after, limit, &|key| listed.select(key))
 }
 
 /// Like [`by_id`], but in alias order, followed by the keys without an alias.
@@ -109,22 +141,23 @@ pub(super) fn by_alias(
             done => return Ok(done),
         },
     };
-    let unnamed = |id| listed.select(&state.key(id).filter(|key| key.aliases.is_empty())?);
+    let unnamed = |key: &KeyRecord| listed.select(Some(key).filter(|key| key.aliases.is_empty())?);
     let start = after.or(Some(KeyId(Uuid::nil())));
     let (rest, next) =
-        page(&|after| listed.ids(state, after), start, limit - found.len(), &unnamed);
+        page(state, &|after| listed.ids(state, after), start, limit - found.len(), &unnamed);
     found.extend(rest);
     Ok((found, next.map(|id| format!("{UNNAMED}{id}"))))
 }
 
 fn page(
+    state: &State<'_>,
     ids: &dyn Fn(Option<KeyId>) -> Vec<KeyId>,
     mut after: Option<KeyId>,
     limit: usize,
-    select: &dyn Fn(KeyId) -> Option<KeyRecord>,
+    select: &Selection<'_>,
 ) -> (Vec<KeyRecord>, Option<KeyId>) {
     let mut found = Vec::new();
-    let (mut scanned, mut registrations) = (0, 0);
+    let (mut scanned, mut cost) = (0, PageCost::default());
     while scanned < LIST_SCANNED {
         let ids = ids(after);
         if ids.is_empty() {
@@ -132,12 +165,12 @@ fn page(
         }
         for id in ids {
             // Return a cursor only if another key follows the full page.
-            if found.len() == limit || registrations >= LIST_REGISTRATIONS {
+            if found.len() == limit || cost.is_at_limit() {
                 return (found, after);
             }
             scanned += 1;
             after = Some(id);
-            found.extend(select(id).inspect(|key| registrations += key.registrations));
+            found.extend(cost.read(state, id, select));
         }
     }
     (found, after)
@@ -156,7 +189,7 @@ fn search(
         let here = state.key(KeyId(id)).filter(|key| key.instance == listed.instance);
         return (here.and_then(|key| listed.select(&key)).into_iter().collect(), None);
     }
-    let (mut found, mut read, mut registrations) = (Vec::new(), 0, 0);
+    let (mut found, mut read, mut cost) = (Vec::new(), 0, PageCost::default());
     let mut after = after.to_owned();
     for _ in 0..ALIASES_SEARCHED / ALIASES {
         let aliases = state.aliases(listed.instance, &after, ALIASES);
@@ -164,10 +197,7 @@ fn search(
         let mut last = None;
         for entry in aliases {
             if contains(entry.name(), text) {
-                if found.len() >= limit
-                    || read == LIST_SCANNED
-                    || registrations >= LIST_REGISTRATIONS
-                {
+                if found.len() >= limit || read == LIST_SCANNED || cost.is_at_limit() {
                     return (
                         found,
                         last.map_or(Some(after), |it: AliasEntry| Some(it.name().to_owned())),
@@ -175,13 +205,11 @@ fn search(
                 }
                 read += 1;
                 // A key with several matching aliases is listed once, under the first of them.
-                let is_first = |key: &KeyRecord| {
-                    let first = key.aliases.iter().filter(|it| contains(it, text)).min();
-                    first.is_some_and(|first| first == entry.name())
+                let select = |key: &KeyRecord| {
+                    let first = key.aliases.iter().filter(|it| contains(it, text)).min()?;
+                    (first == entry.name()).then(|| listed.select(key))?
                 };
-                let key = state.key(entry.key()).filter(is_first);
-                let key = key.and_then(|key| listed.select(&key));
-                found.extend(key.inspect(|key| registrations += key.registrations));
+                found.extend(cost.read(state, entry.key(), &select));
             }
             last = Some(entry);
         }

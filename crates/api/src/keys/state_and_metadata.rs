@@ -1,6 +1,6 @@
 //! RPCs that change a key's state or metadata and need no new key material.
 
-use super::{KeysService, parse_deletion_policy, parse_options};
+use super::{KeysService, metadata, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::limits::MAX_WINDOW_MS;
@@ -286,7 +286,8 @@ impl KeysService {
         let asked = call.asked::<rpc::UpdateKey>(&request)?;
         let key = validate::key(&request.key)?;
         let description = request.description;
-        validate::description(description.as_deref().unwrap_or_default())?;
+        let text = description.as_deref().unwrap_or_default();
+        metadata::validate_description(call, text)?;
         let set_labels = validate::labels("set_labels", request.set_labels)?;
         let remove_labels = validate::label_names("remove_labels", request.remove_labels)?;
         let ring = match request.ring.as_str() {
@@ -297,6 +298,7 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|basis, key| {
+                metadata::check_description_level(basis.point, text)?;
                 // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
                 let ring = ring.as_ref().map(|ring| basis.ring(ring)).transpose()?;
                 Ok(Command::UpdateKey(UpdateKey {
@@ -313,7 +315,7 @@ impl KeysService {
             (Some(ring), Some(Reason::NotFound)) if !error.metadata().contains_key("name") => {
                 error.naming(ring)
             }
-            _ => error,
+            _ => self.explain_earlier_limit(error),
         })
     }
 
@@ -360,7 +362,7 @@ impl KeysService {
             .await;
         done.map_err(|error| match error.reason() {
             Some(Reason::AlreadyExists) => error.naming(&alias),
-            _ => error,
+            _ => self.explain_earlier_limit(error),
         })
     }
 

@@ -29,8 +29,8 @@ async fn wrong_fields_of_key_requests() {
         ("alias", v1::CreateKeyRequest { alias: "a b".to_owned(), ..good() }),
         ("alias is a UUID", v1::CreateKeyRequest { alias: request_id(), ..good() }),
         ("algorithm", v1::CreateKeyRequest { algorithm: "rot13".to_owned(), ..good() }),
-        ("description", v1::CreateKeyRequest { description: "x".repeat(241), ..good() }),
-        ("labels", v1::CreateKeyRequest { labels: labels(21), ..good() }),
+        ("description", v1::CreateKeyRequest { description: "x".repeat(8_193), ..good() }),
+        ("labels", v1::CreateKeyRequest { labels: labels(51), ..good() }),
         ("ring", v1::CreateKeyRequest { ring: "Pay roll".to_owned(), ..good() }),
         (
             "expiry",
@@ -54,7 +54,7 @@ async fn wrong_fields_of_key_requests() {
     };
     let bad = [
         ("no key", v1::UpdateKeyRequest { key: String::new(), ..update() }),
-        ("set", v1::UpdateKeyRequest { set_labels: labels(21), ..update() }),
+        ("set", v1::UpdateKeyRequest { set_labels: labels(51), ..update() }),
         ("remove", v1::UpdateKeyRequest { remove_labels: vec!["ä".to_owned()], ..update() }),
         ("text", v1::UpdateKeyRequest { description: Some("\n".to_owned()), ..update() }),
         ("move", v1::UpdateKeyRequest { ring: "x".to_owned(), ..update() }),
@@ -80,14 +80,14 @@ async fn wrong_fields_of_key_requests() {
     alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     alias is a UUID | alias: an alias must not look like a UUID, which would be mistaken for a key ID
     algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret, aes-256-gcm, aes-128-gcm, chacha20-poly1305, aes-256-siv, ed25519, ecdsa-p256, ecdsa-p384, ecdsa-p521, ecdsa-secp256k1, rsa-2048, rsa-3072, rsa-4096, ml-dsa-44, ml-dsa-65, ml-dsa-87, hmac-sha256, hmac-sha384, hmac-sha512, hmac-sha224, rsa-oaep-2048, rsa-oaep-3072, rsa-oaep-4096, ecdh-p256, ecdh-p384, ecdh-p521, x25519, ml-kem-768, ml-kem-1024
-    description | description: a description must have at most 240 characters
-    labels | labels: a key can have at most 20 labels; remove one first
+    description | description: a key's description must have at most 8192 characters
+    labels | labels: a key can have at most 50 labels; remove one first
     ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     expiry | expires_at: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     rotation | rotate_every_s: the number of seconds is out of range
     key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     no key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
-    set | set_labels: a key can have at most 20 labels; remove one first
+    set | set_labels: a key can have at most 50 labels; remove one first
     remove | remove_labels: a label name must have 1 to 63 characters from A-Z a-z 0-9 . _ / -
     text | description: U+000A is an invisible or text-reordering character; remove it
     move | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID

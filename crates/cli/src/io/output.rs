@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_client::Error;
-use conclave_formats::names::is_hidden;
+pub(crate) use conclave_formats::names::escape_hidden_chars;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
@@ -141,19 +141,6 @@ pub(crate) fn warn(line: &str) {
 pub(crate) fn note_raw(text: &str) {
     // A closed stderr must not stop a command.
     io::stderr().lock().write_all(escape_hidden_chars_in_lines(text).as_bytes()).ok();
-}
-
-/// Replaces control, invisible and text-reordering characters with Unicode escapes for safe display. Nodes reject such
-/// characters, but a value may predate that check or come from another source.
-pub(crate) fn escape_hidden_chars(value: &str) -> String {
-    let mut text = String::with_capacity(value.len());
-    for c in value.chars() {
-        match is_hidden(c) {
-            true => text.extend(c.escape_unicode()),
-            false => text.push(c),
-        }
-    }
-    text
 }
 
 /// Like `escape_hidden_chars`, but preserves line breaks.

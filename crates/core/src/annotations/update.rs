@@ -1,11 +1,16 @@
 //! Writes annotations as part of a command.
 
 use super::{Annotation, AnnotationValues, Annotations};
-use crate::keys::check_texts;
+use crate::keys::metadata::MetadataLimits;
+use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 
-/// Returns `present` with `values` written by the caller, or `None` if that is empty. The limits are those of labels.
+/// Annotations are checked as labels are, with the same limits at every feature level.
+const LIMITS: MetadataLimits =
+    MetadataLimits { labels: limits::ANNOTATIONS, ..MetadataLimits::EARLIER };
+
+/// Returns `present` with `values` written by the caller, or `None` if that is empty.
 pub(crate) fn write(
     step: &ApplyContext,
     present: Option<&Annotations>,
@@ -21,7 +26,7 @@ pub(crate) fn write(
             Annotation { value, created_at_ms, created_by, updated_at_ms, updated_by },
         );
     }
-    check_texts(
+    LIMITS.check_texts(
         None,
         "",
         &all.iter().map(|(name, it)| (name.clone(), it.value.clone())).collect(),

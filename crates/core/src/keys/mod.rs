@@ -7,8 +7,11 @@ mod export_lock;
 pub mod history;
 pub mod lifecycle;
 pub mod lost_versions;
+pub mod material_expiry;
+pub mod metadata;
 pub mod model;
 pub mod operation;
+mod public_only;
 mod repeated_import;
 pub(crate) mod rotation;
 mod store;
@@ -28,16 +31,14 @@ pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::instances::check_open;
-use crate::limits;
 use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use crate::machine::outcome::{Effect, ObjectKind, Refusal};
 use crate::machine::rules::{CommandRules, RequiredCaller};
 use crate::mutants::Mutant;
 use conclave_formats::Reason;
 use history::EventKind;
 use lifecycle::{KeyAction, TransitionError, TransitionTarget};
 use model::KeyRecord;
-use std::collections::BTreeMap;
 use wrapped::WrappedMaterial;
 
 /// Runs a command on its key. `work` must finish all checks before it writes, and returns the key's next state. A
@@ -146,11 +147,15 @@ pub(crate) fn decide(
     now_ms: u64,
 ) -> Result<TransitionTarget, Refusal> {
     let at = key.situation(now_ms);
-    lifecycle::transition(&key.policy, at, action).map_err(|denied| match denied {
+    lifecycle::transition(&key.policy, at, action).or_else(|denied| match denied {
         TransitionError::State => {
-            Refusal::KeyState { state: key.state, action, allowed: key.allowed(now_ms) }
+            Err(Refusal::KeyState { state: key.state, action, allowed: key.allowed(now_ms) })
         }
-        TransitionError::Expired => Refusal::Expired,
+        // Expired material can be imported again, so it must not end the restore window of a deletion.
+        TransitionError::Expired if key.material_expires.is_some() => {
+            Ok(TransitionTarget::State(lifecycle::KeyState::Disabled))
+        }
+        TransitionError::Expired => Err(Refusal::Expired),
     })
 }
 
@@ -172,22 +177,6 @@ pub(crate) fn may_purge(key: &KeyRecord, now_ms: u64) -> Result<(), Refusal> {
     let destroyed_at_ms = key.deletion.as_ref().and_then(|deletion| deletion.destroyed_at_ms);
     let floor_ms = if Mutant::PurgeEarly.active() { 0 } else { key.policy.purge_floor_ms };
     not_before(KeyAction::Purge, destroyed_at_ms, floor_ms, now_ms)
-}
-
-/// Checks the sizes of alias, description and labels. Front ends validate them too; this check covers all of them.
-pub(crate) fn check_texts(
-    alias: Option<&str>,
-    description: &str,
-    labels: &BTreeMap<String, String>,
-) -> Result<(), Refusal> {
-    LimitKind::NameBytes.check(alias.map_or(0, str::len), limits::NAME_BYTES)?;
-    LimitKind::DescriptionBytes.check(description.len(), limits::DESCRIPTION_BYTES)?;
-    LimitKind::Labels.check(labels.len(), limits::LABELS_PER_KEY)?;
-    for (name, value) in labels {
-        LimitKind::LabelNameBytes.check(name.len(), limits::LABEL_NAME_BYTES)?;
-        LimitKind::LabelValueBytes.check(value.len(), limits::LABEL_VALUE_BYTES)?;
-    }
-    Ok(())
 }
 
 pub(crate) fn effect(key: &KeyRecord) -> Effect {

@@ -131,6 +131,23 @@ pub struct KeyRecord {
     /// The version limit. Read it with [`KeyRecord::version_limit`].
     #[n(37)]
     pub max_versions: Option<u32>,
+    /// The dates of the aliases that were added to an existing key from feature level 14 on.
+    #[n(40)]
+    pub alias_dates: Option<BTreeMap<String, AliasDates>>,
+    /// Set if the expiry is that of imported material; see [`super::material_expiry`].
+    #[n(41)]
+    pub material_expires: Option<bool>,
+}
+
+/// When an alias was created, and when it was given to its present key, in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AliasDates {
+    /// The creation of the alias, which may have been on another key.
+    #[n(0)]
+    pub created_at_ms: u64,
+    /// The last move of the alias, or else its creation.
+    #[n(1)]
+    pub updated_at_ms: u64,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -347,6 +364,9 @@ pub struct VersionRecord {
     /// How many encryptions nodes have reserved while the key had a usage limit.
     #[n(5)]
     pub reserved: Option<u64>,
+    /// Set if the material is a public key without its private key.
+    #[n(6)]
+    pub public_only: Option<bool>,
 }
 
 impl Encodable for VersionRecord {}

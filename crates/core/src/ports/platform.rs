@@ -37,3 +37,10 @@ pub fn time_ordered_uuid(clock: &dyn Clock, entropy: &dyn Entropy) -> Uuid {
     entropy.fill(&mut bytes);
     uuid::Builder::from_unix_timestamp_millis(clock.wall_ms(), &bytes).into_uuid()
 }
+
+/// Generates the UUID of a new key. It has the layout of [`time_ordered_uuid`], because keys are listed by age in the
+/// order of their ids, but the version 4: Terraform's AWS provider refuses key ids with a version above 5.
+pub fn key_uuid(clock: &dyn Clock, entropy: &dyn Entropy) -> Uuid {
+    let bytes = time_ordered_uuid(clock, entropy).into_bytes();
+    uuid::Builder::from_bytes(bytes).with_version(uuid::Version::Random).into_uuid()
+}

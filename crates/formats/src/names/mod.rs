@@ -8,8 +8,9 @@ use uuid::Uuid;
 pub mod escaped;
 
 use crate::limits::{
-    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS, MAX_LABEL_KEY,
-    MAX_LABEL_VALUE, MAX_LABELS, MAX_MAIL, MAX_PRINCIPAL_NAME, MAX_RESOURCE, MIN_ALIAS,
+    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS, MAX_ESCAPED_LABEL_KEY,
+    MAX_KEY_DESCRIPTION, MAX_LABEL_KEY, MAX_LABEL_VALUE, MAX_LABELS, MAX_MAIL, MAX_PRINCIPAL_NAME,
+    MAX_RESOURCE, MIN_ALIAS,
 };
 
 /// The annotation of an instance in which a transit encryption creates no key. A restore keeps it if it is `true`.
@@ -47,7 +48,10 @@ pub enum NameError {
     /// A resource that is empty or too long.
     #[error("a resource name must have 1 to {MAX_RESOURCE} bytes")]
     Resource,
-    /// A description that is too long.
+    /// A key's description that is too long.
+    #[error("a key's description must have at most {MAX_KEY_DESCRIPTION} characters")]
+    KeyDescription,
+    /// A registered resource's description that is too long.
     #[error("a description must have at most {MAX_DESCRIPTION} characters")]
     Description,
     /// Too many labels.
@@ -146,7 +150,15 @@ pub fn resource(name: &str) -> Result<(), NameError> {
     check_no_hidden_chars(name)
 }
 
-/// Checks a description.
+/// Checks a key's description: first its length, then its characters.
+pub fn key_description(text: &str) -> Result<(), NameError> {
+    if text.chars().count() > MAX_KEY_DESCRIPTION {
+        return Err(NameError::KeyDescription);
+    }
+    check_no_hidden_chars(text)
+}
+
+/// Checks the description of a registered resource.
 pub fn description(text: &str) -> Result<(), NameError> {
     if text.chars().count() > MAX_DESCRIPTION {
         return Err(NameError::Description);
@@ -168,13 +180,33 @@ pub fn labels<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Resul
 /// Checks one label.
 pub fn label(key: &str, value: &str) -> Result<(), NameError> {
     let allowed = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'/' | b'-');
-    if !(1..=MAX_LABEL_KEY).contains(&key.len()) || !key.bytes().all(allowed) {
+    let longest =
+        if key.starts_with(escaped::PREFIX) { MAX_ESCAPED_LABEL_KEY } else { MAX_LABEL_KEY };
+    if !(1..=longest).contains(&key.len()) || !key.bytes().all(allowed) {
         return Err(NameError::LabelKey);
     }
     if value.chars().count() > MAX_LABEL_VALUE {
         return Err(NameError::LabelValue);
     }
     check_no_hidden_chars(value)
+}
+
+/// Whether a name is a label key as it is, without [`escaped::escape`].
+pub fn is_plain_label_key(name: &str) -> bool {
+    name.len() <= MAX_LABEL_KEY && label(name, "").is_ok()
+}
+
+/// Replaces the characters for which [`is_hidden`] is true with Unicode escapes, for safe display. Nodes refuse them in
+/// most texts, but not in a key's description from the AWS KMS API.
+pub fn escape_hidden_chars(value: &str) -> String {
+    let mut text = String::with_capacity(value.len());
+    for c in value.chars() {
+        match is_hidden(c) {
+            true => text.extend(c.escape_unicode()),
+            false => text.push(c),
+        }
+    }
+    text
 }
 
 fn check_no_hidden_chars(text: &str) -> Result<(), NameError> {

@@ -40,8 +40,14 @@ fn labels_and_descriptions_are_bounded() {
     assert_eq!(labels([(&*"k".repeat(64), "x")]), Err(NameError::LabelKey));
     assert_eq!(labels([("k", "two\nlines")]), Err(NameError::Hidden('\n')));
     assert_eq!(labels([("k", &*"v".repeat(257))]), Err(NameError::LabelValue));
-    assert_eq!(labels([("k", "v"); 20]), Ok(()));
-    assert_eq!(labels([("k", "v"); 21]), Err(NameError::LabelCount));
+    assert_eq!(labels([("k", "v"); 50]), Ok(()));
+    assert_eq!(labels([("k", "v"); 51]), Err(NameError::LabelCount));
+    let longest = "🔑".repeat(128);
+    let stored = escaped::escape(&longest, is_plain_label_key);
+    assert_eq!(label(&stored, "x"), Ok(()));
+    assert_eq!(label(&format!("{stored}x"), "x"), Err(NameError::LabelKey));
+    assert_eq!(key_description(&"ü".repeat(8_192)), Ok(()));
+    assert_eq!(key_description(&"\n".repeat(8_193)), Err(NameError::KeyDescription));
     assert_eq!(description(&"ü".repeat(240)), Ok(()));
     assert_eq!(description(&"x".repeat(241)), Err(NameError::Description));
 }
@@ -55,6 +61,7 @@ fn a_free_text_reads_as_it_is() {
         let text = format!("pay{c}roll");
         let refused = Err(NameError::Hidden(c));
         assert_eq!(description(&text), refused, "{c:?}");
+        assert_eq!(key_description(&text), refused, "{c:?}");
         assert_eq!(resource(&text), refused, "{c:?}");
         assert_eq!(label("k", &text), refused, "{c:?}");
     }

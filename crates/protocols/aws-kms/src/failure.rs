@@ -2,6 +2,7 @@
 
 use conclave_formats::Reason;
 use conclave_front::CallError;
+use conclave_front::http_helpers::BodyError;
 use conclave_proto::v1::KeyState;
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -12,6 +13,7 @@ pub(crate) type AwsResult<T = Value> = Result<T, Failure>;
 pub(crate) const INVALID_STATE: &str = "KMSInvalidStateException";
 pub(crate) const NOT_FOUND: &str = "NotFoundException";
 pub(crate) const UNRECOGNIZED: &str = "UnrecognizedClientException";
+pub(crate) const TAG: &str = "TagException";
 const INVALID_USAGE: &str = "InvalidKeyUsageException";
 const VALIDATION: &str = "ValidationException";
 
@@ -142,6 +144,15 @@ impl Failure {
     }
 }
 
+impl From<BodyError> for Failure {
+    fn from(mut error: BodyError) -> Self {
+        match error.take_temporary_cause() {
+            Some(cause) => Self::of_api(cause, ""),
+            None => Self::invalid(error.to_string()),
+        }
+    }
+}
+
 /// Replaces the API calls that advice most often names by their commands.
 fn with_commands(advice: &str) -> String {
     let commands = [
@@ -158,10 +169,13 @@ pub(crate) fn shown(value: &str) -> String {
     conclave_formats::text::redact(value).chars().take(300).collect()
 }
 
+/// Chooses an error that the SDKs retry only if a retry can succeed. They count `LimitExceededException` as throttling, and
+/// Terraform then retries for many minutes, so no limit has that name.
 fn kind_of(error: &CallError) -> (StatusCode, &'static str) {
     use Reason as R;
     let kind = match (error.reason(), error.code()) {
-        _ if error.is_at_limit() => "LimitExceededException",
+        _ if error.is_at_limit() && error.object() == Some("Labels") => TAG,
+        _ if error.is_at_limit() => VALIDATION,
         (
             Some(R::Sealed | R::NotInitialized | R::NoQuorum | R::OutcomeUnknown | R::AuditBlocked),
             _,
@@ -179,7 +193,6 @@ fn kind_of(error: &CallError) -> (StatusCode, &'static str) {
         (Some(R::CiphertextWrongKey), _) => "IncorrectKeyException",
         (Some(R::InvalidArgument | R::TooLarge), _)
         | (None, Code::InvalidArgument | Code::OutOfRange) => VALIDATION,
-        (Some(R::TooEarly), _) => "LimitExceededException",
         (Some(_), _) => INVALID_STATE,
         (None, _) => return (StatusCode::INTERNAL_SERVER_ERROR, "KMSInternalException"),
     };

@@ -2,7 +2,7 @@
 
 use crate::failure::{AwsResult, Failure};
 use conclave_front::{ParamError, Params};
-use data_encoding::BASE64;
+use data_encoding::{BASE64, BASE64_NOPAD};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::{Deref, RangeInclusive};
@@ -26,6 +26,15 @@ fn field(name: &str) -> String {
 
 pub(crate) fn missing(name: &str) -> Failure {
     Failure::constraint(&field(name), None, "not be null")
+}
+
+/// Returns the value of a parameter if it has at most `max` characters.
+pub(crate) fn within<'a>(name: &str, text: &'a str, max: usize) -> AwsResult<&'a str> {
+    if text.chars().count() > max {
+        let rule = format!("have length less than or equal to {max}");
+        return Err(Failure::constraint(&field(name), None, &rule));
+    }
+    Ok(text)
 }
 
 impl ParamError for Failure {
@@ -58,8 +67,10 @@ impl<'a> Input<'a> {
 
     /// Returns a required value of 1 to `max` bytes.
     pub(crate) fn blob(self, name: &str, max: usize) -> AwsResult<Vec<u8>> {
+        let text = self.required(name)?.as_bytes();
         let bytes = BASE64
-            .decode(self.required(name)?.as_bytes())
+            .decode(text)
+            .or_else(|_| BASE64_NOPAD.decode(text))
             .map_err(|_| Failure::mistyped(name, "in base64"))?;
         let rule = match bytes.len() {
             0 => "have length greater than or equal to 1".to_owned(),

@@ -6,11 +6,13 @@
 mod access;
 mod alias_name;
 mod crypto;
+mod dry_run;
 mod failure;
 mod input;
 mod key_spec;
 mod keys;
 pub mod limits;
+mod material_id;
 mod request;
 pub mod signature;
 mod sts;
@@ -18,9 +20,9 @@ mod web_identity;
 
 use crate::limits::MAX_BODY;
 use access::{grants, policies};
-use conclave_core::audit::attempt::Attempt;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
+use conclave_formats::Reason;
 use conclave_front::http_helpers::{read_body, response};
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
 use crypto::{ciphers, key_pairs, signatures};
@@ -28,7 +30,7 @@ use failure::{AwsResult, Failure};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode};
-use keys::{aliases, import, lifecycle, rotation, tags};
+use keys::{aliases, import, last_usage, lifecycle, rotation, tags};
 use request::AwsRequest;
 use signature::TARGET;
 use std::sync::Arc;
@@ -55,28 +57,30 @@ impl AwsKms {
         &self,
         parts: &Parts,
         body: Body,
-        mut client: InProcessClient,
+        client: InProcessClient,
         request_id: Uuid,
         id: &str,
     ) -> AwsResult<String> {
-        let body =
-            read_body(body, MAX_BODY).await.map_err(|it| Failure::invalid(it.to_string()))?;
-        let attempt = Attempt::default();
-        attempt.set_request_id(request_id.into());
-        client.attach(attempt.clone());
+        let body = read_body(body, MAX_BODY).await?;
+        client.set_request_id(request_id.into());
         if let Some(form) = web_identity::form(parts, &body) {
-            return Box::pin(web_identity::assume_role(&form, client, &attempt, id)).await;
+            return Box::pin(web_identity::assume_role(&form, client, id)).await;
         }
-        let mut request = AwsRequest::new(parts, &body, client, self.clock.wall_ms())?;
-        let Some(target) = parts.headers.get(TARGET) else {
-            return Box::pin(sts::serve(&request, &body, id)).await;
+        let operation = parts.headers.get(TARGET).map(|target| {
+            target.to_str().ok().and_then(|it| it.strip_prefix(TARGET_PREFIX)).unwrap_or_default()
+        });
+        client.set_operation(operation.map_or_else(|| sts::operation(&body), Operation::at));
+        let mut request = match AwsRequest::new(parts, &body, client.clone(), self.clock.wall_ms())
+        {
+            Ok(request) => request,
+            Err(failure) => {
+                client.record_refusal(Reason::Unauthenticated).await;
+                return Err(failure);
+            }
         };
-        let operation = target.to_str().ok().and_then(|it| it.strip_prefix(TARGET_PREFIX));
-        let operation = operation.unwrap_or_default();
-        attempt.set_name(Operation::audit_name_at(operation));
-        let answer = match request.parse_body(&body).await {
-            Ok(()) => route(operation, &request).await,
-            Err(failure) => Err(failure),
+        let answer = match operation {
+            Some(operation) => run(operation, &mut request, &body).await,
+            None => Box::pin(sts::serve(&request, &body, id)).await,
         };
         let answer = match answer {
             // As in AWS, a caller learns what is wrong with a request only if its signature is valid.
@@ -84,15 +88,23 @@ impl AwsKms {
             answer => answer,
         };
         if let Some(reason) = answer.as_ref().err().and_then(Failure::audit_reason) {
-            attempt.record_refusal(reason);
+            request.record_refusal(reason).await;
         }
         answer
     }
 }
 
+/// Runs an operation of KMS.
+async fn run(operation: &str, request: &mut AwsRequest, body: &[u8]) -> AwsResult<String> {
+    request.parse_body(body).await?;
+    let is_dry_run = dry_run::begin(request, operation)?;
+    let outcome = route(operation, request).await;
+    if is_dry_run { Err(dry_run::response(request, outcome)) } else { outcome }
+}
+
 conclave_front::routes! {
     /// The operations of AWS KMS that Conclave serves.
-    pub enum Operation;
+    pub enum Operation in "aws-kms:";
     async fn route(operation: &str, request: &AwsRequest) -> AwsResult<String> {
         Encrypt as Encrypt: "Encrypt" => ciphers::encrypt(request).await,
         Decrypt as Decrypt: "Decrypt" => ciphers::decrypt(request).await,
@@ -123,6 +135,7 @@ conclave_front::routes! {
         GetKeyRotationStatus as GetKey: "GetKeyRotationStatus" => boxed(rotation::status(request)).await,
         RotateKeyOnDemand as RotateKey: "RotateKeyOnDemand" => boxed(rotation::rotate(request)).await,
         ListKeyRotations as GetHistory: "ListKeyRotations" => boxed(rotation::list(request)).await,
+        GetKeyLastUsage as GetUsage: "GetKeyLastUsage" => boxed(last_usage::get(request)).await,
         CreateAlias as AddAlias: "CreateAlias" => boxed(aliases::create(request)).await,
         UpdateAlias as RemoveAlias: "UpdateAlias" => boxed(aliases::update(request)).await,
         DeleteAlias as RemoveAlias: "DeleteAlias" => boxed(aliases::delete(request)).await,
@@ -157,8 +170,9 @@ fn absent(operation: &str) -> Failure {
         "DeleteImportedKeyMaterial" => {
             "Conclave deletes material only with its key; use DisableKey or ScheduleKeyDeletion"
         }
-        "ReplicateKey" | "UpdatePrimaryRegion" => keys::NO_REGIONS,
-        "GetKeyLastUsage" => "see a key's uses with: conclave key usage",
+        "ReplicateKey" | "UpdatePrimaryRegion" => {
+            "all regions have the same keys, so a key needs no replica; use its ARN with the other region's name"
+        }
         _ if operation.contains("CustomKeyStore") => keys::NO_KEY_STORES,
         _ => {
             return Failure::new(

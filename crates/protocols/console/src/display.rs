@@ -1,6 +1,7 @@
 //! Formats times, durations, key states and API messages for display.
 
 use askama::filters::{Html, HtmlSafe};
+use conclave_formats::names::escape_hidden_chars;
 pub(crate) use conclave_formats::values::counted;
 use conclave_formats::values::time::UtcTime;
 use conclave_proto::v1::{Key, KeyState};
@@ -166,6 +167,19 @@ impl fmt::Display for KeyStateLabel {
 /// Returns a key's display name: its first alias, or its id if it has none.
 pub(crate) fn name_of(key: &Key) -> &str {
     key.aliases.first().unwrap_or(&key.id)
+}
+
+/// Returns a key's description with its line breaks. Other hidden characters are escaped.
+pub(crate) fn description_of(key: &Key) -> String {
+    key.description.trim().lines().map(escape_hidden_chars).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the start of a key's description, for a row of a list.
+pub(crate) fn summary_of(key: &Key) -> String {
+    const CHARACTERS: usize = 240;
+    let description = key.description.trim();
+    let start: String = description.lines().take(1).flat_map(str::chars).take(CHARACTERS).collect();
+    escape_hidden_chars(&start) + if start.len() < description.len() { "…" } else { "" }
 }
 
 /// Returns a key's labels as `name=value`.

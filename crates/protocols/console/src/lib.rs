@@ -30,8 +30,10 @@ pub use pages::{Form, KeyForm};
 pub use session::ConsoleTlsMode;
 pub use single_sign_on::{SingleSignOn, SsoError, SsoResponse, SsoStart};
 
-/// Maximum size of a form body in bytes. The largest form has a description and a few names.
-pub const FORM_BYTES: usize = 64 * 1024;
+/// Maximum size of a form body in bytes. The largest form has a key's description and labels twice, percent-encoded.
+pub const FORM_BYTES: usize = 768 * 1024;
+/// Maximum fields in a form. A parsed field takes many times its size, and forms are parsed before authentication.
+const FORM_FIELDS: usize = 4_096;
 
 /// The web console front end.
 pub struct Console {
@@ -59,7 +61,9 @@ impl Console {
         if let Some(asset) = assets::find(&parts) {
             return asset;
         }
-        let Ok(form) = read_body(body, FORM_BYTES).await else {
+        let form = read_body(body, FORM_BYTES).await.ok();
+        let Some(form) = form.filter(|it| it.split(|byte| *byte == b'&').count() <= FORM_FIELDS)
+        else {
             return ConsoleResponse::too_long(FORM_BYTES).into_http();
         };
         let (clock, sso) = (self.clock.clone(), self.sso.clone());

@@ -9,9 +9,9 @@ use http::{HeaderValue, Response, StatusCode};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
+use tonic::{Code, Status};
 
 /// Splits a URL path into its non-empty, percent-decoded segments.
 pub fn path_segments(path: &str) -> Vec<String> {
@@ -37,6 +37,14 @@ pub struct BodyError {
     pub interruption: Option<CallError>,
 }
 
+impl BodyError {
+    /// Takes the cause if a retry can succeed: the node was short of memory, or the body arrived too slowly.
+    pub fn take_temporary_cause(&mut self) -> Option<CallError> {
+        self.interruption
+            .take_if(|it| matches!(it.code(), Code::ResourceExhausted | Code::DeadlineExceeded))
+    }
+}
+
 /// Reads a body of at most `limit` bytes.
 pub fn read_body(body: Body, limit: usize) -> BoxFuture<'static, Result<Bytes, BodyError>> {
     Box::pin(async move {
@@ -59,18 +67,33 @@ pub enum JsonBodyError {
 }
 
 /// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid credential.
-pub const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
+pub(crate) const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
 
 /// Estimates the number of values in JSON from above, without parsing it.
-pub fn json_values(json: &[u8]) -> usize {
+pub(crate) fn json_values(json: &[u8]) -> usize {
     json.iter().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()
+}
+
+/// Whether JSON may have more than `limit` values. Unlike [`json_values`], this does not count punctuation in strings.
+fn has_more_values(json: &[u8], limit: usize) -> bool {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let starts_value = |byte: &&u8| {
+        let was_escaped = std::mem::take(&mut is_escaped);
+        match **byte {
+            b'"' if !was_escaped => is_in_string = !is_in_string,
+            b'\\' => is_escaped = is_in_string && !was_escaped,
+            _ => {}
+        }
+        !is_in_string && matches!(**byte, b'{' | b'[' | b',')
+    };
+    json_values(json) > limit && json.iter().filter(starts_value).count() > limit
 }
 
 /// Parses a body as a JSON object, also if an editor has changed its encoding or quotes. An empty body and `null` count as
 /// an empty object.
 pub fn json_object(body: &[u8], max_values: usize) -> Result<Map<String, Value>, JsonBodyError> {
     const TOO_MANY: InputError = InputError::Several { what: "value" };
-    let parse = |json: &[u8]| match json_values(json) > max_values {
+    let parse = |json: &[u8]| match has_more_values(json, max_values) {
         true => Err(TOO_MANY),
         false => serde_json::from_slice(json).map_err(|_| InputError::Missing { what: "JSON" }),
     };

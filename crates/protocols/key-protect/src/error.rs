@@ -158,7 +158,7 @@ impl From<CallError> for RestError {
                 Code::Unauthenticated | Code::PermissionDenied => return denied(),
                 Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
                 Code::InvalidArgument => StatusCode::BAD_REQUEST,
-                Code::DeadlineExceeded => StatusCode::REQUEST_TIMEOUT,
+                Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
                 Code::OutOfRange => return too_long(),
                 _ => StatusCode::INTERNAL_SERVER_ERROR,
             };
@@ -268,6 +268,10 @@ fn of_reason(reason: Reason) -> (StatusCode, &'static str) {
         Reason::RateLimited => (StatusCode::TOO_MANY_REQUESTS, "RATE_LIMIT_ERR"),
         Reason::OutcomeUnknown => (StatusCode::GATEWAY_TIMEOUT, "OUTCOME_UNKNOWN_ERR"),
         Reason::Sealed => away("SEALED_ERR"),
-        _ => away("SERVICE_UNAVAILABLE_ERR"),
+        Reason::NotInitialized | Reason::NoQuorum | Reason::AuditBlocked => {
+            away("SERVICE_UNAVAILABLE_ERR")
+        }
+        // IBM's SDKs retry a server error, which would not help here.
+        _ => conflict("REQUEST_ERR"),
     }
 }

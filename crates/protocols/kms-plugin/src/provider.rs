@@ -212,6 +212,7 @@ fn failed(call: &str, uid: &str, error: &Error) -> Status {
     tracing::warn!(call, uid, error = text, "a call has failed");
     let code = match &error.reason {
         reason if reason.is_unavailable() => Code::Unavailable,
+        Reason::NotInitialized => Code::Unavailable,
         Reason::Unauthenticated | Reason::TokenExpired => Code::Unauthenticated,
         Reason::PermissionDenied => Code::PermissionDenied,
         Reason::NotFound => Code::NotFound,
@@ -227,6 +228,19 @@ fn failed(call: &str, uid: &str, error: &Error) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_temporary_error_has_a_code_that_grpc_clients_retry() {
+        let is_retried = |reason: &&Reason| {
+            let status = failed("Encrypt", "uid", &Error::new((*reason).clone(), "", ""));
+            use Code::{Aborted, DeadlineExceeded, ResourceExhausted, Unavailable};
+            matches!(status.code(), Unavailable | ResourceExhausted | DeadlineExceeded | Aborted)
+        };
+        let retried: Vec<_> = Reason::KNOWN.iter().filter(is_retried).map(Reason::as_str).collect();
+        let temporary = "SEALED NOT_INITIALIZED NO_QUORUM OUTCOME_UNKNOWN RATE_LIMITED AUDIT_BLOCKED UNREACHABLE \
+            DEADLINE_EXCEEDED";
+        assert_eq!(retried.join(" "), temporary);
+    }
 
     #[test]
     fn timeouts_are_read_in_every_unit() {

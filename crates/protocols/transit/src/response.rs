@@ -32,10 +32,18 @@ impl Reply {
         Self::Data(StatusCode::OK, data.to_string())
     }
 
-    pub(crate) fn into_http(self, id: &dyn Display) -> Response<Body> {
+    /// Repeats the data at the top level, where older clients read it.
+    pub(crate) fn flattened(data: Value) -> Self {
+        let mut body = data.clone();
+        body["data"] = data;
+        Self::Bare(StatusCode::OK, body)
+    }
+
+    pub(crate) fn into_http(self, id: &dyn Display, warnings: Vec<String>) -> Response<Body> {
+        let warnings = if warnings.is_empty() { Value::Null } else { warnings.into() };
         let envelope = |data: &dyn Display, auth: &dyn Display| {
             format!(
-                r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":null,"auth":{auth}}}"#
+                r#"{{"request_id":"{id}","lease_id":"","renewable":false,"lease_duration":0,"data":{data},"wrap_info":null,"warnings":{warnings},"auth":{auth}}}"#
             )
         };
         match self {
@@ -165,8 +173,11 @@ impl Failure {
 }
 
 impl From<BodyError> for Failure {
-    fn from(error: BodyError) -> Self {
-        Self::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+    fn from(mut error: BodyError) -> Self {
+        match error.take_temporary_cause() {
+            Some(cause) => cause.into(),
+            None => Self::new(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        }
     }
 }
 

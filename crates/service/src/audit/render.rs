@@ -102,11 +102,14 @@ fn access_key_id(view: &StateView, credential: &str) -> Option<String> {
     Some(AccessKeyId { account: Account(access_key.account), token }.to_string())
 }
 
-/// Returns a key's instance name and aliases; both are empty for a purged key.
+/// Returns a key's instance name and first aliases; both are empty for a purged key.
 fn key_names(state: &State<'_>, view: &StateView, id: KeyId) -> (String, Vec<String>) {
-    let names = state
-        .key(id)
-        .and_then(|key| Some((view.instance(key.instance)?.name.clone(), key.aliases)));
+    /// Every record of a page repeats the aliases of its key.
+    const ALIASES_PER_RECORD: usize = 5;
+    let names = state.key(id).and_then(|mut key| {
+        key.aliases.truncate(ALIASES_PER_RECORD);
+        Some((view.instance(key.instance)?.name.clone(), key.aliases))
+    });
     names.unwrap_or_default()
 }
 

@@ -30,7 +30,7 @@ use conclave_core::keys::transit::TransitFeatures;
 use conclave_core::keys::use_permit::{self, ApprovalClearance, UsePermit};
 use conclave_core::machine::command::{Algorithm, Command, UseKey};
 use conclave_core::machine::entry::Caller;
-use conclave_core::machine::outcome::{Effect, ObjectKind, Outcome, Refusal};
+use conclave_core::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Outcome, Refusal};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::{AppliedStateRecords, ProposeError};
@@ -150,7 +150,7 @@ impl<E: Into<ApiError>> From<E> for KeyUseBlocker {
 /// Authorizes key use on this node, and caches key records and unwrapped key material.
 pub struct KeyUseAuthorizer {
     ctx: Arc<NodeContext>,
-    entropy: Arc<dyn Entropy>,
+    pub(crate) entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
     pub(crate) seal: Arc<WrappingKeyStore>,
     /// The cache of unwrapped key versions.
@@ -166,7 +166,7 @@ pub struct KeyUseAuthorizer {
     pub operations: SlowWork,
 }
 
-/// Looks up key records through the record cache, as of a read point.
+/// Looks up key records through the record cache, as of a read point. They lack their description and labels.
 pub struct CachedKeyLookup<'a>(pub &'a KeyUseAuthorizer, pub &'a ViewAndTime);
 
 impl KeyLookup for CachedKeyLookup<'_> {
@@ -185,7 +185,9 @@ impl KeyLookup for CachedKeyLookup<'_> {
     fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, KeyUseBlocker> {
         let CachedKeyLookup(keys, point) = self;
         let index = point.view.index();
-        let key = keys.lookup(&keys.tables.keys, &id, index, |state| State(state).key(id))?;
+        let key = keys.lookup(&keys.tables.keys, &id, index, |state| {
+            State(state).key(id).map(KeyRecord::without_texts)
+        })?;
         let Some(key) = key else { return Ok(None) };
         if key.changed_at > index {
             return Err(KeyUseBlocker::Behind);
@@ -306,6 +308,7 @@ impl KeyUseAuthorizer {
         let spec =
             operation.key_use().ok_or_else(|| ApiError::alarm("the operation uses no key"))?;
         let (view, is_counted) = (&point.view, spec.counts_against_limit);
+        draft.is_dry_run = call.is_dry_run();
         let who = point.identified(call, draft)?;
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
         let action = match &call.lookup_purpose {
@@ -323,9 +326,14 @@ impl KeyUseAuthorizer {
         point.check_level(operation.since())?;
         let version = self.selected_version(&key, operation, target, view.index(), draft)?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
+        if version.public_only.is_some() && purpose.needs_private_key() {
+            // Before an approval is requested, but after the errors that concern the whole key.
+            use_permit::check_key(&key, closing, operation, point.now.at_ms)?;
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::PublicOnly }.into());
+        }
         let consent = consent
             .or_else(|| ApprovalClearance::free(view.approval_policy(), &key, operation))
-            .ok_or_else(|| self.blocker_before_approval(&who, &key, &version, is_counted))?;
+            .ok_or_else(|| self.blocker_before_approval(call, &who, &key, &version, is_counted))?;
         let permit = |version: &VersionRecord| {
             use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
         };
@@ -343,7 +351,7 @@ impl KeyUseAuthorizer {
             self.check_limit_of_older(&key, version.version)?;
         }
         // Take the reserved use last, so that a refused call does not consume one.
-        if is_counted && !self.blocks.take(&key) {
+        if is_counted && !self.take_use(call, &key) {
             return Err(KeyUseBlocker::Unreserved(key.id));
         }
         Ok(KeyUseAuthorization {
@@ -417,6 +425,7 @@ impl KeyUseAuthorizer {
     /// Returns what blocks a use that needs an approval and has none yet.
     fn blocker_before_approval(
         &self,
+        call: &CallContext,
         who: &Authenticated,
         key: &KeyRecord,
         version: &VersionRecord,
@@ -425,7 +434,7 @@ impl KeyUseAuthorizer {
         if !version.enabled {
             // Do not request approval for a disabled version. The state machine checks the key itself.
             Refusal::VersionDisabled { version: version.version }.into()
-        } else if is_counted && key.state.is_usable() && !self.blocks.has(key) {
+        } else if is_counted && key.state.is_usable() && !self.has_use(call, key) {
             // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
             KeyUseBlocker::Unreserved(key.id)
         } else {
@@ -438,7 +447,8 @@ impl KeyUseAuthorizer {
         }
     }
 
-    /// Consumes the approval for this key use before the key is used. Without one, opens an approval request.
+    /// Consumes the approval for this key use before the key is used. Without one, opens an approval request. A dry run
+    /// does neither.
     async fn consume_approval(
         &self,
         call: &CallContext,
@@ -446,13 +456,16 @@ impl KeyUseAuthorizer {
         command: UseKey,
     ) -> Result<ApprovalClearance, ApiError> {
         let (operation, command) = (command.purpose.operation(), Command::UseKey(command));
-        let answer = self.mutations.propose_for(call, caller, command).await;
-        let applied = answer.map_err(|error| match error {
+        let failed = |error| match error {
             ProposeError::Unknown => ApiError::no_quorum(
                 "the operation was not performed, but its approval may have been used up",
             ),
             ProposeError::Unavailable(_) => error.into(),
-        })?;
+        };
+        let applied = match &call.dry_run {
+            Some(dry_run) => self.mutations.execute_dry(dry_run, call, &caller, &command).await?,
+            None => self.mutations.propose_for(call, caller, command).await.map_err(failed)?,
+        };
         match applied.outcome {
             Outcome::Done(Effect::Waits { approval }) => Err(ApiError::waits(approval)),
             Outcome::Done(effect) => {

@@ -10,7 +10,7 @@ use conclave_core::instances::model::ImportParams;
 use conclave_core::keys::history::HistoryRecord;
 use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState, RestoredKeyState};
 use conclave_core::keys::model::{
-    Deletion, KeyRecord, RegistrationRecord, Rotation, VersionRecord,
+    AliasDates, Deletion, KeyRecord, RegistrationRecord, Rotation, VersionRecord,
 };
 use conclave_core::keys::timers::DeletionTimes;
 use conclave_core::keys::transit::TransitFeatures;
@@ -80,9 +80,12 @@ fn key_of(
     let deletion = record.deletion.as_ref().map(|of| deletion(view, &record, of));
     let erased = record.deletion.as_ref().is_some_and(|deletion| deletion.erased);
     let oldest = record.transit().min_decryption_version;
+    let has_expired_material =
+        record.material_expires.is_some() && record.state == KeyState::Deactivated;
     let versions = versions.iter().map(|version| {
         let shown = key_version(version, record.state, erased);
-        v1::KeyVersion { usable: shown.usable && version.version >= oldest, ..shown }
+        let usable = shown.usable && version.version >= oldest && !has_expired_material;
+        v1::KeyVersion { usable, ..shown }
     });
     v1::Key {
         id: record.id.to_string(),
@@ -102,7 +105,7 @@ fn key_of(
         export_locked: record.is_export_locked(),
         max_versions: record.version_limit(),
         version_count: record.version_count(),
-        awaits_import: record.awaits_import.is_some(),
+        awaits_import: record.awaits_import.is_some() || has_expired_material,
         updated_at: record.updated_at_ms.map(timestamp),
         usage_limit: record
             .usage_limit
@@ -123,9 +126,16 @@ fn key_of(
         annotations: annotations(view, record.annotations.as_ref()),
         transit: transit(&record),
         aliases: record.aliases,
+        alias_dates: record.alias_dates.into_iter().flatten().map(alias_dates).collect(),
         description: record.description,
         labels: record.labels.into_iter().collect(),
     }
+}
+
+fn alias_dates((alias, dates): (String, AliasDates)) -> (String, v1::AliasDates) {
+    let [created_at, updated_at] =
+        [dates.created_at_ms, dates.updated_at_ms].map(|ms| Some(timestamp(ms)));
+    (alias, v1::AliasDates { created_at, updated_at })
 }
 
 fn transit(key: &KeyRecord) -> Option<v1::TransitSettings> {
@@ -141,6 +151,7 @@ fn transit(key: &KeyRecord) -> Option<v1::TransitSettings> {
         min_decryption_version: settings.min_decryption_version,
         min_available_version: settings.min_available_version,
         trim_erases_at: key.trim_due_ms().map(timestamp),
+        has_generated_version: settings.has_generated_version == Some(true),
     })
 }
 
@@ -174,6 +185,7 @@ fn key_version(version: &VersionRecord, state: KeyState, key_erased: bool) -> v1
     v1::KeyVersion {
         version: version.version,
         uses: version.reserved,
+        public_only: version.public_only.is_some(),
         enabled: version.enabled,
         usable: version.enabled && state.is_usable() && !erased,
         created_at: Some(timestamp(version.created_at_ms)),

@@ -13,17 +13,23 @@ use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
-use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
+use conclave_core::access::front_end_calls::{
+    AnyDataKeySize, ExpectedRefusals, LookupPurpose, OpaqueAssociatedData,
+};
 use conclave_core::access::last_use::Validity;
+use conclave_core::access::request_charges::RequestCharges;
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::caller_credential::{CallerCredential, CredentialId};
 use conclave_core::audit::client_request::ClientRequestId;
+use conclave_core::audit::journal::DataPlaneRecord;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
+use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::{AppliedStateRecords, Replica};
 use conclave_crypto::identity::access_key::PresentedSignature;
+use conclave_formats::Reason;
 use conclave_formats::approval_reason;
 pub use conclave_formats::metadata::INDEX;
 pub(crate) use conclave_formats::metadata::INSTANCE;
@@ -75,10 +81,16 @@ pub struct CallContext {
     pub(super) replica: Option<Arc<dyn Replica>>,
     /// The request of a front end to which the call belongs.
     pub(crate) attempt: Option<Attempt>,
-    /// Set if a front end only wants to know the outcome of the call's mutation.
+    /// Set if a front end only wants to know the outcome of the call's mutation or key use.
     pub(crate) dry_run: Option<DryRun>,
     /// Set if a front end reads a key for another operation.
     pub lookup_purpose: Option<Box<LookupPurpose>>,
+    /// Set if a front end imports material that can expire.
+    pub import_terms: Option<Box<ImportTerms>>,
+    /// See [`ExpectedRefusals`].
+    pub(crate) expected_refusals: &'static [Reason],
+    /// See [`AnyDataKeySize`].
+    pub allows_any_data_key_size: bool,
     /// Whether the associated data meets no condition; see [`OpaqueAssociatedData`].
     has_opaque_associated_data: bool,
     /// The request id in the header for audit records.
@@ -146,7 +158,8 @@ impl CallContext {
         let NodeContext { config, clock, quota, .. } = node;
         let signature: Option<&Arc<PresentedSignature>> = extensions.get();
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
-        quota.count_source(peer.source, clock.elapsed_ms())?;
+        let attempt: Option<&Attempt> = extensions.get();
+        quota.count_source(peer.source, attempt.map(Attempt::charges), clock.elapsed_ms())?;
         let claim = PresentedCredential::of(headers, signature, &peer, config, &**clock);
         let login = match &claim {
             Ok(
@@ -174,9 +187,12 @@ impl CallContext {
             issuers: node.issuers.clone(),
             wrapping_keys: (has_login || signature.is_some()).then(|| node.wrapping_keys.clone()),
             replica: node.attached().filter(|_| has_login).cloned(),
-            attempt: extensions.get().cloned(),
+            attempt: attempt.cloned(),
             dry_run: extensions.get().cloned(),
             lookup_purpose: extensions.get().cloned().map(Box::new),
+            import_terms: extensions.get().copied().map(Box::new),
+            expected_refusals: extensions.get::<ExpectedRefusals>().map_or(&[], |it| it.0),
+            allows_any_data_key_size: extensions.get::<AnyDataKeySize>().is_some(),
             has_opaque_associated_data: extensions.get::<OpaqueAssociatedData>().is_some(),
             header_request: validate::request_id_header(headers).ok().flatten(),
             quota: quota.clone(),
@@ -202,12 +218,25 @@ impl CallContext {
             attempt: self.attempt.clone(),
             dry_run: self.dry_run.clone(),
             lookup_purpose: self.lookup_purpose.clone(),
+            import_terms: None,
+            expected_refusals: self.expected_refusals,
+            allows_any_data_key_size: self.allows_any_data_key_size,
             has_opaque_associated_data: self.has_opaque_associated_data,
             header_request: self.header_request,
             quota: self.quota.clone(),
             entropy: self.entropy.clone(),
             progress: CallProgress::default(),
         }
+    }
+
+    /// Makes all further mutations of this call a dry run.
+    pub fn begin_dry_run(&mut self) {
+        self.dry_run.get_or_insert_default();
+    }
+
+    /// Whether the call must change and spend nothing.
+    pub fn is_dry_run(&self) -> bool {
+        self.dry_run.is_some()
     }
 
     /// Returns `state` as the call's mutation sees it: in a dry run, with the effects of the earlier steps.
@@ -233,7 +262,12 @@ impl CallContext {
 
     /// Counts one more call against the rate limit of its source.
     pub(super) fn count_source(&self) -> Result<(), ApiError> {
-        self.quota.count_source(self.peer.source, self.deadline.elapsed_ms())
+        self.quota.count_source(self.peer.source, self.charges(), self.deadline.elapsed_ms())
+    }
+
+    /// Returns what the call's request has been charged, if that is a front end's.
+    fn charges(&self) -> Option<&RequestCharges> {
+        self.attempt.as_ref().map(Attempt::charges)
     }
 
     /// Returns the principal whose credential was presented, if it has been identified.
@@ -268,6 +302,12 @@ impl CallContext {
         let native = || self.progress.message_request.get().copied().or(self.header_request);
         let of_front_end = self.attempt.as_ref().and_then(Attempt::request_id).cloned();
         of_front_end.or_else(|| native().map(|id| id.0.into()))
+    }
+
+    /// Adds the request id, and the operation that a front end's client has asked for, to an audit record.
+    pub(crate) fn label(&self, record: &mut DataPlaneRecord) {
+        record.set_request(self.client_request());
+        self.attempt.iter().for_each(|attempt| attempt.label(record));
     }
 
     /// Returns the key or instance that the call targets, if it has been resolved.
@@ -316,7 +356,7 @@ impl CallContext {
         let now_ms = || self.deadline.elapsed_ms();
         self.progress
             .counted
-            .get_or_init(|| self.quota.count_principal(principal, now_ms()))
+            .get_or_init(|| self.quota.count_principal(principal, self.charges(), now_ms()))
             .clone()
     }
 
@@ -330,13 +370,15 @@ impl CallContext {
             return Ok(());
         }
         let now_ms = || self.deadline.elapsed_ms();
-        let count = || self.quota.count_instance(instance, per_second, now_ms());
+        let count = || self.quota.count_instance(instance, per_second, self.charges(), now_ms());
         self.progress.counted_in.get_or_init(count).clone()
     }
 
-    /// Counts this call, once, for the metric of an instance's requests.
+    /// Counts this call, or the front end's request to which it belongs, once for the metric of an instance's requests.
     pub(crate) fn meter(&self, instance: InstanceId) {
-        if !self.progress.is_metered.swap(true, Ordering::Relaxed) {
+        if !self.progress.is_metered.swap(true, Ordering::Relaxed)
+            && self.charges().is_none_or(|it| it.meter(instance))
+        {
             *self.quota.requests.lock().entry(instance).or_default() += 1;
         }
     }
@@ -344,6 +386,12 @@ impl CallContext {
     /// Returns the presented credential, or the error from parsing it.
     pub(crate) fn claim(&self) -> Result<&PresentedCredential, ApiError> {
         (*self.claim).as_ref().map_err(Clone::clone)
+    }
+
+    /// Whether the call serves a request to the AWS KMS API, the only one in which requests are signed.
+    pub fn is_aws_request(&self) -> bool {
+        use PresentedCredential::{Signature, TemporarySignature};
+        matches!(&*self.claim, Ok(Signature(_) | TemporarySignature(..)))
     }
 
     /// Returns the presented credential, or an error if there is none. This rejects anonymous callers before any other

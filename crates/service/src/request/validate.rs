@@ -141,7 +141,7 @@ pub fn registered_resource(text: &str) -> Result<String, ApiError> {
     }
 }
 
-/// Validates a key's description.
+/// Validates the description of a registered resource.
 pub fn description(text: &str) -> Result<(), ApiError> {
     names::description(text).map_err(|error| ApiError::field("description", error))
 }

@@ -98,6 +98,7 @@ pub fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
         material,
         changed_at,
         reserved: None,
+        public_only: None,
     };
     let consent =
         ApprovalClearance::free(None, &record, conclave_core::keys::operation::Operation::Encrypt)
@@ -143,7 +144,9 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         awaits_import: None,
         lost_versions: None,
         holds_copy: None,
+        material_expires: None,
         export_locked: None,
+        alias_dates: None,
         max_versions: None,
     }
 }

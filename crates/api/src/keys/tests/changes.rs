@@ -246,20 +246,20 @@ async fn refused_changes_say_why() {
     };
     note("moved nowhere", admin.update_key(nowhere).await.unwrap_err());
     insta::assert_snapshot!(table, @r"
-    newest version: VERSION_STATE key_id=01a2ce8b-d400-7d6c-b9e2-754afaf6d209 version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
-    on already: VERSION_STATE key_id=01a2ce8b-d400-7d6c-b9e2-754afaf6d209 version=1 | version 1 is already enabled | no action is needed
+    newest version: VERSION_STATE key_id=01a2ce8b-d400-4d6c-b9e2-754afaf6d209 version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
+    on already: VERSION_STATE key_id=01a2ce8b-d400-4d6c-b9e2-754afaf6d209 version=1 | version 1 is already enabled | no action is needed
     no version: NOT_FOUND object=Version | key version not found | check the name or ID
     taken alias: ALREADY_EXISTS name=taken object=Alias | alias already exists: taken | choose another name; a deleted key keeps its aliases until it is purged
     own alias: ALREADY_EXISTS name=orders object=Alias | alias already exists: orders | choose another name; a deleted key keeps its aliases until it is purged
     alias of another: NOT_FOUND object=Alias | alias not found | check the name or ID
-    sixth alias: INVALID_ARGUMENT limit=5 object=Aliases | the limit is 5 aliases per key | stay within the limit, or remove unused entries first
-    period: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
+    sixth alias: INVALID_ARGUMENT limit=5 object=Aliases | the limit is 5 aliases per key | stay within the limit, or upgrade all nodes, which raises it to 50
+    period: INVALID_ARGUMENT | the rotation period must be 1 to 2560 days | choose 1 to 2560 days, or at most 730 until all nodes are upgraded
     shorter: POLICY_INVALID | a key's deletion policy can be changed only by lengthening its periods | specify only periods that are at least as long as the current ones
     not a window: POLICY_INVALID | a key's deletion policy can be changed only by lengthening its periods | specify only periods that are at least as long as the current ones
     too long: POLICY_INVALID | a period in the deletion policy is longer than 3650 days | check the unit: 30s 15m 72h 30d
     not registered: NOT_FOUND object=Registration | registration not found | check the name or ID
     expired: INVALID_ARGUMENT | the expiry date is in the past | choose a date in the future
-    too often: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
+    too often: INVALID_ARGUMENT | the rotation period must be 1 to 2560 days | choose 1 to 2560 days, or at most 730 until all nodes are upgraded
     no ring: NOT_FOUND name=nowhere object=Ring | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
     moved nowhere: NOT_FOUND name=nowhere object=Ring | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
     ");

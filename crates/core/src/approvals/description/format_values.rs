@@ -11,6 +11,7 @@ use crate::machine::command::{RotationChange, UsageLimitChange};
 use crate::machine::model::BackupSchedule;
 use crate::seal::renewal_model::RekeyParams;
 use aws_lc_rs::digest::{SHA256, digest};
+use conclave_formats::names::escape_hidden_chars;
 pub(super) use conclave_formats::values::counted;
 
 /// One phrase for each rule that changes.
@@ -196,7 +197,7 @@ pub(super) fn duration(ms: u64) -> String {
 
 /// Quotes and escapes free text, so that it cannot pose as another part of the description.
 pub(super) fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+    format!("\"{}\"", escape_hidden_chars(&text.replace('\\', "\\\\").replace('"', "\\\"")))
 }
 
 pub(super) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> String {

@@ -9,11 +9,12 @@ use crate::approvals::PrivilegeImpact;
 use crate::instances::check_open;
 use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
+use crate::keys::metadata::MetadataLimits;
 use crate::keys::model::{KeyRecord, UsageLimit};
 use crate::keys::transit::NewTransitKey;
 use crate::keys::version_limit::check_version_limit;
 use crate::keys::wrapped_import::WrappedImport;
-use crate::keys::{self, check_texts, rotation};
+use crate::keys::{self, public_only, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels, instances, limits, seal};
@@ -44,6 +45,7 @@ impl CommandRules for CreateKey {
         let of_options =
             self.access_policy().map_or(of_options, |_| feature_levels::ACCESS_DOCUMENTS);
         let of_options = self.max_versions().map_or(of_options, |_| feature_levels::VERSION_LIMITS);
+        let of_origin = self.public_only().map_or(of_origin, |_| feature_levels::PUBLIC_KEYS);
         of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -54,6 +56,7 @@ impl CommandRules for CreateKey {
             options.and_then(|it| it.transit).is_some_and(|it| it.allow_plaintext_backup);
         AuditFacts::default()
             .and_some("exportable", is_exportable.then_some(true))
+            .and_some("key_part", self.public_only().map(|_| "public"))
             .and_some("allow_plaintext_backup", allows_backup.then_some(true))
             .and_some("expires_at_ms", self.expires_at_ms)
             .and_some("rotate_every_s", self.rotate_every_ms.map(|ms| ms / 1_000))
@@ -116,7 +119,8 @@ impl CommandRules for CreateKey {
             return Err(Refusal::ExpiryInThePast);
         }
         options.max_versions.map_or(Ok(()), |limit| check_version_limit(limit, 1))?;
-        check_texts(self.alias.as_deref(), &self.description, &self.labels)?;
+        let allowed = MetadataLimits::at(step.machine.feature_level());
+        allowed.check_texts(self.alias.as_deref(), &self.description, &self.labels)?;
         rotation::accept_generation(&seal, &self.material)?;
         let mut key = KeyRecord {
             id: self.key,
@@ -156,11 +160,17 @@ impl CommandRules for CreateKey {
             awaits_import: options.awaits_import.filter(|_| self.is_imported()),
             lost_versions: None,
             holds_copy: None,
+            material_expires: None,
             export_locked: None,
+            alias_dates: None,
             max_versions: options.max_versions,
         };
         if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
             key.upgrade_version_limit();
+        }
+        let is_public = self.is_imported() && self.public_only().is_some();
+        if is_public {
+            public_only::check_key(&key)?;
         }
         let access = self
             .access_policy()
@@ -173,6 +183,9 @@ impl CommandRules for CreateKey {
             instances::note_approvals(step, key.instance, policy);
         }
         let effect = keys::add(step, key, self.about().name, &self.material);
+        if is_public {
+            public_only::mark(step, self.key, self.first_version());
+        }
         if let Some(access) = access {
             access.write(step);
         }
@@ -194,7 +207,7 @@ impl CreateKey {
     ) -> Result<Vec<String>, Refusal> {
         let aliases: Vec<String> =
             self.alias.iter().chain(&options.more_aliases).cloned().collect();
-        LimitKind::Aliases.check(aliases.len(), limits::ALIASES_PER_KEY)?;
+        MetadataLimits::at(step.machine.feature_level()).check_aliases(aliases.len())?;
         for (at, alias) in aliases.iter().enumerate() {
             is_free(step, self.instance, alias)?;
             if aliases[..at].contains(alias) {
@@ -228,7 +241,8 @@ impl CreateKey {
             let on = Resource::Ring(self.instance, self.ring);
             access::authorize(&step.read(), who, Action::SetKeyPolicy, on, step.time.rights_ms())?;
         }
-        every_ms.map(rotation::check_period).transpose()
+        let (is_transit_key, level) = (options.transit.is_some(), step.machine.feature_level());
+        every_ms.map(|it| rotation::check_key_period(it, is_transit_key, level)).transpose()
     }
 
     /// Refuses a command whose node had not yet applied a change of the caller's home ring. Approvers agree to the ring
@@ -259,6 +273,10 @@ impl CreateKey {
 
     fn wrapped_import(&self) -> Option<WrappedImport> {
         self.options.as_ref()?.wrapped_import
+    }
+
+    fn public_only(&self) -> Option<bool> {
+        self.options.as_ref()?.public_only
     }
 
     fn awaits_import(&self) -> Option<bool> {

@@ -57,7 +57,7 @@ impl CommandRules for DeleteKey {
                 if !found.state.is_usable() {
                     return Err(Refusal::NotFound { what: ObjectKind::Key });
                 }
-                successor = Some((found, key.aliases.clone()));
+                successor = Some((key.clone(), found));
             }
             key.deletion = Some(Deletion {
                 requested_at_ms: now_ms,
@@ -70,14 +70,15 @@ impl CommandRules for DeleteKey {
                 min_grace_ms: self.min_grace_ms,
             });
             if self.aliases.is_some() {
+                key.alias_dates = None;
                 for alias in std::mem::take(&mut key.aliases) {
                     step.state.delete_alias(key.instance, &alias);
                 }
             }
             Ok(next)
         })?;
-        if let Some((before, aliases)) = successor {
-            hand_over(step, &before, aliases);
+        if let Some((former, successor)) = successor {
+            hand_over(step, &former, &successor, &former.aliases);
         }
         Ok(effect)
     }

@@ -5,8 +5,9 @@ use crate::access::{self, Resource};
 use crate::approvals::{ImpliedAction, PrivilegeImpact, accepted_approvers};
 use crate::ids::{InstanceId, KeyId};
 use crate::instances::check_open;
-use crate::keys::lifecycle::KeyAction;
-use crate::keys::model::KeyRecord;
+use crate::keys::lifecycle::{KeyAction, KeyState};
+use crate::keys::metadata::MetadataLimits;
+use crate::keys::model::{AliasDates, KeyRecord};
 use crate::keys::{self, decide, on_key};
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
@@ -54,8 +55,9 @@ impl CommandRules for SetAlias {
                 let is_escaped = self.alias.starts_with(escaped::PREFIX);
                 let longest = if is_escaped { MAX_ESCAPED_ALIAS } else { limits::NAME_BYTES };
                 LimitKind::NameBytes.check(self.alias.len(), longest)?;
-                LimitKind::Aliases.check(key.aliases.len() + 1, limits::ALIASES_PER_KEY)?;
-                key.aliases.push(self.alias.clone());
+                let level = step.machine.feature_level();
+                MetadataLimits::at(level).check_aliases(key.aliases.len() + 1)?;
+                key.push_alias(&self.alias, AliasDates::new(level, step.now_ms));
                 step.state.put_alias(key.instance, &self.alias, key.id);
             } else {
                 self.remove(step, key)?;
@@ -67,8 +69,9 @@ impl CommandRules for SetAlias {
 
 impl SetAlias {
     fn remove(&self, step: &mut ApplyContext, key: &mut KeyRecord) -> Result<(), Refusal> {
-        let place = key.aliases.iter().position(|name| *name == self.alias);
-        key.aliases.remove(place.ok_or(Refusal::NotFound { what: ObjectKind::Alias })?);
+        if !key.remove_alias(&self.alias) {
+            return Err(Refusal::NotFound { what: ObjectKind::Alias });
+        }
         step.state.delete_alias(key.instance, &self.alias);
         Ok(())
     }
@@ -90,7 +93,7 @@ impl SetAlias {
         self.remove(step, &mut after)?;
         let effect = keys::changed(step, &before, after, self.about().name);
         if let Some(successor) = successor {
-            hand_over(step, &successor, vec![self.alias.clone()]);
+            hand_over(step, &before, &successor, std::slice::from_ref(&self.alias));
         }
         Ok(effect)
     }
@@ -121,16 +124,27 @@ pub(super) fn alias_successor(
     access::authorize(&step.read(), who, Action::ManageAliases, on, now_ms)?;
     decide(&key, KeyAction::Alias, step.now_ms)
         .map_err(|_| Refusal::NotFound { what: ObjectKind::Key })?;
-    LimitKind::Aliases.check(key.aliases.len() + count, limits::ALIASES_PER_KEY)?;
+    MetadataLimits::at(step.machine.feature_level()).check_aliases(key.aliases.len() + count)?;
     Ok(key)
 }
 
-/// Gives aliases that are free to the result of [`alias_successor`].
-pub(super) fn hand_over(step: &mut ApplyContext, successor: &KeyRecord, aliases: Vec<String>) {
+/// Gives aliases that are free to the result of [`alias_successor`]. `former` is the record that still had them.
+pub(super) fn hand_over(
+    step: &mut ApplyContext,
+    former: &KeyRecord,
+    successor: &KeyRecord,
+    aliases: &[String],
+) {
     let mut after = successor.clone();
     for alias in aliases {
-        step.state.put_alias(after.instance, &alias, after.id);
-        after.aliases.push(alias);
+        step.state.put_alias(after.instance, alias, after.id);
+        let moved = |dates: AliasDates| AliasDates { updated_at_ms: step.now_ms, ..dates };
+        // To the clients of AWS KMS, the alias of a destroyed key no longer exists.
+        let dates = match former.state {
+            KeyState::Destroyed => AliasDates::new(step.machine.feature_level(), step.now_ms),
+            _ => former.dates_of_alias(alias).map(moved),
+        };
+        after.push_alias(alias, dates);
     }
     keys::changed(step, successor, after, "AddAlias");
 }

@@ -5,7 +5,8 @@ use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
 use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
-use crate::keys::{check_texts, decide, on_key};
+use crate::keys::metadata::MetadataLimits;
+use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
 impl CommandRules for UpdateKey {
@@ -50,7 +51,8 @@ impl CommandRules for UpdateKey {
                 key.labels.remove(name);
             }
             key.labels.extend(self.set_labels.clone());
-            check_texts(None, &key.description, &key.labels)?;
+            let allowed = MetadataLimits::at(step.machine.feature_level());
+            allowed.check_texts(None, &key.description, &key.labels)?;
             Ok(next)
         })
     }

@@ -42,6 +42,12 @@ impl<'a> AwsPrincipal<'a> {
                 request.account
             )));
         }
+        // Terraform retries the error `invalid` for minutes, in case the principal is new. This one can never exist.
+        if let Self::Named(name) = principal
+            && let Err(problem) = names::principal_name(name)
+        {
+            return Err(Failure::invalid(format!("{}: {problem}", shown(given))));
+        }
         Ok(principal)
     }
 
@@ -57,7 +63,7 @@ impl<'a> AwsPrincipal<'a> {
             ("iam", ["user" | "role", .., name]) | ("sts", ["assumed-role", name, _]) => *name,
             _ => return None,
         };
-        names::principal_name(name).is_ok().then_some((account, Self::Named(name)))
+        Some((account, Self::Named(name)))
     }
 
     /// The name of the Conclave principal, which is empty for the account.

@@ -1,6 +1,6 @@
 //! Creates, moves, deletes and lists aliases.
 
-use super::has_spec;
+use super::{has_spec, time};
 use crate::alias_name::{PREFIX, is_name_character, shown, stored};
 use crate::failure::{AwsResult, Failure, NOT_FOUND};
 use crate::input::{invalid_marker, page};
@@ -133,7 +133,7 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         let mut aliases: Vec<_> = key
             .aliases
             .iter()
-            .map(|alias| (format!("{}/{alias}", key.id), entry(request, alias, &key.id)))
+            .map(|alias| (format!("{}/{alias}", key.id), entry(request, alias, key)))
             .collect();
         aliases.retain(|it| it.0.as_str() > after && has_spec(key));
         aliases.sort_by(|a, b| a.0.cmp(&b.0));
@@ -168,7 +168,13 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     Ok(page("Aliases", &found.into_iter().take(limit).map(|it| it.1).collect::<Vec<_>>(), next))
 }
 
-fn entry(request: &AwsRequest, alias: &str, key: &str) -> Value {
+fn entry(request: &AwsRequest, alias: &str, key: &v1::Key) -> Value {
     let name = shown(alias);
-    json!({"AliasArn": request.arn(&name), "AliasName": name, "TargetKeyId": key})
+    let mut entry =
+        json!({"AliasArn": request.arn(&name), "AliasName": name, "TargetKeyId": key.id});
+    if let Some(dates) = key.alias_dates.get(alias) {
+        entry["CreationDate"] = time(dates.created_at);
+        entry["LastUpdatedDate"] = time(dates.updated_at);
+    }
+    entry
 }

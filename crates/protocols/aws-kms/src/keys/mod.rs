@@ -2,29 +2,31 @@
 
 pub(crate) mod aliases;
 pub(crate) mod import;
+pub(crate) mod last_usage;
 pub(crate) mod lifecycle;
 pub(crate) mod rotation;
 pub(crate) mod tags;
 
 use crate::access::policies;
 use crate::failure::{AwsResult, Failure};
-use crate::input::{invalid_marker, page};
+use crate::input::{invalid_marker, page, within};
 use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
+use crate::material_id;
 use crate::request::AwsRequest;
+use conclave_formats::limits::MAX_KEY_DESCRIPTION;
 use conclave_proto::v1::KeyState;
 use conclave_proto::{rpc, v1};
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-pub(crate) const NO_REGIONS: &str =
-    "every key works under every region's name already; create an ordinary key";
 pub(crate) const NO_KEY_STORES: &str = "Conclave has no custom key stores";
 const DAY_S: u64 = 86_400;
+/// The annotation of a key that was created with `MultiRegion`. Every key works in all regions, so it is only read back.
+const MULTI_REGION: &str = "aws.multi-region";
 
 pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
     let input = request.input();
-    input.refuse("MultiRegion", NO_REGIONS)?;
     input.refuse("CustomKeyStoreId", NO_KEY_STORES)?;
     input.refuse("XksKeyId", NO_KEY_STORES)?;
     let name = match (input.text("KeySpec")?, input.text("CustomerMasterKeySpec")?) {
@@ -46,11 +48,15 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
         .choice("Origin", &origins)?
         .unwrap_or(Some(false))
         .ok_or_else(|| Failure::unsupported(NO_KEY_STORES))?;
+    let extras = (input.flag("MultiRegion")? == Some(true)).then(|| v1::PolicyExtras {
+        annotations: [(MULTI_REGION.to_owned(), "true".to_owned())].into(),
+        ..Default::default()
+    });
     let call = v1::CreateKeyRequest {
         algorithm: spec.algorithm.name().to_owned(),
-        description: input.text("Description")?.unwrap_or_default().to_owned(),
+        description: description(input.text("Description")?.unwrap_or_default())?,
         labels: tags::labels(input.list("Tags")?.map_or(&[], Vec::as_slice))?,
-        options: Some(v1::KeyOptions { awaits_import, ..Default::default() }),
+        options: Some(v1::KeyOptions { awaits_import, extras, ..Default::default() }),
         ..Default::default()
     };
     metadata(
@@ -64,10 +70,14 @@ pub(crate) async fn describe(request: &AwsRequest) -> AwsResult {
 }
 
 pub(crate) async fn update_description(request: &AwsRequest) -> AwsResult {
-    let description = Some(request.input().required("Description")?.to_owned());
+    let description = Some(description(request.input().required("Description")?)?);
     let call =
         v1::UpdateKeyRequest { key: request.key_id("KeyId")?, description, ..Default::default() };
     request.change::<rpc::UpdateKey>(call).await.map(|_| json!({}))
+}
+
+fn description(given: &str) -> AwsResult<String> {
+    within("Description", given, MAX_KEY_DESCRIPTION).map(str::to_owned)
 }
 
 pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
@@ -95,13 +105,16 @@ fn has_spec(key: &v1::Key) -> bool {
 }
 
 fn metadata(request: &AwsRequest, key: &v1::Key) -> AwsResult {
-    let mut fields = KeySpec::of_algorithm(&key.algorithm)?.describe();
+    let spec = KeySpec::of_algorithm(&key.algorithm)?;
+    let mut fields = spec.describe();
     let is_imported = key.origin() == v1::KeyOrigin::Imported && !key.awaits_import;
-    let expiration = if key.expires_at.is_some() {
-        "KEY_MATERIAL_EXPIRES"
-    } else {
-        "KEY_MATERIAL_DOES_NOT_EXPIRE"
-    };
+    let material = (spec.name == SYMMETRIC && had_material(key))
+        .then(|| material_id::of(&key.id, key.primary_version));
+    let regions = key.annotations.contains_key(MULTI_REGION).then(|| {
+        let primary =
+            json!({"Arn": request.arn(&format!("key/{}", key.id)), "Region": request.region()});
+        json!({"MultiRegionKeyType": "PRIMARY", "PrimaryKey": primary, "ReplicaKeys": []})
+    });
     for (name, value) in [
         ("AWSAccountId", json!(request.account.to_string())),
         ("KeyId", json!(key.id)),
@@ -113,9 +126,11 @@ fn metadata(request: &AwsRequest, key: &v1::Key) -> AwsResult {
         ("DeletionDate", time(key.deletion.as_ref().and_then(|it| it.destroys_at))),
         ("ValidTo", time(key.expires_at.filter(|_| is_imported))),
         ("Origin", json!(origin(key))),
-        ("ExpirationModel", json!(is_imported.then_some(expiration))),
+        ("ExpirationModel", json!(is_imported.then(|| expiration_model(key)))),
         ("KeyManager", json!("CUSTOMER")),
-        ("MultiRegion", json!(false)),
+        ("MultiRegion", json!(regions.is_some())),
+        ("MultiRegionConfiguration", json!(regions)),
+        ("CurrentKeyMaterialId", json!(material)),
     ] {
         if !value.is_null() {
             fields[name] = value;
@@ -132,6 +147,15 @@ fn state(key: &v1::Key) -> &'static str {
         _ if key.awaits_import => "PendingImport",
         _ => "Enabled",
     }
+}
+
+/// Whether the key has material, or had some that has expired.
+fn had_material(key: &v1::Key) -> bool {
+    !key.awaits_import || key.versions.iter().any(|it| it.enabled)
+}
+
+fn expiration_model(key: &v1::Key) -> &'static str {
+    if key.expires_at.is_some() { import::EXPIRES } else { import::DOES_NOT_EXPIRE }
 }
 
 pub(crate) fn origin(key: &v1::Key) -> &'static str {

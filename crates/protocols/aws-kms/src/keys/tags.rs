@@ -1,53 +1,47 @@
 //! Tags, which are a key's labels. A tag key that is no valid label key is stored escaped.
 
-use crate::failure::{AwsResult, Failure};
-use crate::input::{Input, missing};
+use crate::failure::{AwsResult, Failure, TAG};
+use crate::input::{Input, missing, within};
+use crate::limits::MAX_TAG_KEY;
 use crate::request::AwsRequest;
-use conclave_formats::limits::{MAX_LABEL_KEY, MAX_LABELS};
-use conclave_formats::names::{self, escaped};
+use conclave_formats::limits::{MAX_LABEL_VALUE, MAX_LABELS};
+use conclave_formats::names::{self, NameError, escaped, is_plain_label_key};
 use conclave_front::Params;
 use conclave_proto::{rpc, v1};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const TAG: &str = "TagException";
-
-fn is_label_key(key: &str) -> bool {
-    names::label(key, "").is_ok()
-}
-
 /// Returns the label key under which a tag key is stored.
 fn stored(key: &str) -> AwsResult<String> {
-    let stored = escaped::escape(key, is_label_key);
-    if key.is_empty()
-        || key.starts_with("aws:")
-        || key.contains(names::is_hidden)
-        || !is_label_key(&stored)
-    {
-        let rule = format!(
-            "a tag key must be visible text that does not start with aws:, and fit into {MAX_LABEL_KEY} characters; with \
-             characters outside A-Z a-z 0-9 . _ / - it takes more"
-        );
-        return Err(Failure::new(TAG, rule));
+    if within("TagKey", key, MAX_TAG_KEY)?.is_empty() {
+        return Err(Failure::constraint("tagKey", None, "have length greater than or equal to 1"));
     }
-    Ok(stored.into_owned())
+    if key.starts_with("aws:") {
+        return Err(Failure::new(TAG, "a tag key must not start with aws:, which is reserved"));
+    }
+    Ok(escaped::escape(visible(key)?, is_plain_label_key).into_owned())
+}
+
+fn visible(text: &str) -> AwsResult<&str> {
+    match text.chars().find(|c| names::is_hidden(*c)) {
+        Some(hidden) => Err(Failure::new(TAG, format!("in a tag, {}", NameError::Hidden(hidden)))),
+        None => Ok(text),
+    }
 }
 
 pub(super) fn labels(tags: &[Value]) -> AwsResult<BTreeMap<String, String>> {
     let mut labels = BTreeMap::new();
     for tag in tags {
         let tag = Input(tag.as_object().map(Params::new).ok_or_else(|| missing("TagKey"))?);
-        let (key, value) = (stored(tag.required("TagKey")?)?, tag.required("TagValue")?);
-        names::label(&key, value).map_err(|error| Failure::new(TAG, error.to_string()))?;
+        let key = stored(tag.required("TagKey")?)?;
+        let value = visible(within("TagValue", tag.required("TagValue")?, MAX_LABEL_VALUE)?)?;
         if labels.insert(key, value.to_owned()).is_some() {
             return Err(Failure::new(TAG, "Duplicate tag keys"));
         }
     }
     if labels.len() > MAX_LABELS {
-        return Err(Failure::new(
-            "LimitExceededException",
-            format!("a key has at most {MAX_LABELS} tags"),
-        ));
+        let message = format!("a key can have at most {MAX_LABELS} tags; leave some out");
+        return Err(Failure::new(TAG, message));
     }
     Ok(labels)
 }
@@ -75,7 +69,7 @@ pub(crate) async fn remove(request: &AwsRequest) -> AwsResult {
 pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let labels = request.get_key(request.key_id("KeyId")?).await?.labels.into_iter();
     let tag = |(key, value): (String, String)| {
-        let tag = json!({"TagKey": escaped::unescape(&key, is_label_key), "TagValue": value});
+        let tag = json!({"TagKey": escaped::unescape(&key, is_plain_label_key), "TagValue": value});
         (key, tag)
     };
     request.input().page("Tags", labels.map(tag).collect(), 50)

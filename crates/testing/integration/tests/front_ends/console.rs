@@ -656,3 +656,36 @@ async fn a_binding_from_a_grant_or_a_key_policy_is_removed_by_its_source() {
         assert_eq!(sources, left);
     }
 }
+
+#[tokio::test]
+async fn a_description_from_the_aws_api_is_shown_safely_and_survives_an_edit_of_the_labels() {
+    let node = node().await;
+    let request = v1::CreateAccessKeyRequest { principal: "admin".into(), ..Default::default() };
+    let credentials = node.admin.create_access_key(request).await.unwrap();
+    let text = format!("first\r\nsec\u{202e}ond {} ", "𠮷".repeat(8_000));
+    let body = serde_json::json!({"Description": text});
+    let made = super::aws_kms::send(&node, &credentials, "CreateKey", body).await.json();
+    let key = made["KeyMetadata"]["KeyId"].as_str().unwrap();
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    browser.get("/keys").await.has("first…").lacks("𠮷");
+    browser.get(&format!("/keys/{key}")).await.has("first\nsec\\u{202e}ond 𠮷").lacks("\u{202e}");
+
+    let path = format!("/keys/{key}/edit");
+    let page = browser.get(&path).await;
+    let value = |name: &str| {
+        let (_, rest) = page.text().split_once(&format!("name=\"{name}\" value=\"")).unwrap();
+        rest.split_once('"').unwrap().0
+    };
+    // A browser removes the line breaks from a text field, but not from a hidden one.
+    let shown = value("description").replace(['\r', '\n'], "");
+    let before = value("description_before");
+    let fields = [
+        ("do", "texts"),
+        ("description", &shown),
+        ("description_before", before),
+        ("labels", "a=b"),
+    ];
+    browser.submit(&path, &fields).await.is(303);
+    let changed = node.admin.look(key).await.unwrap();
+    assert_eq!((changed.description, changed.labels.len()), (text, 1));
+}

@@ -2,8 +2,13 @@
 
 use conclave_api::testing::{FakeCluster, FakeJournal, TestCaller};
 use conclave_console::{Console, ConsoleTlsMode};
+use conclave_core::feature_levels::SUPPORTED;
+use conclave_core::machine::command::{Command, RaiseFeatureLevel};
+use conclave_core::machine::entry::{Caller, Proposal};
+use conclave_core::machine::outcome::Outcome;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
+use conclave_service::config::ApiConfig;
 use conclave_service::ports::{
     DeliveryError, MailNotification, NotificationTransport, WebhookRequest,
 };
@@ -11,11 +16,15 @@ use conclave_transit::{NodeHealth, Transit};
 use futures::future::BoxFuture;
 use http::{Response, request};
 use serde_json::Value;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::codegen::Bytes;
+
+/// The rate limits of [`Node::rate_limited`].
+pub const CALLS_PER_SECOND: u32 = 16;
 
 thread_local! {
     /// A node's settings cannot capture a value, and each test has its own thread.
@@ -55,6 +64,11 @@ impl NotificationTransport for NoDelivery {
     }
 }
 
+fn connect_refusals_and_notices(config: &mut ApiConfig) {
+    config.audit.refusals = Some(REFUSALS.with(Arc::clone));
+    config.notices.0 = Some(Arc::new(NoDelivery));
+}
+
 impl Node {
     pub async fn new() -> Node {
         Node::without(&[]).await
@@ -62,10 +76,21 @@ impl Node {
 
     /// Creates a node that also records rejected calls and accepts subscriptions, and returns it with its shares.
     pub async fn with_shares() -> (Node, Vec<String>) {
-        let cluster = FakeCluster::of(1, |config| {
-            config.audit.refusals = Some(REFUSALS.with(Arc::clone));
-            config.notices.0 = Some(Arc::new(NoDelivery));
-        });
+        Node::configured(connect_refusals_and_notices).await
+    }
+
+    /// Like [`Node::with_shares`], with a limit of [`CALLS_PER_SECOND`] for each address and each principal.
+    pub async fn rate_limited() -> Node {
+        let settings = |config: &mut ApiConfig| {
+            connect_refusals_and_notices(config);
+            config.calls_per_source = NonZeroU32::new(CALLS_PER_SECOND);
+            config.calls_per_principal = config.calls_per_source;
+        };
+        Node::configured(settings).await.0
+    }
+
+    async fn configured(settings: fn(&mut ApiConfig)) -> (Node, Vec<String>) {
+        let cluster = FakeCluster::of(1, settings);
         cluster.upgrade();
         let (cluster, admin, shares) = cluster.opened().await;
         (Node::of(cluster, admin, &[]), shares)
@@ -117,6 +142,15 @@ impl Node {
             tokio::time::sleep(Duration::from_secs(3)).await;
             cluster.quorum.store(true, Ordering::SeqCst);
         });
+    }
+
+    /// Raises the cluster to the newest feature level. Once it is initialized, it accepts only a signed command.
+    pub async fn upgrade(&self) {
+        let (_, last) = self.cluster.entries_after(self.cluster.index() - 1).pop().unwrap();
+        let command = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SUPPORTED });
+        let unsigned = Proposal { caller: Caller::Cluster, command, proof: None, ..last.proposal };
+        let signed = self.cluster.nodes[0].peer_seal().prove(unsigned).await.unwrap();
+        assert!(matches!(self.cluster.commit(signed).outcome, Outcome::Done(_)));
     }
 
     /// Makes the next command take effect without its proposer learning the outcome.

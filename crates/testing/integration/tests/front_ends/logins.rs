@@ -186,6 +186,13 @@ async fn more_logins_than_the_token_limit_are_audited_and_change_no_state() {
         TOKENS_PER_PRINCIPAL + 1
     );
     assert!(world.works(&first).await);
+    cluster.nodes[0].journal.take();
+    world.assume(HOUR_S).await;
+    let [assumed] = cluster.nodes[0].journal.take().try_into().unwrap();
+    assert_eq!(
+        assumed.details.client_operation.as_deref(),
+        Some("aws-sts:AssumeRoleWithWebIdentity")
+    );
     world.node.admin.token("app", 60).await.unwrap();
 }
 
@@ -479,7 +486,7 @@ async fn below_the_feature_level_a_login_is_a_stored_session_and_nothing_new_is_
         reason(&world.node.admin.create_limited_token(limited).await.unwrap_err()),
         "FEATURE_LEVEL"
     );
-    world.node.cluster.upgrade();
+    world.node.upgrade().await;
     assert!(world.works(&token).await && world.works(&token_of(&world.log_in().await)).await);
     world.put(&token, "auth/token/revoke-self", Value::Null).await.is(204);
     assert!(!world.works(&token).await);

@@ -8,6 +8,7 @@ use conclave_core::keys::lifecycle::{
     DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, KeyState,
     RestoredKeyState,
 };
+use conclave_core::keys::metadata::MetadataLimits;
 use conclave_core::limits;
 use conclave_core::machine::command::{
     Command, CreateInstance, CreateKey, CreateRing, DeleteRing, Scope, SetDeletionFloor,
@@ -135,10 +136,10 @@ fn an_alias_is_unique_in_its_instance_and_a_key_has_five() {
     s.admin().send(Command::CreateKey(same)).expect("another instance has names of its own");
     assert_eq!(s.machine.state().alias(instance_id("shop"), "orders"), Some(key_id("orders")));
     assert_eq!(s.machine.state().alias(instance_id("bank"), "orders"), Some(key_id("other")));
-    for n in 2..=limits::ALIASES_PER_KEY {
+    for n in 2..=MetadataLimits::EARLIER.aliases {
         s.admin().send(add_alias("orders", &format!("alias-{n}"))).unwrap();
     }
-    let limit = limits::ALIASES_PER_KEY as u64;
+    let limit = MetadataLimits::EARLIER.aliases as u64;
     let full = Err(Refusal::Limit { what: LimitKind::Aliases, limit });
     assert_eq!(s.admin().send(add_alias("orders", "one-more")), full);
     assert_eq!(

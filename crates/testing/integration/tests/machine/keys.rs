@@ -2,6 +2,7 @@
 
 use crate::machine::script::*;
 use conclave_core::keys::lifecycle::{KeyAction, KeyState};
+use conclave_core::keys::metadata::MetadataLimits;
 use conclave_core::limits;
 use conclave_core::machine::command::{Command, CreateKey, ScheduledRotation, UpdateKey};
 use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
@@ -193,8 +194,8 @@ fn texts_and_labels_end_at_their_bounds() {
     let mut script = ScriptedCluster::unsealed();
     let full = CreateKey {
         alias: Some("a".repeat(limits::NAME_BYTES)),
-        description: "d".repeat(limits::DESCRIPTION_BYTES),
-        labels: many_labels(limits::LABELS_PER_KEY),
+        description: "d".repeat(MetadataLimits::EARLIER.description_bytes),
+        labels: many_labels(MetadataLimits::EARLIER.labels),
         ..create_of("full")
     };
     script.admin().send(Command::CreateKey(full.clone())).unwrap();
@@ -215,8 +216,8 @@ fn texts_and_labels_end_at_their_bounds() {
         crossings,
         [
             limit(LimitKind::NameBytes, limits::NAME_BYTES),
-            limit(LimitKind::DescriptionBytes, limits::DESCRIPTION_BYTES),
-            limit(LimitKind::Labels, limits::LABELS_PER_KEY),
+            limit(LimitKind::DescriptionBytes, MetadataLimits::EARLIER.description_bytes),
+            limit(LimitKind::Labels, MetadataLimits::EARLIER.labels),
             limit(LimitKind::LabelNameBytes, limits::LABEL_NAME_BYTES),
             limit(LimitKind::LabelValueBytes, limits::LABEL_VALUE_BYTES),
         ]
@@ -226,17 +227,18 @@ fn texts_and_labels_end_at_their_bounds() {
 #[test]
 fn update_counts_the_labels_that_are_there_already() {
     let mut script = ScriptedCluster::unsealed();
-    let create = CreateKey { labels: many_labels(limits::LABELS_PER_KEY), ..create_of("orders") };
+    let create =
+        CreateKey { labels: many_labels(MetadataLimits::EARLIER.labels), ..create_of("orders") };
     script.admin().send(Command::CreateKey(create)).unwrap();
     let add = UpdateKey { set_labels: labels([("new", "1")]), ..update("orders", "") };
-    let limit = limits::LABELS_PER_KEY as u64;
+    let limit = MetadataLimits::EARLIER.labels as u64;
     assert_eq!(
         script.admin().send(Command::UpdateKey(add.clone())),
         Err(Refusal::Limit { what: LimitKind::Labels, limit })
     );
     let swap = UpdateKey { remove_labels: vec!["label-0".into()], ..add };
     script.admin().send(Command::UpdateKey(swap)).unwrap();
-    assert_eq!(script.key("orders").labels.len(), limits::LABELS_PER_KEY);
+    assert_eq!(script.key("orders").labels.len(), MetadataLimits::EARLIER.labels);
 }
 
 /// Returns the key state and the attempted action of a `KeyState` refusal.

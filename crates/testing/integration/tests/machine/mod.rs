@@ -29,6 +29,7 @@ mod imports;
 mod instances;
 mod irreversible_effects;
 mod isolation;
+mod key_metadata;
 mod key_policies;
 mod keys;
 mod layered_records;

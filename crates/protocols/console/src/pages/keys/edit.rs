@@ -8,6 +8,7 @@ use crate::layout::{FlashMessage, PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
+use conclave_formats::names::escape_hidden_chars;
 use conclave_formats::values::time::UtcTime;
 use conclave_proto::{rpc, v1};
 
@@ -18,6 +19,8 @@ struct EditKeyPage<'a> {
     name: String,
     key: v1::Key,
     may: UserPermissions,
+    /// Escaped, because a browser would drop line breaks from the field, and so change a description that was not edited.
+    description: String,
     labels: String,
     rotation: String,
     expiry: String,
@@ -38,6 +41,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         frame,
         name: name_of(&key).to_owned(),
         may,
+        description: escape_hidden_chars(&key.description),
         labels: labels_of(&key).join("\n"),
         rotation: fields::rotation_text(key.rotation.map_or(0, |it| it.every_s)),
         expiry: expiry.map(|at| at.to_string()).unwrap_or_default(),

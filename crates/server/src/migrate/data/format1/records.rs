@@ -106,7 +106,9 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         awaits_import: None,
         lost_versions: None,
         holds_copy: None,
+        material_expires: None,
         export_locked: None,
+        alias_dates: None,
         max_versions: None,
     })
 }
@@ -161,6 +163,7 @@ pub fn version(from: &mut PostcardReader<'_>) -> PostcardResult<VersionRecord> {
         material: from.option(material)?,
         changed_at: from.u64()?,
         reserved: None,
+        public_only: None,
     })
 }
 

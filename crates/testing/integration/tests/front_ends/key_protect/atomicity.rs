@@ -14,7 +14,7 @@ async fn a_failed_creation_leaves_no_key() {
         (json!(["free", "taken"]), 409, "KEY_ALIAS_NOT_UNIQUE_ERR"),
         (json!(["free", "free"]), 409, "KEY_ALIAS_NOT_UNIQUE_ERR"),
         (json!(["free", "no spaces"]), 400, "INVALID_FIELD_ERR"),
-        (json!(["free", "a2", "a3", "a4", "a5", "a6"]), 409, "KEY_ALIAS_QUOTA_ERR"),
+        ((0..51).map(|it| format!("a{it}")).collect(), 409, "KEY_ALIAS_QUOTA_ERR"),
     ] {
         for payload in [Value::Null, MATERIAL.into()] {
             let key = json!({"name": "second", "aliases": aliases, "payload": payload});

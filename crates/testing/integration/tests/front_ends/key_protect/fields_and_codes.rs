@@ -19,7 +19,7 @@ async fn the_largest_valid_fields_read_back() {
     let api = Api::new().await;
     for letter in ["x", "ü", "🔑"] {
         let tags: Vec<_> = (0..30).map(|n| format!("{n:02}{}", letter.repeat(28))).collect();
-        let description = letter.repeat(240);
+        let description = letter.repeat(8_192);
         let id = api.create(json!({"name": "n".repeat(90), "extractable": false, "description": description, "tags": tags})).await;
         let key = api.key(&id).await;
         assert_eq!((&key["tags"], &key["description"]), (&json!(tags), &json!(description)));
@@ -106,7 +106,7 @@ async fn sync_is_possible_an_hour_after_the_last_notification() {
 #[tokio::test]
 async fn the_remaining_errors_have_their_codes() {
     let api = Api::new().await;
-    let aliases = ["root", "a2", "a3", "a4", "a5"];
+    let aliases: Vec<_> = (2..=50).map(|it| format!("a{it}")).chain(["root".into()]).collect();
     api.create(json!({"name": "root", "extractable": false, "aliases": aliases})).await;
     let wrapped = |iv| {
         one(
@@ -114,7 +114,7 @@ async fn the_remaining_errors_have_their_codes() {
         )
     };
     for (line, body, status, code) in [
-        ("POST keys/root/aliases/a6", Value::Null, 409, "KEY_ALIAS_QUOTA_ERR"),
+        ("POST keys/root/aliases/a51", Value::Null, 409, "KEY_ALIAS_QUOTA_ERR"),
         ("POST keys", wrapped("AAAA"), 400, "INCORRECT_NONCE_IV_ERR"),
         ("POST keys", wrapped("AAAAAAAAAAAAAAAA"), 409, "IMPORT_TOKEN_EXPIRED_ERR"),
         ("POST keys", Value::Null, 400, "NO_BODY_ERR"),

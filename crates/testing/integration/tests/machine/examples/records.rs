@@ -99,7 +99,9 @@ pub fn key_record() -> KeyRecord {
         awaits_import: Some(true),
         lost_versions: None,
         holds_copy: None,
+        material_expires: None,
         export_locked: None,
+        alias_dates: None,
         max_versions: None,
     }
 }
@@ -126,6 +128,7 @@ pub fn version_record() -> VersionRecord {
         material: Some(material(1)),
         changed_at: 300,
         reserved: Some(625),
+        public_only: None,
     }
 }
 

@@ -4,6 +4,7 @@ use super::{TwoRefusalScenario, create, labels, with_manager, with_writer};
 use crate::machine::script::*;
 use conclave_core::access::roles::Role;
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::keys::metadata::MetadataLimits;
 use conclave_core::limits;
 use conclave_core::machine::command::{
     Command, CreateInstance, CreateKey, DeleteRing, RotationChange, Scope, SetKeyPolicy,
@@ -73,7 +74,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
         ("key: expiry in the past, too many labels", |first, second| {
             create(|c| {
                 c.expires_at_ms = Some(if first { START_MS } else { START_MS + 1 });
-                c.labels = labels(if second { limits::LABELS_PER_KEY + 1 } else { 1 });
+                c.labels = labels(if second { MetadataLimits::EARLIER.labels + 1 } else { 1 });
             })
         }),
         ("restore: pending, expired", |first, second| {
@@ -285,7 +286,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
         ("alias: taken, too many", |first, second| {
             let mut s = with_writer();
             s.admin().create_key("other").unwrap();
-            for n in 2..limits::ALIASES_PER_KEY + usize::from(second) {
+            for n in 2..MetadataLimits::EARLIER.aliases + usize::from(second) {
                 s.admin().send(add_alias("present", &format!("alias-{n}"))).unwrap();
             }
             s.admin().send(add_alias("present", if first { "other" } else { "new" }))

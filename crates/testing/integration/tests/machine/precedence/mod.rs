@@ -6,6 +6,7 @@ use crate::machine::examples::{position_of_refusal, refusals};
 use crate::machine::script::*;
 use conclave_core::access::roles::Role;
 use conclave_core::ids::MemberId;
+use conclave_core::keys::metadata::MetadataLimits;
 use conclave_core::limits;
 use conclave_core::machine::command::{Command, CreateKey, RecordShare};
 use conclave_core::machine::outcome::Refusal;
@@ -198,7 +199,7 @@ fn first_situations() -> Vec<(&'static str, TwoRefusalScenario)> {
         ("key: id taken, too many labels", |first, second| {
             create(|c| {
                 c.key = key_id(if first { "present" } else { "new" });
-                c.labels = labels(if second { limits::LABELS_PER_KEY + 1 } else { 1 });
+                c.labels = labels(if second { MetadataLimits::EARLIER.labels + 1 } else { 1 });
             })
         }),
         ("key: alias taken, stale material", |first, second| {
@@ -209,7 +210,7 @@ fn first_situations() -> Vec<(&'static str, TwoRefusalScenario)> {
         }),
         ("key: too many labels, stale material", |first, second| {
             create(|c| {
-                c.labels = labels(if first { limits::LABELS_PER_KEY + 1 } else { 1 });
+                c.labels = labels(if first { MetadataLimits::EARLIER.labels + 1 } else { 1 });
                 c.material.generation = if second { 0 } else { 1 };
             })
         }),
