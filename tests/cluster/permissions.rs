@@ -212,6 +212,16 @@ rules! { |client, world|
         material: Some(v1::import_key_request::Material::Plain(vec![7; 32])),
         ..Default::default()
     });
+    ImportPublicKey => client.import_public_key(v1::ImportPublicKeyRequest {
+        alias: "orders".into(),
+        ring: "till".into(),
+        public_key: br#"{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#.to_vec(),
+        ..Default::default()
+    });
+    CheckKeyChanges => client.check_key_changes(v1::CheckKeyChangesRequest {
+        changes: vec![v1::KeyChange { request: Some(v1::key_change::Request::LockKeyExport(of_key())) }],
+        ..Default::default()
+    });
     CreateImportParams => async {
         client.with_timeout(RSA_GENERATION_TIMEOUT).create_import_params(Default::default()).await
     };

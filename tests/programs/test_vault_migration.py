@@ -8,8 +8,20 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from support import CONCLAVE, Site, wait
-from vault_support import BAO, FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao, wrap_for
+from vault_support import (
+    BAO,
+    FULL,
+    KEYS,
+    assert_interchangeable,
+    b64,
+    private_der,
+    public_pem,
+    start_conclave,
+    start_openbao,
+    wrap_for,
+)
 
 # The token of a migration can do only this, so it cannot change the source.
 POLICY = """
@@ -35,8 +47,8 @@ SETTINGS = [
 ]
 
 
-def command(site, source):
-    source.put("sys/policies/acl/migration", policy=POLICY)
+def command(site, source, policy=POLICY):
+    source.put("sys/policies/acl/migration", policy=policy)
     token = source.send("PUT", "auth/token/create", {"policies": ["migration"]})[1]["auth"]["client_token"]
     (site.directory / "vault.token").write_text(f"\ufeff{token}\r\n")
     return ["migrate", "vault", "--from", source.url, "--vault-token-file", "vault.token"]
@@ -124,6 +136,155 @@ def test_a_key_with_many_versions_moves(site: Site, program: str) -> None:
     assert "--max-versions" in run()["failed"][0]["reason"]
     refused = site.run("key", "rotate", "daily", check=False).stderr
     assert "trim" in refused and "conclave key policy daily --max-versions N" in refused, refused
+
+
+def predicted(site, migrate, *options):
+    """Returns the report of a real run, after checking that a dry run has changed no key and has reported the same."""
+
+    def keys():
+        instance = options[options.index("--instance") :][:2] if "--instance" in options else []
+        return [(it["id"], it["revision"]) for it in site.json("key", "list", *instance)["keys"]]
+
+    before = keys()
+    dry = site.run("-o", "json", *migrate, *options, "--dry-run", check=False)
+    assert dry.stdout and keys() == before, dry.stderr
+    real = site.run("-o", "json", *migrate, *options, check=False)
+    report = json.loads(real.stdout)
+    assert json.loads(dry.stdout) == report | {"dry_run": True} and dry.returncode == real.returncode
+    # A key that fails leaves nothing behind.
+    assert len(keys()) == len(before) + report["copied"]
+    return report
+
+
+def assert_failures(report, expected):
+    reasons = {it["key"]: it["reason"] for it in report["failed"]}
+    assert reasons.keys() == expected.keys(), reasons
+    assert all(expected[key] in reason and "`" not in reason for key, reason in reasons.items()), reasons
+
+
+@pytest.mark.parametrize("program", [BAO, *(["vault"] if FULL else [])], ids=os.path.basename)
+@pytest.mark.slow
+def test_a_dry_run_predicts_the_real_run_for_awkward_keys(site, program):
+    source, kms = start_openbao(site, program), start_conclave(site)
+    migrate, owner = command(site, source), ec.generate_private_key(ec.SECP256R1())
+    exponent_3, other = rsa.generate_private_key(3, 2048), ed25519.Ed25519PrivateKey.generate()
+
+    def wrapped(secret):
+        return {"ciphertext": wrap_for(source, secret)}
+
+    substitute = "a_b--2e7336dc8eba87ef472df568c35482ab"
+    # The name, how the source gets the key, and why it cannot be copied.
+    table = [
+        ("public", "/import", {"type": "ecdsa-p256", "public_key": public_pem(owner)}, None),
+        ("mixed", "/import", {"type": "ed25519", "public_key": public_pem(other), "allow_rotation": True}, None),
+        ("public-e3", "/import", {"type": "rsa-2048", "public_key": public_pem(exponent_3)}, "exponent is below"),
+        ("rsa-e3", "/import", {"type": "rsa-2048", **wrapped(private_der(exponent_3))}, "exponent is below"),
+        ("repeated", "/import", {"type": "hmac", "key_size": 32, **wrapped(b"a" * 32)}, "repeated bytes"),
+        ("weak-later", "/import", wrapped(os.urandom(32)), "raise min_decryption_version above 2"),
+        ("text", "/import", wrapped(b"0123456789abcdef" * 2), None),
+        ("hourly", "", {"auto_rotate_period": "1h"}, None),
+        ("trimmed", "", {}, None),
+        ("x", "", {}, None),
+        ("n" * 201, "", {}, "up to 200"),
+        ("a.b", "", {}, "is the name of another key in the source"),
+        (substitute, "", {}, None),
+        ("hidden", "", {"exportable": False}, "not exportable"),
+        ("same-type", "", {}, "another key has its name"),
+        ("other-type", "", {}, "another key has its name"),
+    ]
+    for name, path, body, _ in table:
+        source.put(f"keys/{name}{path}", **{"exportable": True} | body)
+    source.put("keys/weak-later/import_version", **wrapped(bytes(32)))
+    for name in ("mixed", "trimmed", "trimmed"):
+        source.put(f"keys/{name}/rotate")
+    source.put("keys/trimmed/config", min_decryption_version=2, min_encryption_version=3)
+    source.put("config/keys", disable_upsert=True)
+    kms.put("keys/same-type")
+    kms.put("keys/other-type", type="ed25519")
+
+    failures = {name: reason for name, _, _, reason in table if reason}
+    report = predicted(site, migrate)
+    assert_failures(report, failures)
+    assert counts(report) == [len(table) - len(failures), 0, 0]
+    assert kms.get("keys/hourly")["auto_rotate_period"] == 3600
+    assert kms.get("export/signing-key/mixed") == source.get("export/signing-key/mixed")
+
+    # The source gets a private key, and a copy is disabled.
+    source.put("keys/public/import_version", **wrapped(private_der(owner)))
+    site.run("key", "disable", "text", "--yes")
+    report = predicted(site, migrate)
+    assert_failures(report, failures | {"text": "cannot be verified"})
+    assert counts(report) == [0, 1, len(table) - len(failures) - 2]
+    signature = kms.put("sign/public", input=b64(b"hello"))["signature"]
+    assert source.put("verify/public", input=b64(b"hello"), signature=signature)["valid"]
+
+
+def test_a_dry_run_predicts_missing_rights_and_limits(site):
+    source, _ = start_openbao(site), start_conclave(site)
+    for name in ("a1", "a2", "a3"):
+        source.put(f"keys/{name}", exportable=True)
+    source.put("keys/a3/config", deletion_allowed=True)
+    source.put("config/keys", disable_upsert=True)
+    for path, reason in [
+        ("export", "refuses to export"),
+        ("decrypt", "refuses to verify"),
+        ("verify", "refuses to verify"),
+    ]:
+        policy = "\n".join(line for line in POLICY.splitlines() if f"transit/{path}/" not in line)
+        assert_failures(predicted(site, command(site, source, policy)), dict.fromkeys(("a1", "a2", "a3"), reason))
+    migrate = command(site, source)
+
+    site.run("instance", "create", "small")
+    site.run("instance", "quota", "small", "--keys", "2")
+    report = predicted(site, migrate, "--instance", "small")
+    assert_failures(report, {"a3": "no room for another key"})
+    assert report["notes"] == [{"key": "--mount", "reason": "clients find the copies at another path, small"}]
+
+    site.run("instance", "create", "shop")
+    writer = site.principal("writer", "instance:shop", "Writer")
+    report = predicted(site, migrate, "--instance", "shop", "--token-file", writer)
+    assert_failures(report, {"a3": "SetKeyPolicy"})
+    assert "needs the action SetInstancePolicy" in report["notes"][1]["reason"]
+
+    site.principal("manager", "cluster", "Manager")
+    site.run("policy", "set", "cluster", "--operations", "CreateKey", "--approvers", "2", "--role", "Manager", "--yes")
+    for options, open_requests in ((["--dry-run"], 0), ([], 3)):
+        report = json.loads(site.run("-o", "json", *migrate, *options, check=False).stdout)
+        assert_failures(report, dict.fromkeys(("a1", "a2", "a3"), "approval"))
+        assert len(site.json("approval", "list")["requests"]) == open_requests
+
+
+def test_old_data_is_readable_or_warned_about(site):
+    source, kms = start_openbao(site), start_conclave(site)
+    for name, kind in {"files": "aes256-gcm96", "releases": "ed25519", "mail": "rsa-2048"}.items():
+        source.put(f"keys/{name}", type=kind, exportable=True)
+    migrate = command(site, source)
+    report = predicted(site, migrate)
+    assert {it["kind"]: it["keys"] for it in report["warnings"]} == {
+        "large_ciphertexts": ["files"],
+        "large_messages": ["mail", "releases"],
+        "rsa_padding": ["mail"],
+        "rsa_hashes": ["mail"],
+        "ed25519_variants": ["releases"],
+    }
+    text = site.run(*migrate).stdout
+    assert "more than 767 KiB" in text and "pkcs1v15. Rewrap them to oaep in the source.\n    Keys: mail\n" in text
+
+    # The size in the warning is the largest that works.
+    largest = b64(os.urandom(767 * 1024))
+    ciphertext = source.put("encrypt/files", plaintext=largest)["ciphertext"]
+    rewrapped = kms.put("rewrap/files", ciphertext=ciphertext)["ciphertext"]
+    assert all(kms.put("decrypt/files", ciphertext=it)["plaintext"] == largest for it in (ciphertext, rewrapped))
+    for path, options in [
+        ("sign/releases", {}),
+        ("sign/mail", {"salt_length": "20"}),
+        ("hmac/files", {"algorithm": "sha3-256"}),
+    ]:
+        operation, name = path.split("/")
+        field = "signature" if operation == "sign" else "hmac"
+        made = source.put(path, input=largest, **options)[field]
+        options.pop("salt_length", None)
+        assert kms.put(f"verify/{name}", input=largest, **{field: made}, **options)["valid"], path
 
 
 def test_copies_stay_exportable_unless_they_are_locked(site):

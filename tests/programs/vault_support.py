@@ -164,6 +164,16 @@ def wrap_for(server, secret):
     return b64(wrapping.encrypt(ephemeral, oaep) + keywrap.aes_key_wrap_with_padding(ephemeral, secret))
 
 
+def public_pem(private) -> str:
+    form = serialization.PublicFormat.SubjectPublicKeyInfo
+    return private.public_key().public_bytes(serialization.Encoding.PEM, form).decode()
+
+
+def private_der(private) -> bytes:
+    form = serialization.PrivateFormat.PKCS8
+    return private.private_bytes(serialization.Encoding.DER, form, serialization.NoEncryption())
+
+
 def assert_interchangeable(maker, user, name, version=0):
     """What `maker` encrypts, signs and authenticates with a version of a key, `user` decrypts and verifies."""
     spec, message = KEYS[name], b64(b"release 1.0")

@@ -16,10 +16,10 @@ macro_rules! handlers {
                     &self,
                     request: tonic::Request<conclave_proto::v1::$request>,
                 ) -> Result<tonic::Response<conclave_proto::v1::$answer>, tonic::Status> {
-                    let call = self.ctx.call(&request).inspect_err(|error| {
+                    let mut call = self.ctx.call(&request).inspect_err(|error| {
                         self.ctx.audit_early_refusal(request.extensions(), stringify!($rpc), error);
                     })?;
-                    let answer = $holder::$method(self, &call, request.$take()).await;
+                    let answer = $holder::$method(self, &mut call, request.$take()).await;
                     let effect = <conclave_proto::rpc::$rpc as conclave_proto::rpc::Rpc>::EFFECT;
                     let is_read_only = effect == conclave_proto::rpc::Effect::None;
                     self.ctx.audit_call(&call, stringify!($rpc), is_read_only, answer.as_ref().err());

@@ -28,7 +28,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 61] = [
+const CLI_EQUIVALENTS: [(&str, &str); 62] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -49,6 +49,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 61] = [
     ("GetInstance", "conclave instance show NAME"),
     ("GetImpact", "conclave key impact KEY"),
     ("ImportKey", "conclave key import"),
+    ("ImportPublicKey", "conclave key import NAME --public-key-file FILE"),
     ("Init", "conclave operator init"),
     ("InviteMember", "conclave operator members add NODE --token-out FILE"),
     ("ListApprovalPolicies", "conclave policy list"),

@@ -34,6 +34,7 @@ pub const EXAMPLES: &[&str] = &[
     "conclave key export webhook --out webhook.key",
     "conclave key import-params --out params.pem",
     "conclave key import partner --wrapped-file partner.wrapped --params params.pem",
+    "conclave key import vendor --public-key-file vendor.pem",
     "conclave encrypt orders conclave-dev/README.txt --out readme.enc",
     "conclave decrypt readme.enc --out readme.txt",
     "conclave data-key orders --wrapped-out backup.key",

@@ -57,7 +57,7 @@ pub enum MigrateSubcommand {
         /// Lock each copy against export, permanently. Without this, the copies stay exportable, as they are in the source
         #[arg(long)]
         lock_export: bool,
-        /// Show what would be copied, without exporting or changing anything
+        /// Show what the real run would do, without changing anything; it exports the keys in order to check them
         #[arg(long)]
         dry_run: bool,
     },

@@ -411,6 +411,24 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/ImportKey";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/ImportPublicKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct ImportPublicKey;
+impl Rpc for ImportPublicKey {
+type Request = crate::v1::ImportPublicKeyRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/ImportPublicKey";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Keys/CheckKeyChanges`.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckKeyChanges;
+impl Rpc for CheckKeyChanges {
+type Request = crate::v1::CheckKeyChangesRequest;
+type Answer = crate::v1::CheckKeyChangesAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/CheckKeyChanges";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Keys/CreateImportParams`.
 #[derive(Clone, Copy, Debug)]
 pub struct CreateImportParams;
@@ -695,6 +713,8 @@ const EFFECT: Effect = Effect::None;
 macro_rules! keys_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_key(CreateKeyRequest) -> KeyAnswer: CreateKey;
 import_key(ImportKeyRequest) -> KeyAnswer: ImportKey;
+import_public_key(ImportPublicKeyRequest) -> KeyAnswer: ImportPublicKey;
+check_key_changes(CheckKeyChangesRequest) -> CheckKeyChangesAnswer: CheckKeyChanges;
 create_import_params(CreateImportParamsRequest) -> ImportParamsAnswer: CreateImportParams;
 get_import_params(GetImportParamsRequest) -> ImportParamsAnswer: GetImportParams;
 get_key(GetKeyRequest) -> KeyAnswer: GetKey;
@@ -1672,6 +1692,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::ImportKeyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::ImportPublicKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::InstanceRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1824,6 +1847,8 @@ remove_access_policy(AccessDocumentRequest) -> AccessDocumentAnswer: RemoveAcces
 suggest_roles(SuggestRolesRequest) -> SuggestRolesAnswer: SuggestRoles;
 create_key(CreateKeyRequest) -> KeyAnswer: CreateKey;
 import_key(ImportKeyRequest) -> KeyAnswer: ImportKey;
+import_public_key(ImportPublicKeyRequest) -> KeyAnswer: ImportPublicKey;
+check_key_changes(CheckKeyChangesRequest) -> CheckKeyChangesAnswer: CheckKeyChanges;
 create_import_params(CreateImportParamsRequest) -> ImportParamsAnswer: CreateImportParams;
 get_import_params(GetImportParamsRequest) -> ImportParamsAnswer: GetImportParams;
 get_key(GetKeyRequest) -> KeyAnswer: GetKey;

@@ -4200,6 +4200,21 @@ pub struct Key {
     /// How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases.
     #[prost(uint32, tag = "31")]
     pub version_count: u32,
+    /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
+    #[prost(btree_map = "string, message", tag = "50")]
+    pub alias_dates: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        AliasDates,
+    >,
+}
+/// When an alias was created, and when it was last moved to another key.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AliasDates {
+    #[prost(message, optional, tag = "1")]
+    pub created_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Equal to `created_at` if the alias has never moved.
+    #[prost(message, optional, tag = "2")]
+    pub updated_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// The settings that keys have in Vault's transit engine.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4225,6 +4240,9 @@ pub struct TransitSettings {
     /// When trimmed versions will be erased. Unset if none are waiting for that.
     #[prost(message, optional, tag = "7")]
     pub trim_erases_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether the key was imported, and the cluster has since generated a version of it.
+    #[prost(bool, tag = "8")]
+    pub has_generated_version: bool,
 }
 /// The permanent properties of a transit key. Such a key also makes HMACs, an RSA key also encrypts, and it can be made
 /// exportable later.
@@ -4547,6 +4565,9 @@ pub struct KeyVersion {
     /// Uses counted against the usage limit, including those that nodes have reserved but not used.
     #[prost(uint64, optional, tag = "6")]
     pub uses: ::core::option::Option<u64>,
+    /// Whether the version is a public key without its private key. See `ImportPublicKey`.
+    #[prost(bool, tag = "7")]
+    pub public_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateKeyRequest {
@@ -4575,7 +4596,7 @@ pub struct CreateKeyRequest {
     /// Optional expiry time, after which the key can only decrypt.
     #[prost(message, optional, tag = "7")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Optional rotation period in seconds, from 1 to 730 days.
+    /// Optional rotation period in seconds, from 1 to 2560 days.
     #[prost(uint64, tag = "8")]
     pub rotate_every_s: u64,
     /// Whether `ExportKey` can return the key material. Only a transit key can be made exportable later.
@@ -4594,8 +4615,9 @@ pub struct ImportKeyRequest {
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
     /// Optional. Default: "aes-256-gcm-siv", which requires 16, 24 or 32 bytes. "secret" accepts 1 to 7500 bytes that
-    /// Conclave stores but does not encrypt with. A private key in PKCS #8, PKCS #1, SEC 1 or OpenSSH format, as PEM or DER,
-    /// gets its own algorithm by default; if that can sign, it does.
+    /// Conclave stores but does not encrypt with. An unencrypted key in PEM, DER, OpenSSH or JWK format, also inside JSON or
+    /// YAML, gets its own algorithm by default; if that can sign, it does. A raw Ed25519, X25519 or ML-DSA seed needs its
+    /// algorithm.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -4625,7 +4647,8 @@ pub struct ImportKeyRequest {
     #[prost(bytes = "vec", tag = "14")]
     pub mac_key: ::prost::alloc::vec::Vec<u8>,
     /// With `into`: the number that the new version must get, which is the key's next one or one that a restore lost.
-    /// Default: the next.
+    /// Default: the next. If this version, or by default the primary one, is the public key of the material, it receives the
+    /// private key, and no version is added.
     #[prost(uint32, tag = "15")]
     pub version: u32,
     /// Rejects material with fewer or more bytes, after unwrapping. 0 leaves the limit to the algorithm. Earlier releases
@@ -4651,6 +4674,83 @@ pub mod import_key_request {
         Wrapped(super::WrappedMaterial),
     }
 }
+/// The fields have the meaning that they have in `ImportKeyRequest`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportPublicKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub alias: ::prost::alloc::string::String,
+    /// Optional. Default: the algorithm of the public key.
+    #[prost(string, tag = "3")]
+    pub algorithm: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub description: ::prost::alloc::string::String,
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    #[prost(string, tag = "6")]
+    pub ring: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "7")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether private keys that are imported later can be exported.
+    #[prost(bool, tag = "8")]
+    pub exportable: bool,
+    /// ID or alias of an imported key that receives the public key as its newest version. Use instead of the fields that
+    /// describe a new key.
+    #[prost(string, tag = "9")]
+    pub into: ::prost::alloc::string::String,
+    /// An Ed25519, ECDSA, RSA or ML-DSA public key, as PEM, DER, a JWK, an OpenSSH line or a certificate. Only the key is taken
+    /// from a certificate; its signature and validity are not checked.
+    #[prost(bytes = "vec", tag = "10")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "11")]
+    pub options: ::core::option::Option<KeyOptions>,
+    /// For a transit key: the key of this version's HMACs. Default: a random one.
+    #[prost(bytes = "vec", tag = "12")]
+    pub mac_key: ::prost::alloc::vec::Vec<u8>,
+    /// With `into`: the number that the new version must get.
+    #[prost(uint32, tag = "13")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckKeyChangesRequest {
+    /// At most 100 changes. Each sees the effects of the earlier ones, and names a key that they create by its alias.
+    #[prost(message, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<KeyChange>,
+    /// Optional ID or alias of a key on which the caller must have `actions` after the changes, without needing approval.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// For example "Encrypt".
+    #[prost(string, repeated, tag = "3")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The request of the call with the same name.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyChange {
+    #[prost(oneof = "key_change::Request", tags = "1, 2, 3, 4")]
+    pub request: ::core::option::Option<key_change::Request>,
+}
+/// Nested message and enum types in `KeyChange`.
+pub mod key_change {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Request {
+        #[prost(message, tag = "1")]
+        ImportKey(super::ImportKeyRequest),
+        #[prost(message, tag = "2")]
+        ImportPublicKey(super::ImportPublicKeyRequest),
+        #[prost(message, tag = "3")]
+        LockKeyExport(super::KeyRequest),
+        #[prost(message, tag = "4")]
+        SetKeyPolicy(super::SetKeyPolicyRequest),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckKeyChangesAnswer {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WrappedMaterial {
     /// ID of the import parameters. Default: all of the instance's unexpired parameters are tried.
@@ -4667,6 +4767,9 @@ pub struct WrappedMaterial {
     /// The 12-byte IV used to encrypt `nonce`.
     #[prost(bytes = "vec", tag = "5")]
     pub iv: ::prost::alloc::vec::Vec<u8>,
+    /// The hash of RSA-OAEP, in place of the scheme's SHA-256: `sha1`, `sha256`, `sha384` or `sha512`.
+    #[prost(string, tag = "6")]
+    pub hash: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateImportParamsRequest {
@@ -5520,6 +5623,56 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "ImportKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like `ImportKey`, for the public key of a signing key alone. The version verifies signatures; operations that need the
+        /// private key fail with KEY_KIND until `ImportKey` supplies it.
+        pub async fn import_public_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportPublicKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/ImportPublicKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "ImportPublicKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks whether a sequence of changes would succeed, and makes none of them. It fails as the first failing change would,
+        /// with the index of that change in the metadata `change`. A change that needs approval fails with APPROVAL_REQUIRED, and
+        /// opens no request.
+        pub async fn check_key_changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckKeyChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckKeyChangesAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/CheckKeyChanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "CheckKeyChanges"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter
         /// sets of an instance are valid. A caller that may create keys only in a key ring, or has such a role on one key, gets
         /// parameters of that ring or key, which count separately.
@@ -6234,6 +6387,22 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::ImportKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Like `ImportKey`, for the public key of a signing key alone. The version verifies signatures; operations that need the
+        /// private key fail with KEY_KIND until `ImportKey` supplies it.
+        async fn import_public_key(
+            &self,
+            request: tonic::Request<super::ImportPublicKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Checks whether a sequence of changes would succeed, and makes none of them. It fails as the first failing change would,
+        /// with the index of that change in the metadata `change`. A change that needs approval fails with APPROVAL_REQUIRED, and
+        /// opens no request.
+        async fn check_key_changes(
+            &self,
+            request: tonic::Request<super::CheckKeyChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckKeyChangesAnswer>,
+            tonic::Status,
+        >;
         /// Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter
         /// sets of an instance are valid. A caller that may create keys only in a key ring, or has such a role on one key, gets
         /// parameters of that ring or key, which count separately.
@@ -6567,6 +6736,96 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/ImportPublicKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportPublicKeySvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::ImportPublicKeyRequest>
+                    for ImportPublicKeySvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportPublicKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::import_public_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportPublicKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/CheckKeyChanges" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckKeyChangesSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::CheckKeyChangesRequest>
+                    for CheckKeyChangesSvc<T> {
+                        type Response = super::CheckKeyChangesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckKeyChangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::check_key_changes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckKeyChangesSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -8162,6 +8421,10 @@ pub struct SetInstancePolicyRequest {
     pub rules: ::core::option::Option<InstanceRules>,
     #[prost(message, optional, tag = "5")]
     pub extras: ::core::option::Option<PolicyExtras>,
+    /// A new name for the instance, which keeps its ID, keys and role bindings. Requires permission to create instances.
+    /// The instance `default` keeps its name. If empty, the name is unchanged.
+    #[prost(string, tag = "6")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQuotaRequest {
@@ -9988,7 +10251,7 @@ pub struct DeriveSharedSecretRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// A SubjectPublicKeyInfo in DER or PEM, or a bare point.
+    /// A public key in DER, PEM, OpenSSH or JWK format, a certificate, or a bare point.
     #[prost(bytes = "vec", tag = "2")]
     pub peer_public_key: ::prost::alloc::vec::Vec<u8>,
     /// Default: the primary version.
@@ -16935,7 +17198,8 @@ pub struct ListAuditRequest {
     /// Return only records of the key with this ID or alias. The ID of a purged key also works.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
-    /// Return only records of this command or operation, such as "DisableKey" or "Decrypt".
+    /// Return only records of this command or operation, such as "DisableKey" or "Decrypt". A name with a protocol, such as
+    /// "aws-kms:TagResource", selects the records that have it in `about\["client_operation"\]`.
     #[prost(string, tag = "5")]
     pub action: ::prost::alloc::string::String,
     /// Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages.
@@ -17080,7 +17344,7 @@ pub struct AuditRecord {
     /// The names of the approvers in `about\["approved_by"\]`.
     #[prost(string, repeated, tag = "21")]
     pub approved_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The key's current aliases. Empty if the key was purged. Not covered by the hash.
+    /// The first five of the key's current aliases. Empty if the key was purged. Not covered by the hash.
     #[prost(string, repeated, tag = "22")]
     pub key_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Name of the key's instance. Empty if the key was purged. Not covered by the hash.

@@ -22,7 +22,7 @@ pub fn audit(directory: &Path, anchors: Option<&Path>) -> bool {
 
 /// Reads Vault's description of a key, its error response, or its address.
 pub fn vault_response(bytes: &[u8]) -> bool {
-    use crate::migrate::vault::{copy_key, source};
+    use crate::migrate::vault::{description, source};
     source::errors(bytes);
-    copy_key::is_portable(bytes) || source::address(&String::from_utf8_lossy(bytes)).is_ok()
+    description::is_portable(bytes) || source::address(&String::from_utf8_lossy(bytes)).is_ok()
 }

@@ -169,6 +169,14 @@ class Keys(Service):
         """Creates a key from external key material, or adds a version to an imported key."""
         return self._call("Keys/ImportKey", Effect.CHANGE, v1.ImportKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, exportable=exportable, into=into, plain=plain, wrapped=wrapped, literal=literal, options=options, mac_key=mac_key, version=version, min_length=min_length, max_length=max_length), v1.KeyAnswer)
 
+    def import_public_key(self, *, request_id: str = "", alias: str = "", algorithm: str = "", description: str = "", labels: dict[str, str] | None = None, ring: str = "", expires_at: datetime.datetime | None = None, exportable: bool = False, into: str = "", public_key: builtins.bytes = b"", options: v1.KeyOptions | None = None, mac_key: builtins.bytes = b"", version: int = 0) -> v1.KeyAnswer:
+        """Like `ImportKey`, for the public key of a signing key alone. The version verifies signatures; operations that need the private key fail with KEY_KIND until `ImportKey` supplies it."""
+        return self._call("Keys/ImportPublicKey", Effect.CHANGE, v1.ImportPublicKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, exportable=exportable, into=into, public_key=public_key, options=options, mac_key=mac_key, version=version), v1.KeyAnswer)
+
+    def check_key_changes(self, *, changes: list[v1.KeyChange] | None = None, key: str = "", actions: list[str] | None = None) -> v1.CheckKeyChangesAnswer:
+        """Checks whether a sequence of changes would succeed, and makes none of them. It fails as the first failing change would, with the index of that change in the metadata `change`. A change that needs approval fails with APPROVAL_REQUIRED, and opens no request."""
+        return self._call("Keys/CheckKeyChanges", Effect.NONE, v1.CheckKeyChangesRequest(changes=changes or [], key=key, actions=actions or []), v1.CheckKeyChangesAnswer)
+
     def create_import_params(self, *, request_id: str = "", valid_s: int = 0, retrievals: int = 0) -> v1.ImportParamsAnswer:
         """Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter sets of an instance are valid. A caller that may create keys only in a key ring, or has such a role on one key, gets parameters of that ring or key, which count separately."""
         return self._call("Keys/CreateImportParams", Effect.CHANGE, v1.CreateImportParamsRequest(request_id=request_id, valid_s=valid_s, retrievals=retrievals), v1.ImportParamsAnswer)
@@ -308,9 +316,9 @@ class Instances(Service):
         """Lists what Vault clients need to know about the instances in which the caller has any role, however narrow."""
         return self._call("Instances/ListInstanceSummaries", Effect.NONE, v1.ListInstanceSummariesRequest(selected_only=selected_only), v1.ListInstanceSummariesAnswer)
 
-    def set_instance_policy(self, *, request_id: str = "", instance: str = "", policy: v1.PolicyChange | None = None, rules: v1.InstanceRules | None = None, extras: v1.PolicyExtras | None = None) -> v1.InstanceAnswer:
+    def set_instance_policy(self, *, request_id: str = "", instance: str = "", policy: v1.PolicyChange | None = None, rules: v1.InstanceRules | None = None, extras: v1.PolicyExtras | None = None, name: str = "") -> v1.InstanceAnswer:
         """Changes the instance's rules, and the deletion policy that new keys copy. Existing keys keep their policies."""
-        return self._call("Instances/SetInstancePolicy", Effect.CHANGE, v1.SetInstancePolicyRequest(request_id=request_id, instance=instance, policy=policy, rules=rules, extras=extras), v1.InstanceAnswer)
+        return self._call("Instances/SetInstancePolicy", Effect.CHANGE, v1.SetInstancePolicyRequest(request_id=request_id, instance=instance, policy=policy, rules=rules, extras=extras, name=name), v1.InstanceAnswer)
 
     def set_quota(self, *, request_id: str = "", instance: str = "", keys: int | None = None, calls_per_second: int | None = None) -> v1.InstanceAnswer:
         """Sets an instance's quota. Requires permission to create instances."""

@@ -889,6 +889,17 @@ class Key:
     """How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100."""
     version_count: int = 0
     """How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases."""
+    alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
+    """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AliasDates:
+    """When an alias was created, and when it was last moved to another key."""
+
+    created_at: datetime.datetime | None = None
+    updated_at: datetime.datetime | None = None
+    """Equal to `created_at` if the alias has never moved."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -909,6 +920,8 @@ class TransitSettings:
     """Older versions are trimmed. 0 means none."""
     trim_erases_at: datetime.datetime | None = None
     """When trimmed versions will be erased. Unset if none are waiting for that."""
+    has_generated_version: bool = False
+    """Whether the key was imported, and the cluster has since generated a version of it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1150,6 +1163,8 @@ class KeyVersion:
     """Whether the key material has been permanently erased."""
     uses: int | None = None
     """Uses counted against the usage limit, including those that nodes have reserved but not used."""
+    public_only: bool = False
+    """Whether the version is a public key without its private key. See `ImportPublicKey`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1167,7 +1182,7 @@ class CreateKeyRequest:
     expires_at: datetime.datetime | None = None
     """Optional expiry time, after which the key can only decrypt."""
     rotate_every_s: int = 0
-    """Optional rotation period in seconds, from 1 to 730 days."""
+    """Optional rotation period in seconds, from 1 to 2560 days."""
     exportable: bool = False
     """Whether `ExportKey` can return the key material. Only a transit key can be made exportable later."""
     options: KeyOptions | None = None
@@ -1181,7 +1196,7 @@ class ImportKeyRequest:
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     alias: str = ""
     algorithm: str = ""
-    """Optional. Default: \"aes-256-gcm-siv\", which requires 16, 24 or 32 bytes. \"secret\" accepts 1 to 7500 bytes that Conclave stores but does not encrypt with. A private key in PKCS #8, PKCS #1, SEC 1 or OpenSSH format, as PEM or DER, gets its own algorithm by default; if that can sign, it does."""
+    """Optional. Default: \"aes-256-gcm-siv\", which requires 16, 24 or 32 bytes. \"secret\" accepts 1 to 7500 bytes that Conclave stores but does not encrypt with. An unencrypted key in PEM, DER, OpenSSH or JWK format, also inside JSON or YAML, gets its own algorithm by default; if that can sign, it does. A raw Ed25519, X25519 or ML-DSA seed needs its algorithm."""
     description: str = ""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
     ring: str = ""
@@ -1199,10 +1214,61 @@ class ImportKeyRequest:
     mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """For a transit key with `plain` material: the key of this version's HMACs. Default: derived from the material."""
     version: int = 0
-    """With `into`: the number that the new version must get, which is the key's next one or one that a restore lost. Default: the next."""
+    """With `into`: the number that the new version must get, which is the key's next one or one that a restore lost. Default: the next. If this version, or by default the primary one, is the public key of the material, it receives the private key, and no version is added."""
     min_length: int = 0
     """Rejects material with fewer or more bytes, after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore both fields."""
     max_length: int = 0
+
+
+@dataclasses.dataclass(kw_only=True)
+class ImportPublicKeyRequest:
+    """The fields have the meaning that they have in `ImportKeyRequest`."""
+
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    alias: str = ""
+    algorithm: str = ""
+    """Optional. Default: the algorithm of the public key."""
+    description: str = ""
+    labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    ring: str = ""
+    expires_at: datetime.datetime | None = None
+    exportable: bool = False
+    """Whether private keys that are imported later can be exported."""
+    into: str = ""
+    """ID or alias of an imported key that receives the public key as its newest version. Use instead of the fields that describe a new key."""
+    public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """An Ed25519, ECDSA, RSA or ML-DSA public key, as PEM, DER, a JWK, an OpenSSH line or a certificate. Only the key is taken from a certificate; its signature and validity are not checked."""
+    options: KeyOptions | None = None
+    mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """For a transit key: the key of this version's HMACs. Default: a random one."""
+    version: int = 0
+    """With `into`: the number that the new version must get."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CheckKeyChangesRequest:
+    changes: list[KeyChange] = dataclasses.field(default_factory=list)
+    """At most 100 changes. Each sees the effects of the earlier ones, and names a key that they create by its alias."""
+    key: str = ""
+    """Optional ID or alias of a key on which the caller must have `actions` after the changes, without needing approval."""
+    actions: list[str] = dataclasses.field(default_factory=list)
+    """For example \"Encrypt\"."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class KeyChange:
+    """The request of the call with the same name."""
+
+    import_key: ImportKeyRequest | None = None
+    import_public_key: ImportPublicKeyRequest | None = None
+    lock_key_export: KeyRequest | None = None
+    set_key_policy: SetKeyPolicyRequest | None = None
+
+
+@dataclasses.dataclass(kw_only=True)
+class CheckKeyChangesAnswer:
+    pass
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1215,6 +1281,8 @@ class WrappedMaterial:
     """Optional. The nonce of the import parameters, encrypted with AES-GCM under the key material being imported. Lets the node verify that it unwrapped the intended material."""
     iv: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The 12-byte IV used to encrypt `nonce`."""
+    hash: str = ""
+    """The hash of RSA-OAEP, in place of the scheme's SHA-256: `sha1`, `sha256`, `sha384` or `sha512`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1768,6 +1836,8 @@ class SetInstancePolicyRequest:
     policy: PolicyChange | None = None
     rules: InstanceRules | None = None
     extras: PolicyExtras | None = None
+    name: str = ""
+    """A new name for the instance, which keeps its ID, keys and role bindings. Requires permission to create instances. The instance `default` keeps its name. If empty, the name is unchanged."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2142,7 +2212,7 @@ class DeriveSharedSecretRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     peer_public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """A SubjectPublicKeyInfo in DER or PEM, or a bare point."""
+    """A public key in DER, PEM, OpenSSH or JWK format, a certificate, or a bare point."""
     version: int = 0
     """Default: the primary version."""
 
@@ -3342,7 +3412,7 @@ class ListAuditRequest:
     key: str = ""
     """Return only records of the key with this ID or alias. The ID of a purged key also works."""
     action: str = ""
-    """Return only records of this command or operation, such as \"DisableKey\" or \"Decrypt\"."""
+    """Return only records of this command or operation, such as \"DisableKey\" or \"Decrypt\". A name with a protocol, such as \"aws-kms:TagResource\", selects the records that have it in `about[\"client_operation\"]`."""
     limit: int = 0
     """Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages."""
     anchors: bool = False
@@ -3438,7 +3508,7 @@ class AuditRecord:
     approved_by: list[str] = dataclasses.field(default_factory=list)
     """The names of the approvers in `about[\"approved_by\"]`."""
     key_aliases: list[str] = dataclasses.field(default_factory=list)
-    """The key's current aliases. Empty if the key was purged. Not covered by the hash."""
+    """The first five of the key's current aliases. Empty if the key was purged. Not covered by the hash."""
     key_instance: str = ""
     """Name of the key's instance. Empty if the key was purged. Not covered by the hash."""
     credential: str = ""

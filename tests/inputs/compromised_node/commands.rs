@@ -197,6 +197,7 @@ fn instances(loot: &AttackerKnowledge) -> Vec<Command> {
             instance,
             policy: policy.clone(),
             extras: None,
+            name: None,
             rules: None,
         }),
         Command::SetQuota(SetQuota { instance, keys: Some(0), calls_per_second: Some(1) }),
@@ -297,6 +298,8 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
             material,
             imported: None,
             wrapped_import: None,
+            terms: None,
+            part: None,
         }),
         Command::SetVersionEnabled(SetVersionEnabled { key, version: 1, enabled: false }),
         Command::SetAlias(SetAlias { key, alias: "mine".into(), present: true, release: None }),
@@ -338,6 +341,8 @@ fn rotation(loot: &AttackerKnowledge) -> Command {
         material,
         imported,
         wrapped_import: None,
+        terms: None,
+        part: None,
     }))
 }
 
@@ -584,6 +589,8 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 24] {
             material: loot.material(),
             imported: None,
             wrapped_import: None,
+            terms: None,
+            part: None,
         })),
     ]
 }

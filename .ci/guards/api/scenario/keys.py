@@ -148,6 +148,10 @@ def key_pairs(s: Session) -> None:
     s.ok("sign ecdsa-p256 plain --format raw --hash sha256")
     output(["openssl", "genpkey", "-algorithm", "ed25519", "-out", "legacy.pem"], s.work)
     s.ok("key import legacy --key-file legacy.pem")
+    if s.offers("key import --public-key-file"):
+        s.ok("key public-key legacy --out legacy.pub")
+        s.ok("key import vendor --public-key-file legacy.pub")
+        s.fails("KEY_KIND", "sign vendor plain")
 
 
 def derived_keys(s: Session) -> None:

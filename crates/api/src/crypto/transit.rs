@@ -1,6 +1,6 @@
 //! `UseTransitKey`: the operations in the formats of Vault's transit engine.
 
-use super::batches::{refusal, served};
+use super::batches::{charge_items, refusal, served};
 use super::signatures::{SignPurpose, input};
 use super::{CryptoService, version_of, within};
 use conclave_core::feature_levels;
@@ -15,7 +15,7 @@ use conclave_crypto::transit::cipher::{self, CipherOptions};
 use conclave_crypto::transit::hash::{TransitHash, mac_key};
 use conclave_crypto::transit::signature::{SignatureOptions, derive_ed25519};
 use conclave_formats::limits::{
-    MAX_ASSOCIATED_DATA, MAX_PUBLIC_VALUE, MAX_SIGNED_MESSAGE, NONCE_LEN, TAG_LEN,
+    MAX_ASSOCIATED_DATA, MAX_MESSAGE, MAX_PUBLIC_VALUE, MAX_SIGNED_MESSAGE,
 };
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1::{self, TransitItem, TransitOperation, TransitOutput};
@@ -50,6 +50,10 @@ impl CryptoService {
         let mut shared = take(request.get_mut());
         let (items, request) =
             self.split_batch("UseTransitKey", request, |_| take(&mut shared.items))?;
+        // The items of these two are the versions of one key, and no inputs of the client.
+        if !matches!(shared.operation(), TransitOperation::PublicKey | TransitOperation::Export) {
+            charge_items(&request, items.len());
+        }
         let batch = self.begin_batch(&request, items.len()).await;
         let (request, shared) = (&request, &shared);
         let runs = items.into_iter().map(|item| {
@@ -167,15 +171,15 @@ impl CryptoService {
                 (wanted.options.hash, &wanted.item);
             let public_key = |key: &LoadedKey| key.public_key().unwrap_or_default().to_vec();
             Ok(match wanted.kind {
-                TransitOperation::Hmac => TransitOutput {
-                    data: hash.hmac(material, data).ok_or_else(wrong_kind)?,
-                    ..done
-                },
+                TransitOperation::Hmac => TransitOutput { data: hash.hmac(material, data), ..done },
                 TransitOperation::VerifyHmac => {
                     TransitOutput { valid: hash.verify_hmac(material, data, signature), ..done }
                 }
                 TransitOperation::Export => TransitOutput {
-                    plaintext: material.duplicate().export().expose().to_vec(),
+                    plaintext: match material.is_public_only() {
+                        true => Vec::new(),
+                        false => material.duplicate().export().expose().to_vec(),
+                    },
                     mac_key: mac_key(material).expose().to_vec(),
                     public_key: LoadedKey::new(material)
                         .as_ref()
@@ -230,14 +234,15 @@ impl ItemUse {
             TransitOperation::Unspecified => {
                 return Err(ApiError::field("operation", "is required"));
             }
-            TransitOperation::Hmac | TransitOperation::VerifyHmac if !hash.has_hmac() => {
-                return Err(ApiError::field("hash", "HMACs with SHA-3 are not supported"));
-            }
             TransitOperation::DataKey => {
                 item.bytes =
                     validate::number("bytes", item.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?
             }
-            TransitOperation::Decrypt | TransitOperation::Rewrap => max_data += NONCE_LEN + TAG_LEN,
+            // Existing data may come from Vault, which has no limit of its own.
+            TransitOperation::Decrypt
+            | TransitOperation::Rewrap
+            | TransitOperation::Verify
+            | TransitOperation::VerifyHmac => max_data = MAX_MESSAGE,
             _ => {}
         }
         within("data", item.data.len(), max_data)?;
@@ -305,6 +310,11 @@ const MAX_OPTION: usize = 32;
 impl LazyKeyUsePurpose for ItemUse {
     fn operation(&self) -> Operation {
         operation(self.kind)
+    }
+
+    /// A public key alone is exported with its key for HMACs, and with an empty `plaintext`.
+    fn needs_private_key(&self) -> bool {
+        self.kind != TransitOperation::Export && self.operation().needs_private_key()
     }
 
     fn associated_data(&self) -> Option<&[u8]> {

@@ -13,6 +13,7 @@ use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::time_ordered_uuid;
 use conclave_core::state::State;
 use conclave_crypto::SecretBytes;
+use conclave_crypto::algorithm::rsa_oaep::OaepHash;
 use conclave_crypto::hierarchy::import::{
     self, ImportKeyAad, ImportKeyPair, ImportUnwrapError, ImportUnwrapper, ImportWrapScheme,
 };
@@ -22,7 +23,7 @@ use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
-use conclave_service::request::call_context::CallContext;
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate;
@@ -42,18 +43,25 @@ impl KeysService {
         call: &CallContext,
         mut request: v1::ImportKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let is_literal = request.literal;
+        let (is_literal, names_algorithm) = (request.literal, !request.algorithm.is_empty());
         let mut form = match request.material.take() {
             Some(Material::Plain(mut plain)) => {
                 let secret = SecretBytes::copy_from(&plain);
                 plain.zeroize();
                 // Exclude the material from the request digest, which is logged and would allow guessing a secret.
                 request.material = Some(Material::Plain(Vec::new()));
-                MaterialForm::Plain(GivenMaterial { secret, is_literal, mac_key: None, file: None })
+                MaterialForm::Plain(GivenMaterial {
+                    secret,
+                    is_public: false,
+                    is_literal,
+                    names_algorithm,
+                    mac_key: None,
+                    file: None,
+                })
             }
             Some(Material::Wrapped(wrapped)) => {
                 request.material = Some(Material::Wrapped(wrapped.clone()));
-                MaterialForm::Wrapped { wrapped, is_literal }
+                MaterialForm::Wrapped { wrapped, is_literal, names_algorithm }
             }
             None => return Err(ApiError::field("material", "specify `plain` or `wrapped`")),
         };
@@ -80,6 +88,17 @@ impl KeysService {
             max_length: request.max_length,
         };
         let asked = call.asked::<rpc::ImportKey>(&request)?;
+        self.import(call, asked, request, given).await
+    }
+
+    /// Creates the key or the version that `request` describes from `given`.
+    pub(super) async fn import(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: v1::ImportKeyRequest,
+        given: ImportedMaterial,
+    ) -> Result<v1::KeyAnswer, ApiError> {
         let request_version = Some(request.version).filter(|it| *it > 0);
         let Some(into) = validate::optional_key(&request.into)? else {
             let new = v1::CreateKeyRequest {
@@ -124,12 +143,21 @@ impl KeysService {
             return Ok(None);
         };
         let given = match form {
+            // A rule against plain imports protects secrets, and this is none.
+            MaterialForm::Public(given) => given,
             MaterialForm::Plain(given) => {
                 self.admit_plain(call, action, on).await.map(|()| given)?
             }
-            MaterialForm::Wrapped { wrapped, is_literal } => {
+            MaterialForm::Wrapped { wrapped, is_literal, names_algorithm } => {
                 let (secret, file) = self.unwrapped(call, wrapped, action, on).await?;
-                GivenMaterial { secret, is_literal, mac_key: None, file: Some(file) }
+                GivenMaterial {
+                    secret,
+                    is_public: false,
+                    is_literal,
+                    names_algorithm,
+                    mac_key: None,
+                    file: Some(file),
+                }
             }
         };
         check_length(given.secret.len(), min_length, max_length)?;
@@ -144,7 +172,10 @@ impl KeysService {
         action: Action,
         on: AccessTarget<'_>,
     ) -> Result<(SecretBytes, WrappedImport), ApiError> {
-        let scheme = scheme(wrapped.scheme())?;
+        let hash = OaepHash::named(&wrapped.hash).ok_or_else(|| {
+            ApiError::field("wrapped.hash", "must be sha1, sha256, sha384 or sha512")
+        })?;
+        let scheme = (scheme(wrapped.scheme())?, hash);
         let point = self.ctx.fresh(call).await?;
         let (instance, candidates) = {
             let state = self.ctx.replica().state();
@@ -178,7 +209,7 @@ impl KeysService {
         point: &ViewAndTime,
         instance: InstanceId,
         params: &ImportParams,
-        scheme: ImportWrapScheme,
+        (scheme, hash): (ImportWrapScheme, OaepHash),
         file: &[u8],
     ) -> Result<Option<(SecretBytes, WrappedImport)>, ApiError> {
         let (id, expires_at_ms, file) = (params.id, params.expires_at_ms, file.to_vec());
@@ -194,7 +225,7 @@ impl KeysService {
                 ApiError::alarm("the private key of the import parameters is invalid")
             })?;
             let fingerprint = |bytes: &SecretBytes| import::fingerprint(&private, id.0, bytes);
-            Ok(key.unwrap(scheme, &file).ok().map(|opened| {
+            Ok(key.unwrap(scheme, hash.scheme(), &file).ok().map(|opened| {
                 let material = fingerprint(&opened.material);
                 let temporary_key = opened.temporary_key.as_ref().map(fingerprint);
                 (opened.material, WrappedImport { expires_at_ms, material, temporary_key })
@@ -335,15 +366,20 @@ pub(super) struct ImportedMaterial {
 
 enum MaterialForm {
     Plain(GivenMaterial),
-    Wrapped { wrapped: v1::WrappedMaterial, is_literal: bool },
+    Public(GivenMaterial),
+    Wrapped { wrapped: v1::WrappedMaterial, is_literal: bool, names_algorithm: bool },
 }
 
 impl ImportedMaterial {
-    /// Returns the material if it arrived in plaintext.
+    pub(super) fn of_public_key(given: GivenMaterial) -> Self {
+        Self { form: MaterialForm::Public(given), min_length: 0, max_length: 0 }
+    }
+
+    /// Returns the material if it is a secret that arrived in plaintext.
     pub(super) fn plain(&self) -> Option<&GivenMaterial> {
         match &self.form {
             MaterialForm::Plain(given) => Some(given),
-            MaterialForm::Wrapped { .. } => None,
+            MaterialForm::Wrapped { .. } | MaterialForm::Public(_) => None,
         }
     }
 }

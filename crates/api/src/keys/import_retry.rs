@@ -12,6 +12,7 @@ use conclave_core::machine::command::{Command, WrappedMaterial};
 use conclave_core::machine::outcome::{Effect, Refusal};
 use conclave_core::seal::rewrap::{self, WrappedSecretOwner};
 use conclave_core::state::State;
+use conclave_crypto::KeyMaterial;
 use conclave_formats::Reason;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
@@ -54,7 +55,17 @@ impl KeysService {
         let is_same = match self.material_from(instance, given, algorithm).await {
             Ok(material) => {
                 let (point, generation) = (self.ctx.local(), Some(first.generation));
-                self.key_use.wrap_under(&point, generation, key, version, &material)? == first
+                let is_stored = |material: &KeyMaterial| -> Result<bool, ApiError> {
+                    Ok(self.key_use.wrap_under(&point, generation, key, version, material)?
+                        == first)
+                };
+                // A private key that has completed a public one is stored with that version's key for HMACs.
+                is_stored(&material)?
+                    || (given.mac_key.is_none()
+                        && self
+                            .key_use
+                            .complete(&point, key, version, &first, &material)?
+                            .is_some())
             }
             Err(error) if error.reason() == Some(Reason::InvalidArgument) => false,
             Err(error) => return Err(error),

@@ -1,6 +1,6 @@
 //! The material of a new key version, generated or imported.
 
-use super::KeysService;
+use super::{KeysService, import_public_key};
 use conclave_core::access::Resource;
 use conclave_core::feature_levels;
 use conclave_core::ids::InstanceId;
@@ -10,7 +10,8 @@ use conclave_crypto::hierarchy::MAC_KEY_LEN;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::MAX_KEY_FILE;
-use conclave_formats::{Algorithm, ImportedLen, KeyKind};
+use conclave_formats::{Algorithm, ForeignKeyFormat, ImportedLen, KeyKind};
+use conclave_key_file::{Key, KeyFileError, PrivateKey, raw_private_key};
 use conclave_service::error::ApiError;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, PrepareContext};
 use zeroize::Zeroizing;
@@ -18,8 +19,12 @@ use zeroize::Zeroizing;
 /// Bytes that a caller imports.
 pub(super) struct GivenMaterial {
     pub(super) secret: SecretBytes,
+    /// Whether `secret` is a public key alone, as a SubjectPublicKeyInfo.
+    pub(super) is_public: bool,
     /// Whether bytes that look like hex or base64 are meant as they are.
     pub(super) is_literal: bool,
+    /// Whether the request names the algorithm. Only then can 32 bytes be the seed of a key pair, and not a misplaced AES key.
+    pub(super) names_algorithm: bool,
     pub(super) mac_key: Option<MacKey>,
     /// Identifies the wrapped file, if the bytes arrived in one.
     pub(super) file: Option<WrappedImport>,
@@ -55,6 +60,9 @@ impl KeysService {
                     given,
                 ) {
                     (Some(ready), _) => Ok(ready.duplicate()),
+                    (None, Some(given)) if given.is_public => {
+                        import_public_key::material(given, algorithm)
+                    }
                     (None, Some(given)) if !algorithm.is_key_pair() => given.symmetric(algorithm),
                     (None, None) if !algorithm.is_slow_to_generate() => {
                         Ok(KeyMaterial::generate(&*self.entropy, algorithm))
@@ -69,7 +77,7 @@ impl KeysService {
             };
             let done = self.mutations.run_or_wait(Mutation { ..mutation }, &mut attempt).await;
             let Some((instance, algorithm)) = missing else {
-                let plain = given.filter(|it| it.file.is_none());
+                let plain = given.filter(|it| it.file.is_none() && !it.is_public);
                 return self.accept_result(mutation.call, done?, plain, version).await;
             };
             ready = Some(match given {
@@ -91,7 +99,7 @@ impl KeysService {
         if !algorithm.is_key_pair() {
             return given.symmetric(algorithm);
         }
-        let key = given.private_key()?;
+        let key = given.private_key(algorithm)?;
         let material =
             self.key_use.operations.run(instance, move || key.material(algorithm)).await?;
         Ok(given.add_mac_key(material.map_err(refused)?))
@@ -99,6 +107,17 @@ impl KeysService {
 }
 
 impl GivenMaterial {
+    pub(super) fn of_public_key(spki: SecretBytes, mac_key: MacKey) -> Self {
+        Self {
+            secret: spki,
+            is_public: true,
+            is_literal: true,
+            names_algorithm: false,
+            mac_key: Some(mac_key),
+            file: None,
+        }
+    }
+
     /// Returns the fingerprints for the command, unless members of an earlier release would reject them.
     pub(super) fn wrapped_import(&self, basis: &PrepareContext<'_>) -> Option<WrappedImport> {
         self.file.filter(|_| basis.point.check_level(feature_levels::IMPORT_FINGERPRINTS).is_ok())
@@ -111,48 +130,86 @@ impl GivenMaterial {
         }
     }
 
-    /// Refuses a private key, a public key or a certificate as the material of a symmetric key, even if it is meant
-    /// literally. Such a file would work as an HMAC key, and with a public one anybody could forge MACs.
-    fn check_no_key_file(&self, algorithm: Algorithm) -> Result<(), ApiError> {
+    /// Returns the key in the bytes, if they are a key file.
+    fn key_file(&self) -> Result<Key, KeyFileError> {
         if self.secret.len() > MAX_KEY_FILE {
-            return Ok(());
+            return Err(KeyFileError::TooLarge);
         }
-        let found = match ParsedPrivateKey::parse(self.secret.expose()) {
-            // Random bytes can look like damaged DER.
-            Err(ImportError::NotAKey | ImportError::Damaged) => return Ok(()),
-            Err(ImportError::Public) => "a public key or a certificate",
-            Ok(_) | Err(_) => "a private key",
-        };
-        Err(ApiError::field("material", format!("this is {found}, not a key for {algorithm}"))
-            .with_next("import raw key bytes; for a private key, choose its own algorithm"))
+        conclave_key_file::private_key(self.secret.expose(), None)
     }
 
-    fn private_key(&self) -> Result<ParsedPrivateKey, ApiError> {
+    /// Returns the private key, if the bytes are one without any structure.
+    fn raw_private_key(&self, algorithm: Option<Algorithm>) -> Option<PrivateKey> {
+        let algorithm = algorithm.filter(|_| self.names_algorithm);
+        (!self.is_literal).then(|| raw_private_key(self.secret.expose(), algorithm))?
+    }
+
+    fn private_key(&self, algorithm: Algorithm) -> Result<ParsedPrivateKey, ApiError> {
         if self.secret.len() > MAX_KEY_FILE {
             return Err(ApiError::too_large("material", self.secret.len(), MAX_KEY_FILE));
         }
-        ParsedPrivateKey::parse(self.secret.expose()).map_err(refused)
+        let error = match self.key_file() {
+            Ok(Key::Private(key)) => return Ok(key.parsed),
+            Ok(Key::Encrypted(_)) => KeyFileError::Encrypted,
+            Ok(Key::Symmetric { .. } | Key::Raw(_)) => KeyFileError::Symmetric,
+            Err(error) => error,
+        };
+        match (self.raw_private_key(Some(algorithm)), error) {
+            (Some(key), _) => Ok(key.parsed),
+            (None, KeyFileError::Unknown) => Err(refused(ImportError::NotAKey)),
+            (None, error) => Err(unreadable(&error)),
+        }
     }
 
-    /// Returns the algorithm of the bytes, if they are a private key.
+    /// Returns the algorithm of the bytes, if they are a key file that has or names one.
     pub(super) fn detected(&self) -> Result<Option<Algorithm>, ApiError> {
-        match (self.secret.len() <= MAX_KEY_FILE)
-            .then(|| ParsedPrivateKey::parse(self.secret.expose()))
-        {
-            None | Some(Err(ImportError::NotAKey)) => Ok(None),
-            Some(key) => key.and_then(|key| key.algorithm(None)).map(Some).map_err(refused),
+        let key = match self.key_file() {
+            Ok(Key::Private(key)) => Some(key),
+            Ok(Key::Symmetric { algorithm, .. }) => return Ok(algorithm),
+            Ok(Key::Encrypted(_)) => return Err(unreadable(&KeyFileError::Encrypted)),
+            Ok(Key::Raw(_)) | Err(KeyFileError::Unknown) => self.raw_private_key(None),
+            Err(_) if self.secret.len() > MAX_KEY_FILE => {
+                return Err(ApiError::too_large("material", self.secret.len(), MAX_KEY_FILE));
+            }
+            Err(error) => return Err(unreadable(&error)),
+        };
+        key.map(|key| key.parsed.algorithm(key.algorithm).map_err(refused)).transpose()
+    }
+
+    /// Returns the key that a JWK or Vault's export holds, or `None` if the bytes may be the key itself. Refuses every other
+    /// key file.
+    fn symmetric_key_in_file(&self, algorithm: Algorithm) -> Result<Option<SecretBytes>, ApiError> {
+        let may_be_raw = algorithm.takes(self.secret.len());
+        if self.is_literal && may_be_raw {
+            return Ok(None);
         }
+        let found = match self.key_file() {
+            Ok(Key::Symmetric { bytes, .. }) if !self.is_literal => {
+                return Ok(Some(SecretBytes::copy_from(&bytes)));
+            }
+            Ok(Key::Private(_) | Key::Encrypted(_)) => "a private key",
+            Err(KeyFileError::Public(what)) => what,
+            Err(KeyFileError::Unknown) if !may_be_raw && self.raw_private_key(None).is_some() => {
+                "a private key"
+            }
+            Ok(_) | Err(KeyFileError::Unknown | KeyFileError::TooLarge) => return Ok(None),
+            Err(error) if may_be_raw && !error.is_certain() => return Ok(None),
+            Err(error) => return Err(unreadable(&error)),
+        };
+        Err(not_symmetric(found, algorithm))
     }
 
     /// Converts the bytes to the material of a symmetric key or a secret.
     fn symmetric(&self, algorithm: Algorithm) -> Result<KeyMaterial, ApiError> {
-        let (secret, is_key) = (&self.secret, algorithm.spec().kind != KeyKind::Secret);
+        let is_key = algorithm.spec().kind != KeyKind::Secret;
+        let in_file = if is_key { self.symmetric_key_in_file(algorithm)? } else { None };
+        // A file leaves no doubt about its key's encoding.
+        let is_literal = self.is_literal || in_file.is_some();
+        let secret = in_file.as_ref().unwrap_or(&self.secret);
         if is_key {
-            self.check_no_key_file(algorithm)?;
+            check_no_key_file(secret, algorithm)?;
         }
-        if let Some(encoding) =
-            text_encoding(secret.expose()).filter(|_| is_key && !self.is_literal)
-        {
+        if let Some(encoding) = text_encoding(secret.expose()).filter(|_| is_key && !is_literal) {
             let problem = format!(
                 "the {} bytes look like {encoding} text, not like raw key bytes",
                 secret.len()
@@ -166,7 +223,7 @@ impl GivenMaterial {
         let is_strict = is_key && algorithm != Algorithm::Aes256GcmSiv;
         let is_printable = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
         if is_strict
-            && !self.is_literal
+            && !is_literal
             && secret.len() >= 20
             && secret.expose().iter().all(is_printable)
         {
@@ -182,12 +239,17 @@ impl GivenMaterial {
                     ApiError::field("material", "a secret must not be empty")
                 }
                 ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
-                ImportedLen::OneOf(_, rule) if secret.len() > 64 => {
-                    let next = "a private key must be in PEM or DER; convert PKCS #12 with: openssl pkcs12 -nodes -nocerts";
-                    ApiError::field("material", format!("{rule}, not {}", secret.len())).with_next(next)
+                ImportedLen::OneOf(_, rule) if in_file.is_none() && secret.len() > 64 => {
+                    let problem = format!(
+                        "this is no key file in a known format, and no raw key: {rule}, not {}",
+                        secret.len()
+                    );
+                    let next = "pass raw key bytes, or a key in PEM, DER, OpenSSH or JWK format. PowerShell's > corrupts binary files";
+                    ApiError::field("material", problem).with_next(next)
                 }
                 ImportedLen::OneOf(_, rule) => {
-                    ApiError::field("material", format!("{rule}, not {}", secret.len()))
+                    let next = "remove a final line break, or set `algorithm` if this is another kind of key";
+                    ApiError::field("material", format!("{rule}, not {}", secret.len())).with_next(next)
                 }
             }
         })?;
@@ -207,6 +269,38 @@ fn target_instance(
 ) -> Result<InstanceId, ApiError> {
     let target = basis.point.place(mutation.call, &basis.state, mutation.on);
     target.and_then(Resource::instance).map_or_else(|| basis.point.within(mutation.call), Ok)
+}
+
+/// Refuses a private key, a public key or a certificate as the material of a symmetric key, even if it is meant literally. Such a
+/// file would work as an HMAC key, and with a public one anybody could forge MACs.
+fn check_no_key_file(secret: &SecretBytes, algorithm: Algorithm) -> Result<(), ApiError> {
+    if secret.len() > MAX_KEY_FILE {
+        return Ok(());
+    }
+    match ParsedPrivateKey::parse(secret.expose()) {
+        // Random bytes can look like damaged DER.
+        Err(ImportError::NotAKey | ImportError::Damaged) => Ok(()),
+        Err(ImportError::Public) => {
+            let named = ForeignKeyFormat::detect(secret.expose()).map(|format| format.name);
+            Err(not_symmetric(named.unwrap_or("a public key or a certificate"), algorithm))
+        }
+        Ok(_) | Err(_) => Err(not_symmetric("a private key", algorithm)),
+    }
+}
+
+fn not_symmetric(found: &str, algorithm: Algorithm) -> ApiError {
+    ApiError::field("material", format!("this is {found}, not a key for {algorithm}"))
+        .with_next("import raw key bytes; for a private key, choose its own algorithm")
+}
+
+fn unreadable(error: &KeyFileError) -> ApiError {
+    let next = match error {
+        KeyFileError::Public(_) => {
+            "import the private key, or the public key alone: `ImportPublicKey`"
+        }
+        _ => error.advice(),
+    };
+    ApiError::field("material", error.to_string()).with_next(next)
 }
 
 fn refused(error: ImportError) -> ApiError {

@@ -30,6 +30,7 @@ pub(super) fn key_options(
         transit: given.transit.map(new_transit_key).transpose()?,
         awaits_import: given.awaits_import.then_some(true),
         wrapped_import: None,
+        public_only: None,
         access_policy: None,
         in_home_ring: None,
         max_versions: (given.max_versions > 0)

@@ -84,11 +84,24 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
 fn consequence(change: &KeyChange, key: &v1::Key) -> String {
     use KeyChange as C;
     match change {
-        C::Created | C::Imported => settings(key),
+        C::Created | C::Imported if !text::is_public_only(key) => settings(key),
+        C::Created | C::Imported => {
+            format!("It is a public key for {}: it verifies, and cannot sign.", key.algorithm)
+        }
         C::VersionImported(Some(named)) if *named != key.primary_version => {
             format!("Version {} stays the primary version.", key.primary_version)
         }
-        C::Rotated | C::VersionImported(_) if is_key_pair(key) => format!(
+        C::VersionImported(_) if text::is_public_only(key) => format!(
+            "Version {} is now the primary version. It is a public key: it verifies, and cannot sign.",
+            key.primary_version
+        ),
+        // The private key of a public one adds no version.
+        C::VersionImported(_) if is_key_pair(key) => format!(
+            "Version {} is the primary version. Get its public key: conclave key public-key {}",
+            key.primary_version,
+            argument(key)
+        ),
+        C::Rotated if is_key_pair(key) => format!(
             "Version {} is now the primary version. It has a new public key: conclave key public-key {}",
             key.primary_version,
             argument(key)

@@ -12,6 +12,7 @@ fn time(seconds: i64, nanos: i32) -> Option<prost_types::Timestamp> {
 pub(super) fn example() -> v1::Key {
     let version = |version, enabled, created_at| v1::KeyVersion {
         version,
+        public_only: false,
         enabled,
         usable: false,
         created_at,

@@ -3,16 +3,18 @@
 //! An import parameters file is a PEM public key preceded by one header line, which other tools ignore.
 
 use super::create::KeyAttributeArgs;
+use super::import_material::{self, ImportTarget};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
+use crate::io::key_file::{self, KeyFile};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::io::{input, table, text_file};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_formats::text::{InputError, find_marker, read_bytes};
+use conclave_formats::text::{InputError, find_marker};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -54,9 +56,18 @@ enum ImportWrapSchemeArg {
 pub struct ImportArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
-    /// File with a private key (PKCS #8, PKCS #1, SEC 1 or OpenSSH) or raw key bytes, which only TLS protects in transit
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["wrapped_file", "params"], required_unless_present = "wrapped_file")]
+    /// File with a key (PEM, DER, OpenSSH or JWK, also inside JSON or YAML) or raw key bytes, which only TLS protects in transit
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["wrapped_file", "params"], required_unless_present_any = ["wrapped_file", "public_key_file"])]
     key_file: Option<PathBuf>,
+    /// File with a public key or a certificate, to import without its private key; the version only verifies signatures
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["key_file", "wrapped_file", "params", "literal", "passphrase_file"])]
+    public_key_file: Option<PathBuf>,
+    /// File with the passphrase of --key-file [default: ask on the terminal]
+    #[arg(long, value_name = "FILE", requires = "key_file")]
+    passphrase_file: Option<PathBuf>,
+    /// Name of the key to import, if the file holds several: a JWK's ID, a version, or a field such as tls.key
+    #[arg(long, value_name = "NAME", conflicts_with = "wrapped_file")]
+    select: Option<String>,
     /// File with the wrapped key material
     #[arg(long, value_name = "FILE", requires = "params")]
     wrapped_file: Option<PathBuf>,
@@ -66,7 +77,7 @@ pub struct ImportArgs {
     /// Import as the new primary version of this imported key, instead of creating a key
     #[arg(long, value_name = "KEY")]
     pub(super) into: Option<String>,
-    /// With --into, the number of the new version: the next one, or one that a restore lost
+    /// With --into, the number of the new version: the next one, one that a restore lost, or a public key that gets its private key
     #[arg(long, value_name = "N", requires = "into", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) version: Option<u32>,
     /// Accept key material that looks like hex or base64 text, and use its characters as the key
@@ -126,16 +137,44 @@ pub(super) async fn import(
     globals: &GlobalArgs,
     client: &Client,
 ) -> Result<v1::KeyAnswer, CliError> {
+    if let Some(path) = &args.public_key_file {
+        let found = key_file::public(path, args.select.as_deref())?;
+        let mut new = args.new;
+        if let Some(stated) =
+            found.algorithm.filter(|_| new.algorithm.is_empty() && args.into.is_none())
+        {
+            new.algorithm = stated.name().to_owned();
+        }
+        let request = v1::ImportPublicKeyRequest {
+            request_id: globals.request_id(),
+            alias: new.alias.unwrap_or_default(),
+            algorithm: new.algorithm,
+            description: new.description,
+            labels: new.labels.into_iter().collect(),
+            ring: new.ring,
+            expires_at: new.expires,
+            exportable: new.exportable,
+            into: args.into.unwrap_or_default(),
+            public_key: found.spki,
+            version: args.version.unwrap_or_default(),
+            ..Default::default()
+        };
+        return Ok(client.import_public_key(request).await?);
+    }
+    let (mut new, mut literal) = (args.new, args.literal);
     let material = match args.wrapped_file.zip(args.params) {
         Some((file, params)) => Material::Wrapped(read_wrapped(&file, &params)?),
         None => {
             let path = args.key_file.unwrap_or_default();
-            Material::Plain(
-                read_bytes(&path).map_err(|error| CliError::file(&path, "read", &error))?.to_vec(),
-            )
+            let file = KeyFile::new(&path, args.passphrase_file.as_deref());
+            let file = KeyFile { select: Some(args.select.as_deref()), ..file };
+            let into = args.into.as_deref();
+            let target = ImportTarget { algorithm: &new.algorithm, into, is_literal: literal };
+            let plain = import_material::read(file, target, client).await?;
+            (new.algorithm, literal) = (plain.algorithm, plain.is_literal);
+            Material::Plain(plain.bytes)
         }
     };
-    let new = args.new;
     let request = v1::ImportKeyRequest {
         request_id: globals.request_id(),
         alias: new.alias.unwrap_or_default(),
@@ -147,7 +186,7 @@ pub(super) async fn import(
         exportable: new.exportable,
         into: args.into.unwrap_or_default(),
         material: Some(material),
-        literal: args.literal,
+        literal,
         version: args.version.unwrap_or_default(),
         ..Default::default()
     };

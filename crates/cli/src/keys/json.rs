@@ -30,10 +30,19 @@ pub(super) fn versions(key: &v1::Key) -> Vec<Value> {
             "usable": version.usable,
             "created_at": time_json(version.created_at),
             "uses": version.uses,
-            "material": if version.erased { "erased" } else { "present" },
+            "material": material(version),
         })
     };
     key.versions.iter().map(version).collect()
+}
+
+/// Says which material a version has.
+pub(super) fn material(version: &v1::KeyVersion) -> &'static str {
+    match version {
+        it if it.erased => "erased",
+        it if it.public_only => "public",
+        _ => "present",
+    }
 }
 
 /// Nodes of earlier releases report no count, but list all versions.

@@ -24,7 +24,7 @@ pub(super) fn versions(key: &v1::Key) -> String {
             version.version.to_string(),
             yes_no(version.enabled).to_owned(),
             yes_no(version.usable).to_owned(),
-            if version.erased { "erased" } else { "present" }.to_owned(),
+            super::json::material(version).to_owned(),
             time_or_empty(version.created_at),
             primary.to_owned(),
         ]
@@ -102,8 +102,12 @@ fn key(key: &v1::Key) -> String {
         ),
         (
             "material",
-            if key.awaits_import {
+            if key.awaits_import && key.state() == v1::KeyState::Deactivated {
+                "expired; import it again through the AWS KMS API"
+            } else if key.awaits_import {
                 "none yet; supply it with: conclave key import --into"
+            } else if is_public_only(key) {
+                "public key only; it verifies, and cannot sign"
             } else {
                 ""
             }
@@ -126,6 +130,11 @@ fn key(key: &v1::Key) -> String {
         ("backup", key.backup.as_ref().map(backup_text).unwrap_or_default()),
     ]);
     table::fields(&fields)
+}
+
+/// Whether the primary version is a public key without its private key.
+pub(super) fn is_public_only(key: &v1::Key) -> bool {
+    key.versions.iter().any(|it| it.version == key.primary_version && it.public_only)
 }
 
 /// The number of a key's versions, and its limit if the node reports one.

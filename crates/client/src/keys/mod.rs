@@ -27,6 +27,19 @@ impl Client {
         /// As for [`Client::create_key`]; with `into` also `KEY_STATE`, and `KEY_KIND` if that key was not imported.
         fn import_key(ImportKeyRequest) -> KeyAnswer = change(ImportKey);
 
+        /// Imports the public key of a signing key alone, as a new key or as a new version of an imported key. It verifies,
+        /// and everything that needs the private key fails with `KEY_KIND`.
+        ///
+        /// # Errors
+        /// As for [`Client::import_key`], and `FEATURE_LEVEL`.
+        fn import_public_key(ImportPublicKeyRequest) -> KeyAnswer = change(ImportPublicKey);
+
+        /// Checks whether a sequence of changes would succeed, and makes none of them.
+        ///
+        /// # Errors
+        /// The error of the first change that would fail, with its index in the metadata `change`.
+        fn check_key_changes(CheckKeyChangesRequest) -> CheckKeyChangesAnswer = call(CheckKeyChanges);
+
         /// Creates import parameters: a public key with which to wrap key material for import.
         ///
         /// # Errors

@@ -32,15 +32,32 @@ pub(crate) fn put_version(
         changed_at: step.index,
         // A restore may have given a placeholder the count of the material that it lost.
         reserved: step.read().version(key.id, version).and_then(|it| it.reserved),
+        public_only: None,
     };
     step.state.put_version(key.id, &version);
 }
 
-pub(crate) fn check_period(every_ms: u64) -> Result<u64, Refusal> {
-    if !limits::ROTATION_MS.contains(&every_ms) {
+pub(crate) fn check_period(every_ms: u64, level: u32) -> Result<u64, Refusal> {
+    let periods = match level >= crate::feature_levels::LONG_ROTATION {
+        true => limits::LONG_ROTATION_MS,
+        false => limits::ROTATION_MS,
+    };
+    if !periods.contains(&every_ms) {
         return Err(Refusal::RotationPeriod);
     }
     Ok(every_ms)
+}
+
+/// Like [`check_period`], for the schedule of one key, which may be a transit key.
+pub(crate) fn check_key_period(
+    every_ms: u64,
+    is_transit_key: bool,
+    level: u32,
+) -> Result<u64, Refusal> {
+    match is_transit_key && super::transit::rotation_periods_ms(level).contains(&every_ms) {
+        true => Ok(every_ms),
+        false => check_period(every_ms, level),
+    }
 }
 
 pub(crate) fn schedule(every_ms: u64, now_ms: u64) -> Rotation {

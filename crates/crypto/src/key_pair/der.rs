@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 pub(super) const SEQUENCE: u8 = 0x30;
 
 /// Bytes that may be secret.
-pub(crate) type Der = Zeroizing<Vec<u8>>;
+pub type Der = Zeroizing<Vec<u8>>;
 
 const SEED: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(0) };
 const PUBLIC_KEY: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(1) };
@@ -40,7 +40,7 @@ pub(super) fn curve(algorithm: Algorithm) -> Option<Vec<u8>> {
 }
 
 /// Returns the AlgorithmIdentifier of a key pair.
-pub(super) fn identifier(algorithm: Algorithm) -> Vec<u8> {
+pub fn identifier(algorithm: Algorithm) -> Vec<u8> {
     let (name, parameters) = match algorithm {
         Algorithm::Ed25519 => ("1.3.101.112", None),
         Algorithm::X25519 => ("1.3.101.110", None),
@@ -63,21 +63,22 @@ fn sequence(fields: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Returns the encoded fields of a SEQUENCE.
-pub(crate) fn fields(der: &[u8]) -> Option<Vec<Der>> {
+pub fn fields(der: &[u8]) -> Option<Vec<Der>> {
     Vec::<AnyRef<'_>>::from_der(der).ok()?.iter().map(|it| it.to_der().ok().map(Der::new)).collect()
 }
 
-pub(crate) fn octet_string(bytes: &[u8]) -> Der {
+/// Encodes an OCTET STRING.
+pub fn octet_string(bytes: &[u8]) -> Der {
     Der::new(encode(Tag::OctetString, bytes))
 }
 
 /// Returns the content of an OCTET STRING.
-pub(crate) fn octets(der: &[u8]) -> Option<Der> {
+pub fn octets(der: &[u8]) -> Option<Der> {
     content(Tag::OctetString, der)
 }
 
 /// Encodes the seed of an ML-DSA key.
-pub(crate) fn seed(bytes: &[u8]) -> Der {
+pub fn seed(bytes: &[u8]) -> Der {
     Der::new(encode(SEED, bytes))
 }
 
@@ -87,14 +88,14 @@ pub(crate) fn read_seed(der: &[u8]) -> Option<Der> {
 }
 
 /// Encodes a SEQUENCE of non-negative INTEGERs.
-pub(crate) fn integers(numbers: &[BigUint]) -> Vec<u8> {
+pub fn integers(numbers: &[BigUint]) -> Vec<u8> {
     let bytes: Vec<Der> = numbers.iter().map(|it| Der::new(it.to_bytes_be())).collect();
     let numbers: Result<Vec<_>, _> = bytes.iter().map(|it| UintRef::new(it)).collect();
     numbers.and_then(|it| it.to_der()).expect(IS_SHORT)
 }
 
 /// Decodes a SEQUENCE of non-negative INTEGERs, such as an ECDSA signature or an RSA key in PKCS #1.
-pub(crate) fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
+pub fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
     Some(
         Vec::<UintRef<'_>>::from_der(der)
             .ok()?
@@ -105,7 +106,7 @@ pub(crate) fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
 }
 
 /// Encodes an elliptic-curve private key in SEC 1, without its optional fields.
-pub(crate) fn ec_private_key(scalar: &[u8]) -> Der {
+pub fn ec_private_key(scalar: &[u8]) -> Der {
     Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar)]))
 }
 
@@ -126,8 +127,19 @@ pub(crate) fn full_ec_private_key(
 }
 
 /// Encodes a private key in PKCS #8. `inner` is in the algorithm's own format.
-pub(crate) fn private_key(algorithm: Algorithm, inner: &[u8]) -> Der {
-    Der::new(sequence(&[&encode(Tag::Integer, &[0]), &identifier(algorithm), &octet_string(inner)]))
+pub fn private_key(algorithm: Algorithm, inner: &[u8]) -> Der {
+    identified_private_key(&identifier(algorithm), inner)
+}
+
+/// Like [`private_key`], with an encoded AlgorithmIdentifier.
+pub(super) fn identified_private_key(identifier: &[u8], inner: &[u8]) -> Der {
+    Der::new(sequence(&[&encode(Tag::Integer, &[0]), identifier, &octet_string(inner)]))
+}
+
+/// Encodes a private key in version 2 of PKCS #8, which carries the bare public key.
+pub fn private_key_with_public(identifier: &[u8], inner: &[u8], public: &[u8]) -> Der {
+    let public = encode(PUBLIC_KEY, &[&[0], public].concat());
+    Der::new(sequence(&[&encode(Tag::Integer, &[1]), identifier, &octet_string(inner), &public]))
 }
 
 /// Returns the AlgorithmIdentifier and the inner key of a private key in PKCS #8.
@@ -144,12 +156,12 @@ pub(super) fn attached_public_key(der: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Encodes a SubjectPublicKeyInfo.
-pub(crate) fn public_key(algorithm: Algorithm, key: &[u8]) -> Vec<u8> {
+pub fn public_key(algorithm: Algorithm, key: &[u8]) -> Vec<u8> {
     sequence(&[&identifier(algorithm), &encode(Tag::BitString, &[&[0], key].concat())])
 }
 
 /// Returns the AlgorithmIdentifier and the key of a SubjectPublicKeyInfo.
-pub(crate) fn read_public_key(der: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+pub fn read_public_key(der: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     let [identifier, key] = &fields(der)?[..] else { return None };
     Some((identifier.to_vec(), BitStringRef::from_der(key).ok()?.as_bytes()?.to_vec()))
 }

@@ -26,6 +26,30 @@ pub fn public_key_text(algorithm: Algorithm, spki: &[u8]) -> Option<String> {
     }
 }
 
+/// Reverses [`public_key_text`], whatever label the PEM has. The result is unchecked.
+pub fn public_key_of_text(algorithm: Algorithm, text: &str) -> Option<Vec<u8>> {
+    let base64: String = text.lines().filter(|line| !line.starts_with("-----")).collect();
+    let bytes = BASE64.decode(base64.as_bytes()).ok().filter(|it| !it.is_empty())?;
+    Some(if is_numeric(algorithm) { bytes } else { der::public_key(algorithm, &bytes) })
+}
+
+/// Returns the numbers of a SubjectPublicKeyInfo in decimal: x and y for ECDSA; n and e for RSA.
+pub fn public_numbers(algorithm: Algorithm, spki: &[u8]) -> Option<Vec<String>> {
+    let key = der::read_public_key(spki)?.1;
+    let numbers = match scalar_len(algorithm) {
+        Some(len) => key.get(1..)?.chunks(len).map(BigUint::from_bytes_be).collect(),
+        None => der::read_integers(&key)?,
+    };
+    Some(numbers.iter().map(BigUint::to_string).collect())
+}
+
+/// Reverses [`public_numbers`] for RSA. The result is unchecked.
+pub fn rsa_public_key(algorithm: Algorithm, decimals: [&str; 2]) -> Option<Vec<u8>> {
+    let parse = |text: &str| (text.len() <= MAX_DIGITS).then(|| text.parse::<BigUint>().ok())?;
+    let [modulus, exponent] = decimals.map(parse);
+    Some(der::public_key(algorithm, &der::integers(&[modulus?, exponent?])))
+}
+
 /// Returns the bytes of a key that is not numeric: a symmetric key, an ML-DSA seed, or an Ed25519 seed and its public key.
 pub fn raw_private_key(algorithm: Algorithm, material: &[u8], spki: &[u8]) -> Option<Der> {
     if !algorithm.is_key_pair() {

@@ -189,6 +189,27 @@ impl KeyUseAuthorizer {
         Ok(WrappedMaterial { generation, wrapped })
     }
 
+    /// Returns the key pair `private` as the material of a version that holds `stored`, if both have the same public key.
+    /// The result must only be wrapped again, because it has the version's key for HMACs.
+    pub fn complete(
+        &self,
+        point: &ViewAndTime,
+        key: KeyId,
+        version: u32,
+        stored: &WrappedMaterial,
+        private: &KeyMaterial,
+    ) -> Result<Option<KeyMaterial>, ApiError> {
+        let (algorithm, generation) = (private.algorithm(), stored.generation);
+        let unwrapped = self.with_wrapping(point, Some(generation), |keyspace, wrapping| {
+            let (keyspace_id, key_id) = (keyspace.0, key.0);
+            let context = MaterialContext { keyspace_id, key_id, version, algorithm, generation };
+            wrap::unwrap_material(wrapping, &context, &stored.wrapped)
+        })?;
+        let unwrapped =
+            unwrapped.map_err(|_| ApiError::alarm("stored key material could not be unwrapped"))?;
+        Ok(unwrapped.completed_by(private))
+    }
+
     /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.
     pub fn with_wrapping<R>(
         &self,

@@ -13,6 +13,10 @@ pub trait LazyKeyUsePurpose: Sync {
     fn associated_data(&self) -> Option<&[u8]> {
         None
     }
+    /// Whether a version that is a public key alone is refused.
+    fn needs_private_key(&self) -> bool {
+        self.operation().needs_private_key()
+    }
     /// Checks that the request fits `key`, before the use counts against a limit.
     fn check(&self, _key: &KeyRecord) -> Result<(), ApiError> {
         Ok(())

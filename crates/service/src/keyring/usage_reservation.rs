@@ -70,12 +70,12 @@ impl Default for UsageReservations {
 
 impl UsageReservations {
     /// Consumes one reserved use if the key has a usage limit. Returns false if no reserved use is left.
-    pub(super) fn take(&self, key: &KeyRecord) -> bool {
+    fn take(&self, key: &KeyRecord) -> bool {
         self.take_some(key, 1)
     }
 
     /// Returns whether `take` would succeed, without consuming a use.
-    pub(super) fn has(&self, key: &KeyRecord) -> bool {
+    fn has(&self, key: &KeyRecord) -> bool {
         self.take_some(key, 0)
     }
 
@@ -127,6 +127,18 @@ impl UsageReservations {
 }
 
 impl KeyUseAuthorizer {
+    /// Consumes a use if the key has a usage limit. Returns false if the node must reserve one first.
+    pub(super) fn take_use(&self, call: &CallContext, key: &KeyRecord) -> bool {
+        if call.is_dry_run() { self.has_use(call, key) } else { self.blocks.take(key) }
+    }
+
+    /// Returns whether [`Self::take_use`] would succeed. For a dry run it is enough that the node could reserve a use.
+    pub(super) fn has_use(&self, call: &CallContext, key: &KeyRecord) -> bool {
+        let can_reserve =
+            || self.limited(key.id).is_none_or(|(key, _, left)| left > 0 || key.rotates_at_limit());
+        self.blocks.has(key) || (call.is_dry_run() && can_reserve())
+    }
+
     /// Checks that a version before the primary one is within the key's limit. Its later uses were reserved for whichever
     /// version was primary, so all of those count.
     pub(super) fn check_limit_of_older(
@@ -157,7 +169,8 @@ impl KeyUseAuthorizer {
         let Some((key, limit, left)) = self.limited(id) else { return Ok(()) };
         let (version, set_at) = (key.primary_version, limit.set_at);
         let command = match left {
-            _ if self.blocks.has(&key) => return Ok(()),
+            _ if self.has_use(call, &key) => return Ok(()),
+            _ if call.is_dry_run() => return Err(usage_limit_error(&key, limit)),
             1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
             0 if key.rotates_at_limit() => {
                 let version = key.next_version();
@@ -169,6 +182,8 @@ impl KeyUseAuthorizer {
                     material,
                     imported: None,
                     wrapped_import: None,
+                    terms: None,
+                    part: None,
                 }))
             }
             0 => return Err(usage_limit_error(&key, limit)),

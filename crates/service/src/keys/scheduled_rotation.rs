@@ -96,9 +96,18 @@ impl KeyRotationScheduler {
         let material = self
             .key_use
             .generate(record.instance, record.algorithm, &self.key_use.generation)
-            .await?;
+            .await?
+            .sized_for(&*self.key_use.entropy, record.transit().features);
         let material = self.key_use.wrap(&self.ctx.local(), key, version, &material)?;
-        let rotation = RotateKey { key, version, material, imported: None, wrapped_import: None };
+        let rotation = RotateKey {
+            key,
+            version,
+            material,
+            imported: None,
+            wrapped_import: None,
+            terms: None,
+            part: None,
+        };
         let command = Command::ScheduledRotation(ScheduledRotation(rotation));
         let Applied { outcome, .. } =
             self.mutations.propose_own(Caller::Cluster, command, ROTATION_TIMEOUT).await?;

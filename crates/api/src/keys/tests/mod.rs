@@ -1,9 +1,11 @@
 mod changes;
+mod checked_changes;
 mod deletion;
 mod erasure_progress;
 mod generation_queue;
 mod imports;
 mod listing;
+mod public_keys;
 mod scheduled_rotation;
 mod usage_counters;
 

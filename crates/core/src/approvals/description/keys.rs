@@ -2,6 +2,7 @@
 
 use super::CommandDescriber;
 use super::format_values::{self, counted, duration, list, quoted};
+use crate::codec::hex;
 use crate::keys::model::ImportExportFlags;
 use crate::machine::command::*;
 
@@ -40,6 +41,7 @@ impl CommandDescriber<'_> {
             extras,
             transit,
             awaits_import,
+            public_only,
             access_policy,
             max_versions,
             wrapped_import: _,
@@ -57,6 +59,7 @@ impl CommandDescriber<'_> {
                     .iter()
                     .map(|it| format!("access policy {}", self.access_document(it))),
             );
+            details.extend(public_only.map(|_| "only a public key, which verifies".to_owned()));
             details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
             details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
         }
@@ -77,9 +80,32 @@ impl CommandDescriber<'_> {
     }
 
     pub(super) fn rotate_key(&self, command: &RotateKey) -> String {
-        let RotateKey { key, version, material: _, imported, wrapped_import: _ } = command;
+        let RotateKey { key, version, part, material: _, imported, wrapped_import: _, terms } =
+            command;
+        match part.filter(|_| *imported == Some(true)) {
+            Some(KeyPairPart::Public(hash)) => {
+                return format!(
+                    "import the public key with SHA-256 {} as version {version} of {}, which then accepts the signatures of its owner",
+                    hex(&hash),
+                    self.key(key)
+                );
+            }
+            Some(KeyPairPart::Private) => {
+                return format!("import the private key of version {version} of {}", self.key(key));
+            }
+            None => {}
+        }
         let material = if *imported == Some(true) { "imported" } else { "generated" };
-        format!("rotate {} to version {version}, with {material} material", self.key(key))
+        let expiry = match terms.map(|it| it.expires_at_ms) {
+            Some(Some(at_ms)) => format!(" that expires {}", self.0.time(at_ms)),
+            Some(None) => " that does not expire".to_owned(),
+            None => String::new(),
+        };
+        if terms.is_some_and(|it| it.is_renewal) {
+            let key = self.key(key);
+            return format!("import version {version} of {key} again, as material{expiry}");
+        }
+        format!("rotate {} to version {version}, with {material} material{expiry}", self.key(key))
     }
 
     pub(super) fn set_version_enabled(&self, command: &SetVersionEnabled) -> String {

@@ -105,6 +105,23 @@ pub struct RotateKey {
     /// Set if the imported material arrived wrapped under import parameters.
     #[n(4)]
     pub wrapped_import: Option<WrappedImport>,
+    /// Set if the imported material is only one part of a key pair.
+    #[n(5)]
+    pub part: Option<KeyPairPart>,
+    /// Set if the import changes when the key's material expires, or repeats the material of `version`.
+    #[n(6)]
+    pub terms: Option<crate::keys::material_expiry::ImportTerms>,
+}
+
+/// The part of a key pair that an import supplies by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum KeyPairPart {
+    /// The new version is a public key alone. The SHA-256 hash of its SubjectPublicKeyInfo tells approvers whose it is.
+    #[n(0)]
+    Public(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+    /// The version exists as a public key, and receives its private key. The proposing node has checked that they match.
+    #[n(1)]
+    Private,
 }
 
 /// Enables a disabled key.
@@ -493,6 +510,9 @@ pub struct KeyOptions {
     /// The key's version limit.
     #[n(8)]
     pub max_versions: Option<u32>,
+    /// Set if the imported material is a public key alone.
+    #[n(9)]
+    pub public_only: Option<bool>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.

@@ -1,12 +1,14 @@
 //! Manual key rotation, and the import of a key version.
 
-use super::RotateKey;
+use super::{KeyPairPart, RotateKey};
 use crate::access::{self, Resource};
-use crate::approvals::PrivilegeImpact;
+use crate::approvals::{ImpliedAction, PrivilegeImpact};
+use crate::codec::hex;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
+use crate::keys::material_expiry::ImportTerms;
 use crate::keys::model::{KeyRecord, VersionRecord};
-use crate::keys::{decide, not_before, on_key, rotation};
+use crate::keys::{decide, not_before, on_key, public_only, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
@@ -20,11 +22,39 @@ impl CommandRules for RotateKey {
 
     fn since(&self) -> u32 {
         let of_origin = self.imported.map_or(1, |_| feature_levels::IMPORTS);
+        let of_origin = self.part.map_or(of_origin, |_| feature_levels::PUBLIC_KEYS);
+        let of_origin = self.terms.map_or(of_origin, |_| feature_levels::MATERIAL_EXPIRY);
         self.wrapped_import.map_or(of_origin, |_| feature_levels::IMPORT_FINGERPRINTS)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        match self.part {
+            Some(KeyPairPart::Public(hash)) => {
+                AuditFacts::one("key_part", "public").and("public_key_sha256", hex(&hash))
+            }
+            Some(KeyPairPart::Private) => AuditFacts::one("key_part", "private"),
+            None => AuditFacts::default()
+                .and_some("expires_at_ms", self.terms().and_then(|it| it.expires_at_ms))
+                .and_some("renews_version", self.is_renewal().then_some(self.version)),
+        }
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
+    }
+
+    /// A key stops signing when a public key becomes its primary version, or when its material expires.
+    fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
+        if let Some((key, terms)) = step.key.as_ref().zip(self.terms()) {
+            return ImpliedAction::on(key.id, terms.implied_actions(key));
+        }
+        let Some(key) = step.key.as_ref().filter(|_| self.supplies_public_key()) else {
+            return Vec::new();
+        };
+        let primary = step.read().version(key.id, key.primary_version);
+        let signs = primary.is_some_and(|it| it.public_only.is_none());
+        let stops_signing = signs && self.version > key.primary_version;
+        ImpliedAction::on(key.id, Vec::from_iter(stops_signing.then_some(Action::DisableKey)))
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -32,11 +62,16 @@ impl CommandRules for RotateKey {
         if let Some(key) = step.key.as_ref().filter(|_| self.is_imported()) {
             let (on, now_ms) = (Resource::of_key(key), step.time.rights_ms());
             access::authorize(&step.read(), who, Action::CreateKey, on, now_ms)?;
+            if self.terms().is_some_and(|it| !it.implied_actions(key).is_empty()) {
+                access::authorize(&step.read(), who, Action::SetKeyPolicy, on, now_ms)?;
+            }
         }
         let seal = seal::confirmed(step.state)?;
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
-            let next = decide(key, KeyAction::Rotate, now_ms)?;
+            // A renewal adds no version, so a disabled key accepts it too.
+            let action = if self.is_renewal() { KeyAction::SetPolicy } else { KeyAction::Rotate };
+            let next = decide(key, action, now_ms)?;
             match (key.origin().imported, self.is_imported()) {
                 (true, false) if !key.generates_versions() => {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
@@ -45,6 +80,25 @@ impl CommandRules for RotateKey {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Generated });
                 }
                 _ => {}
+            }
+            let next = self.terms().map_or(Ok(next), |terms| terms.apply_to(key, now_ms))?;
+            if self.is_renewal() {
+                // The proposing node has compared the material with that of the version, which cannot change.
+                let version = step.read().version(key.id, self.version);
+                if key.awaits_import.is_some() || version.is_none_or(|it| it.material.is_none()) {
+                    return Err(Refusal::NotFound { what: ObjectKind::Version });
+                }
+                return Ok(next);
+            }
+            if self.is_imported() && self.part == Some(KeyPairPart::Private) {
+                let version = public_only::completed(step, key.id, self.version, &self.material)?;
+                rotation::accept_generation(&seal, &self.material)?;
+                self.admit_wrapped(step, key)?;
+                step.state.put_version(key.id, &version);
+                return Ok(next);
+            }
+            if self.supplies_public_key() {
+                public_only::check_key(key)?;
             }
             // The first import replaces the placeholder, and so needs no room.
             if !key.has_room_for_version() && key.awaits_import.is_none() {
@@ -66,6 +120,9 @@ impl CommandRules for RotateKey {
                 rotation.next_at_ms = now_ms.saturating_add(rotation.every_ms);
             }
             self.add_version(step, key);
+            if self.supplies_public_key() {
+                public_only::mark(step, key.id, self.version);
+            }
             Ok(next)
         })
     }
@@ -74,6 +131,18 @@ impl CommandRules for RotateKey {
 impl RotateKey {
     fn is_imported(&self) -> bool {
         self.imported == Some(true)
+    }
+
+    fn terms(&self) -> Option<ImportTerms> {
+        self.terms.filter(|_| self.is_imported() && self.part.is_none())
+    }
+
+    fn is_renewal(&self) -> bool {
+        self.terms().is_some_and(|it| it.is_renewal)
+    }
+
+    fn supplies_public_key(&self) -> bool {
+        self.is_imported() && matches!(self.part, Some(KeyPairPart::Public(_)))
     }
 
     /// Whether the command supplies a version that a restore lost. A key that waits for its first version needs that first.
@@ -99,6 +168,7 @@ impl RotateKey {
             material: Some(self.material.clone()),
             changed_at: step.index,
             reserved: known.and_then(|known| known.reserved),
+            public_only: self.supplies_public_key().then_some(true),
         };
         step.state.put_version(key.id, &record);
     }
@@ -116,6 +186,13 @@ impl RotateKey {
         key.primary_version = self.version;
         if key.awaits_import.take().is_none() {
             key.rotated_at_ms = Some(step.now_ms);
+        }
+        if key.origin().imported
+            && !self.is_imported()
+            && step.machine.feature_level() >= feature_levels::TRANSIT_ROTATION
+            && let Some(settings) = &mut key.transit
+        {
+            settings.has_generated_version = Some(true);
         }
         rotation::put_version(step, key, self.version, &self.material);
         if key.warns_of_version_limit() {

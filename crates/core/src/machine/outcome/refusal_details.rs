@@ -70,6 +70,18 @@ pub enum KeyKindProblem {
     )]
     #[n(9)]
     SecretNeedsExport,
+    /// The version is a public key, and the operation needs its private key.
+    #[error("has only a public key in this version, and cannot sign, decrypt or export with it")]
+    #[n(10)]
+    PublicOnly,
+    /// The key cannot receive a public key alone.
+    #[error("is derived or is no signing key, and so cannot hold a public key alone")]
+    #[n(11)]
+    NeedsPrivateKey,
+    /// The key's imported material has expired.
+    #[error("has imported material that has expired")]
+    #[n(12)]
+    MaterialExpired,
 }
 
 /// Why a key's transit settings cannot change as requested.

@@ -2,13 +2,15 @@
 
 pub mod ecdsa_format;
 mod input;
+mod pss;
 
 pub use input::{SignatureInput, SignatureRequest, SignatureRequestError};
+pub use pss::PssSalt;
 
 use crate::key_pair::der;
 use aws_lc_rs::signature::{
     self as lc, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair, ParsedPublicKey,
-    PqdsaKeyPair, PqdsaSigningAlgorithm, RsaKeyPair, RsaPssSaltLength, VerificationAlgorithm,
+    PqdsaKeyPair, PqdsaSigningAlgorithm, RsaKeyPair, VerificationAlgorithm,
 };
 use conclave_formats::signature::{Hash, Padding};
 use conclave_formats::{Algorithm, wiping_deep_stack, wiping_stack};
@@ -17,7 +19,7 @@ use num_bigint::BigUint;
 /// The order of the group of secp256k1 (SEC 2, section 2.4.1).
 const SECP256K1_ORDER: &[u8] = b"fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141";
 
-/// A key pair that signs and verifies.
+/// A key pair that signs and verifies, or a public key that only verifies.
 pub struct SigningKey {
     private: PrivateKey,
     pub(crate) public: VerifyingKey,
@@ -28,6 +30,8 @@ enum PrivateKey {
     Ecdsa(EcdsaKeyPair),
     Rsa(RsaKeyPair),
     MlDsa(PqdsaKeyPair),
+    /// The public key was imported alone.
+    Absent,
 }
 
 /// The public key of a [`SigningKey`].
@@ -58,6 +62,9 @@ pub(crate) fn ml_dsa(algorithm: Algorithm) -> Option<&'static PqdsaSigningAlgori
 
 impl SigningKey {
     pub(crate) fn load(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
+        if der::read_public_key(pkcs8).is_some() {
+            return Self::of_public_key(algorithm, pkcs8);
+        }
         let private = match (ecdsa(algorithm), ml_dsa(algorithm), algorithm.rsa_bits()) {
             (Some(curve), ..) => PrivateKey::Ecdsa(EcdsaKeyPair::from_pkcs8(curve, pkcs8).ok()?),
             (_, Some(set), _) => PrivateKey::MlDsa(PqdsaKeyPair::from_pkcs8(set, pkcs8).ok()?),
@@ -69,15 +76,24 @@ impl SigningKey {
             PrivateKey::Ecdsa(pair) => pair.public_key().as_ref(),
             PrivateKey::Rsa(pair) => pair.public_key().as_ref(),
             PrivateKey::MlDsa(pair) => pair.public_key().as_ref(),
+            PrivateKey::Absent => return None,
         };
         let public = VerifyingKey { algorithm, der: der::public_key(algorithm, public) };
         Some(Self { private, public })
+    }
+
+    fn of_public_key(algorithm: Algorithm, spki: &[u8]) -> Option<Self> {
+        let scheme = fixed_scheme(algorithm).unwrap_or(&lc::RSA_PKCS1_2048_8192_SHA256);
+        ParsedPublicKey::new(scheme, spki).ok()?;
+        let public = VerifyingKey { algorithm, der: spki.to_vec() };
+        Some(Self { private: PrivateKey::Absent, public })
     }
 
     /// Signs `input`, which must have been made for this key's algorithm. An ECDSA signature is in DER.
     pub fn sign(&self, input: &SignatureInput<'_>) -> Option<Vec<u8>> {
         let algorithm = self.public.algorithm;
         match &self.private {
+            PrivateKey::Absent => None,
             PrivateKey::Ed25519(pair) => {
                 wiping_stack(|| Some(pair.try_sign(&input.bytes).ok()?.as_ref().to_vec()))
             }
@@ -96,18 +112,7 @@ impl SigningKey {
                     (Padding::Pkcs1, Hash::Sha384) => &lc::RSA_PKCS1_SHA384,
                     (Padding::Pkcs1, Hash::Sha512) => &lc::RSA_PKCS1_SHA512,
                     (Padding::Pkcs1, _) => &lc::RSA_PKCS1_SHA256,
-                    (_, Hash::Sha384) if input.max_salt => {
-                        &const { lc::RSA_PSS_SHA384.with_pss_salt_length(RsaPssSaltLength::Max) }
-                    }
-                    (_, Hash::Sha512) if input.max_salt => {
-                        &const { lc::RSA_PSS_SHA512.with_pss_salt_length(RsaPssSaltLength::Max) }
-                    }
-                    _ if input.max_salt => {
-                        &const { lc::RSA_PSS_SHA256.with_pss_salt_length(RsaPssSaltLength::Max) }
-                    }
-                    (_, Hash::Sha384) => &lc::RSA_PSS_SHA384,
-                    (_, Hash::Sha512) => &lc::RSA_PSS_SHA512,
-                    _ => &lc::RSA_PSS_SHA256,
+                    (_, hash) => input.salt.encoding(hash)?,
                 };
                 let (digest, mut signature) =
                     (input.digest_as(input.hash?)?, vec![0; pair.public_modulus_len()]);
@@ -130,41 +135,36 @@ impl SigningKey {
     }
 }
 
-/// Lists the verification schemes for a hash: PKCS #1 v1.5, and PSS with both usual salt lengths.
-macro_rules! rsa_schemes {
-    ($padding:expr, $pkcs1:ident, $pss:ident) => {
-        match $padding {
-            Some(Padding::Pkcs1) => &[&lc::$pkcs1],
-            _ => &[&lc::$pss, &const { lc::$pss.with_pss_salt_length(RsaPssSaltLength::Max) }],
-        }
-    };
+/// Returns the verification scheme of an algorithm that has only one; `None` for RSA.
+fn fixed_scheme(algorithm: Algorithm) -> Option<&'static dyn VerificationAlgorithm> {
+    Some(match algorithm {
+        Algorithm::Ed25519 => &lc::ED25519,
+        Algorithm::EcdsaP256 => &lc::ECDSA_P256_SHA256_ASN1,
+        Algorithm::EcdsaP384 => &lc::ECDSA_P384_SHA384_ASN1,
+        Algorithm::EcdsaP521 => &lc::ECDSA_P521_SHA512_ASN1,
+        Algorithm::EcdsaSecp256k1 => &lc::ECDSA_P256K1_SHA256_ASN1,
+        Algorithm::MlDsa44 => &lc::ML_DSA_44,
+        Algorithm::MlDsa65 => &lc::ML_DSA_65,
+        Algorithm::MlDsa87 => &lc::ML_DSA_87,
+        _ => return None,
+    })
 }
 
 impl VerifyingKey {
     pub(super) fn verify(&self, input: &SignatureInput<'_>, signature: &[u8]) -> bool {
-        let schemes: &[&'static dyn VerificationAlgorithm] = match (self.algorithm, input.hash) {
-            (Algorithm::Ed25519, _) => &[&lc::ED25519],
-            (Algorithm::EcdsaP256, _) => &[&lc::ECDSA_P256_SHA256_ASN1],
-            (Algorithm::EcdsaP384, _) => &[&lc::ECDSA_P384_SHA384_ASN1],
-            (Algorithm::EcdsaP521, _) => &[&lc::ECDSA_P521_SHA512_ASN1],
-            (Algorithm::EcdsaSecp256k1, _) => &[&lc::ECDSA_P256K1_SHA256_ASN1],
-            (Algorithm::MlDsa44, _) => &[&lc::ML_DSA_44],
-            (Algorithm::MlDsa65, _) => &[&lc::ML_DSA_65],
-            (Algorithm::MlDsa87, _) => &[&lc::ML_DSA_87],
-            (_, Some(Hash::Sha384)) => {
-                rsa_schemes!(input.padding, RSA_PKCS1_2048_8192_SHA384, RSA_PSS_2048_8192_SHA384)
-            }
-            (_, Some(Hash::Sha512)) => {
-                rsa_schemes!(input.padding, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA512)
-            }
-            _ => rsa_schemes!(input.padding, RSA_PKCS1_2048_8192_SHA256, RSA_PSS_2048_8192_SHA256),
-        };
+        if let (Some(Padding::Pss), Some(hash)) = (input.padding, input.hash) {
+            let is_valid = |digest| input.salt.verify(&self.der, hash, &digest, signature);
+            return input.digest_as(hash).is_some_and(is_valid);
+        }
+        let scheme = fixed_scheme(self.algorithm).unwrap_or(match input.hash {
+            Some(Hash::Sha384) => &lc::RSA_PKCS1_2048_8192_SHA384,
+            Some(Hash::Sha512) => &lc::RSA_PKCS1_2048_8192_SHA512,
+            _ => &lc::RSA_PKCS1_2048_8192_SHA256,
+        });
         let hash =
             if input.padding.is_some() { input.hash } else { Hash::default_for(self.algorithm) };
         let digest = hash.map(|hash| input.digest_as(hash));
-        let mut keys =
-            schemes.iter().filter_map(|scheme| ParsedPublicKey::new(*scheme, &self.der).ok());
-        keys.any(|key| match &digest {
+        ParsedPublicKey::new(scheme, &self.der).is_ok_and(|key| match &digest {
             Some(digest) => {
                 digest.is_some_and(|digest| key.verify_digest_sig(&digest, signature).is_ok())
             }

@@ -1,17 +1,21 @@
 //! The endpoints through which key material comes and goes: import, export, backup and restore.
 
-use super::describe::listed_versions;
-use super::{NamedKey, is_transit_key, request_deletion};
+use super::describe::{selected_versions, was_imported};
+use super::{NamedKey, check_period, is_transit_key, request_deletion};
 use crate::mounts;
-use crate::portable::{PortableKey, PortableVersion, backup, type_of};
+use crate::portable::{
+    PortableKey, PortableVersion, Remark, backup, public_key_import, supported_period_s, type_of,
+};
 use crate::request::{Client, TransitRequest};
 use crate::response::{Failure, Reply, TransitResult};
 use conclave_core::access::roles::Action;
+use conclave_crypto::algorithm::rsa_oaep::OaepHash;
 use conclave_crypto::key_pair::public_key::pem;
 use conclave_crypto::transit::encoding;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::rpc;
 use conclave_proto::v1::import_key_request::Material;
+use conclave_proto::v1::key_change::Request as Change;
 use conclave_proto::v1::{self, TransitOperation};
 use data_encoding::BASE64;
 use http::StatusCode;
@@ -21,10 +25,6 @@ use serde_json::{Map, json};
 const WRAPPING_KEY_S: u64 = 7 * 86_400;
 /// The time that a client has at least to use the wrapping key that it has fetched.
 const WRAPPING_KEY_LEFT_S: u64 = 86_400;
-/// The least and the most bytes of an `hmac` key, as in Vault.
-const HMAC_KEY_LENGTHS: (u32, u32) = (32, 512);
-/// What AES key wrap with padding, and an RSA-4096 ciphertext before it, add to the material.
-const WRAP_OVERHEAD: usize = 512 + 8;
 
 /// Returns the public key of the instance's newest import parameters if they suit a wrapping key, and of new ones otherwise.
 pub(super) async fn wrapping_key(request: &TransitRequest, now_ms: u64) -> TransitResult {
@@ -47,57 +47,53 @@ pub(super) async fn wrapping_key(request: &TransitRequest, now_ms: u64) -> Trans
 }
 
 impl NamedKey<'_> {
+    /// Returns the change that imports the request's key where `target` says. As in Vault, `ciphertext` takes precedence.
+    fn import_change(&self, target: v1::ImportKeyRequest) -> TransitResult<Change> {
+        let params = self.request.params();
+        let public_key = params.text("public_key")?;
+        if params.text("ciphertext")?.is_empty() && !public_key.is_empty() {
+            return Ok(public_key_import(target, public_key.as_bytes().to_vec()));
+        }
+        let material = Some(Material::Wrapped(self.wrapped_material()?));
+        Ok(Change::ImportKey(v1::ImportKeyRequest { material, literal: true, ..target }))
+    }
+
     fn wrapped_material(&self) -> TransitResult<v1::WrappedMaterial> {
         let params = self.request.params();
-        if params.get("ciphertext").is_none() && params.get("public_key").is_some() {
-            return Err(Failure::bad(
-                "a public key alone cannot be imported; send the private key as ciphertext",
-            ));
-        }
-        if !matches!(&*params.text("hash_function")?.to_ascii_uppercase(), "" | "SHA256") {
-            return Err(Failure::bad("hash_function: wrap the key with SHA256"));
+        let hash = params.text("hash_function")?.to_ascii_lowercase();
+        if OaepHash::named(&hash).is_none() {
+            return Err(Failure::bad("hash_function: must be SHA1, SHA256, SHA384 or SHA512"));
         }
         Ok(v1::WrappedMaterial {
             scheme: v1::ImportScheme::AesKwp.into(),
+            hash,
             material: params.required_bytes("ciphertext")?,
             ..Default::default()
         })
     }
 
     pub(super) async fn import(&self) -> TransitResult {
-        let (mut key, wrapped) = (self.requested()?, self.wrapped_material()?);
+        let mut key = self.requested()?;
         (key.is_imported, key.features.rotatable) =
             (true, self.request.params().flag("allow_rotation")?);
-        let (min_length, max_length) = lengths(key.algorithm);
-        if key.algorithm.spec().kind == KeyKind::Mac && key.features.key_size == 0 {
-            key.features.key_size =
-                u32::try_from(wrapped.material.len().saturating_sub(WRAP_OVERHEAD))
-                    .unwrap_or_default();
+        // As in Vault, the length of the material replaces any given size.
+        key.features.key_size = 0;
+        check_period(key.rotate_every_s)?;
+        if key.rotate_every_s > 0 && !key.features.rotatable {
+            return Err(Failure::bad("auto_rotate_period: requires allow_rotation"));
         }
-        if key.rotate_every_s != crate::portable::supported_period_s(key.rotate_every_s)
-            || (key.rotate_every_s > 0 && !key.features.rotatable)
-        {
-            return Err(Failure::bad(
-                "auto_rotate_period: requires allow_rotation, and must be from 1 to 730 days",
-            ));
-        }
+        let import = self.import_change(key.import_request(self.alias.clone(), 1))?;
         mounts::require(self.request).await?;
-        let import = v1::ImportKeyRequest {
-            material: Some(Material::Wrapped(wrapped)),
-            min_length,
-            max_length,
-            ..key.import_request(self.alias.clone(), 1)
-        };
         if key.rotate_every_s > 0 {
             let dry_run = self.request.dry_run();
             let steps = async {
-                let created = dry_run.change::<rpc::ImportKey>(import.clone()).await?;
-                set_policy(&dry_run, &key, &created.key.unwrap_or_default()).await
+                let created = make_change(&dry_run, import.clone()).await?;
+                set_policy(&dry_run, &key, &created).await
             };
             let advice = "import it without auto_rotate_period, and set that afterwards";
             steps.await.map_err(|failure| needs_one_step(failure, advice))?;
         }
-        let created = self.request.change::<rpc::ImportKey>(import).await?.key.unwrap_or_default();
+        let created = make_change(self.request, import).await?;
         set_policy(self.request, &key, &created).await.map_err(|failure| Failure {
             message: format!(
                 "the key was imported, but without auto_rotate_period: {}",
@@ -111,29 +107,24 @@ impl NamedKey<'_> {
     pub(super) async fn import_version(&self) -> TransitResult {
         let key = self.get_all_versions_for(Action::RotateKey).await?;
         let version = self.request.params().number("version")?;
-        if key.versions.iter().any(|it| Some(it.version) == version) {
+        let has_private_key = !self.request.params().text("ciphertext")?.is_empty();
+        let existing = key.versions.iter().find(|it| Some(it.version) == version);
+        if existing.is_some_and(|it| !(it.public_only && has_private_key)) {
             return Err(Failure::bad(
-                "version: an existing version cannot be changed; omit it to add a new one",
+                "version: an existing version cannot be changed, except that a public key can receive its private key; omit it to add a new one",
             ));
         }
-        let portable = self.portable(&key)?;
-        if !portable.is_imported {
+        if !was_imported(&key) {
             return Err(Failure::bad(
                 "import_version can only be used with an imported key; rotate this one",
             ));
         }
-        let material = Some(Material::Wrapped(self.wrapped_material()?));
-        let (min_length, max_length) = lengths(portable.algorithm);
-        let import = v1::ImportKeyRequest {
+        let import = self.import_change(v1::ImportKeyRequest {
             into: self.alias.clone(),
-            material,
-            literal: true,
             version: version.unwrap_or_default(),
-            min_length,
-            max_length,
             ..Default::default()
-        };
-        self.request.change::<rpc::ImportKey>(import).await.map(|_| Reply::Empty)
+        })?;
+        make_change(self.request, import).await.map(|_| Reply::Empty)
     }
 
     pub(super) async fn export(&self, part: &str, version: Option<&str>) -> TransitResult {
@@ -160,19 +151,9 @@ impl NamedKey<'_> {
                 type_of(algorithm)
             )));
         }
-        let mut versions = listed_versions(&key);
-        if let Some(version) = version {
-            let wanted = if version == "latest" {
-                Ok(key.primary_version)
-            } else {
-                version.trim_start_matches('v').parse()
-            };
-            versions.retain(|it| Ok(it.version) == wanted);
-            if versions.is_empty() {
-                return Err(Failure::bad(
-                    "the version does not exist, or is below min_decryption_version",
-                ));
-            }
+        let versions = selected_versions(&key, version)?;
+        if matches!(part, "encryption-key" | "signing-key") {
+            check_has_private_key(&versions)?;
         }
         let format = self.request.params().text("format")?;
         if !matches!(
@@ -191,7 +172,7 @@ impl NamedKey<'_> {
         Ok(Reply::data(&json!({ "name": self.name, "type": type_of(algorithm), "keys": keys })))
     }
 
-    pub(super) async fn backup(&self) -> TransitResult {
+    pub(super) async fn backup(&self, now_ms: u64) -> TransitResult {
         let key = self.get_all_versions_for(Action::ExportKey).await?;
         let shown = self.portable(&key)?;
         if key.export_locked {
@@ -216,7 +197,8 @@ impl NamedKey<'_> {
             .await?
             .into_iter()
             .collect::<Result<_, _>>()?;
-        let text = backup::write(&shown, &outputs.into_iter().zip(versions).collect::<Vec<_>>());
+        let text =
+            backup::write(&shown, &outputs.into_iter().zip(versions).collect::<Vec<_>>(), now_ms);
         let text = text.ok_or_else(|| {
             Failure::bad(
                 "Vault's backups cannot hold this algorithm, or versions with gaps; use export",
@@ -224,6 +206,26 @@ impl NamedKey<'_> {
         })?;
         Ok(Reply::data(&json!({ "backup": text })))
     }
+}
+
+/// Refuses to export versions of which none has a private key.
+pub(super) fn check_has_private_key(versions: &[&v1::KeyVersion]) -> TransitResult<()> {
+    if versions.is_empty() || versions.iter().any(|it| !it.public_only) {
+        return Ok(());
+    }
+    let problem = "only a public key was imported, so there is no private key to export; read export/public-key";
+    Err(Failure::bad(problem).because(Reason::KeyKind))
+}
+
+/// Makes the call for `change`, and returns the key.
+async fn make_change(client: &Client, change: Change) -> TransitResult<v1::Key> {
+    let answer = match change {
+        Change::ImportKey(request) => client.change::<rpc::ImportKey>(request).await,
+        Change::ImportPublicKey(request) => client.change::<rpc::ImportPublicKey>(request).await,
+        Change::LockKeyExport(request) => client.change::<rpc::LockKeyExport>(request).await,
+        Change::SetKeyPolicy(request) => client.change::<rpc::SetKeyPolicy>(request).await,
+    };
+    Ok(answer?.key.unwrap_or_default())
 }
 
 /// Imports all versions into a key without a name, so that no client uses a part of it. An empty `ring` is the home ring.
@@ -241,10 +243,13 @@ async fn import_all(
                 ring: ring.to_owned(),
                 ..key.import_request(String::new(), version.version)
             },
-            false => v1::ImportKeyRequest { into: id.clone(), ..Default::default() },
+            false => v1::ImportKeyRequest {
+                into: id.clone(),
+                version: version.version,
+                ..Default::default()
+            },
         };
-        let answer = client.change::<rpc::ImportKey>(version.added_to(import)).await?;
-        imported = answer.key.unwrap_or_default();
+        imported = make_change(client, version.import(import)).await?;
         id.clone_from(&imported.id);
     }
     set_policy(client, key, &imported).await
@@ -253,7 +258,7 @@ async fn import_all(
 /// Gives an imported key the settings that an import cannot.
 async fn set_policy(client: &Client, key: &PortableKey, imported: &v1::Key) -> TransitResult<()> {
     match key.policy_request(imported) {
-        Some(policy) => client.change::<rpc::SetKeyPolicy>(policy).await.map(drop),
+        Some(policy) => make_change(client, Change::SetKeyPolicy(policy)).await.map(drop),
         None => Ok(()),
     }
 }
@@ -339,11 +344,6 @@ fn needs_one_step(failure: Failure, advice: &str) -> Failure {
     Failure { message, ..failure }
 }
 
-/// Returns the least and the most bytes of imported material, or 0 where the algorithm decides.
-fn lengths(algorithm: Algorithm) -> (u32, u32) {
-    if algorithm.spec().kind == KeyKind::Mac { HMAC_KEY_LENGTHS } else { (0, 0) }
-}
-
 fn exported_text(
     algorithm: Algorithm,
     part: &str,
@@ -356,16 +356,28 @@ fn exported_text(
         ("public-key", "der") => BASE64.encode(public_key),
         ("public-key", "pem") => pem(public_key),
         ("public-key", _) => encoding::public_key_text(algorithm, public_key)?,
+        // As in Vault, for a version that is a public key alone.
+        _ if plaintext.is_empty() => String::new(),
         (_, "der") => BASE64.encode(plaintext),
         (_, "pem") => encoding::pkcs8_pem(plaintext).to_string(),
         _ => encoding::private_key_text(algorithm, plaintext, public_key)?.to_string(),
     })
 }
 
-pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> TransitResult {
+pub(super) async fn restore(
+    request: &TransitRequest,
+    name: Option<&str>,
+    now_ms: u64,
+) -> TransitResult {
     mounts::require(request).await?;
     let (mut key, versions) =
         backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
+    if key.rotate_every_s > 0 {
+        let level = request.caller().await?.feature_level;
+        key.rotate_every_s = supported_period_s(key.rotate_every_s, level);
+    }
+    let latest = versions.last().map_or(0, |it| it.version);
+    Remark::RestoreInfo.set(&mut key, backup::Occasion::new(now_ms, latest));
     let in_body = request.params().text("name")?;
     if let Some(name) = name.or(Some(&*in_body).filter(|it| !it.is_empty())) {
         name.clone_into(&mut key.name);

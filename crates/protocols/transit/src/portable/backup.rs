@@ -1,9 +1,10 @@
 //! Vault's plaintext backup of a key: JSON in base64, with the policy and an archive of all versions.
 
-use super::{PortableKey, PortableVersion, TYPES, algorithm_of, row_of, supported_period_s};
+use super::{PortableKey, PortableVersion, Remark, TYPES, algorithm_of, row_of};
 use crate::params::base64;
 use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 use conclave_crypto::transit::encoding;
+use conclave_formats::text::InputText;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1;
 use data_encoding::BASE64;
@@ -63,6 +64,34 @@ struct Policy {
     #[serde(rename = "AllowImportedKeyRotation")]
     allow_rotation: bool,
     soft_deleted: bool,
+    /// Holds an [`Occasion`]. A backup is valid without it.
+    backup_info: Option<Box<RawValue>>,
+}
+
+/// When a key was backed up or restored, and its latest version at that time.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Occasion {
+    time: String,
+    version: u32,
+}
+
+impl Occasion {
+    pub(crate) fn new(now_ms: u64, version: u32) -> Self {
+        let seconds = i64::try_from(now_ms / 1_000).unwrap_or_default();
+        let time = crate::response::time_text(Some(prost_types::Timestamp { seconds, nanos: 0 }));
+        Self { time: time.unwrap_or_default(), version }
+    }
+
+    fn parse(json: &RawValue) -> Option<Self> {
+        let is_time = |text: &str| text.len() <= 40 && text.bytes().all(|it| it.is_ascii_graphic());
+        serde_json::from_str::<Self>(json.get()).ok().filter(|it| is_time(&it.time))
+    }
+}
+
+impl From<Occasion> for serde_json::Value {
+    fn from(Occasion { time, version }: Occasion) -> Self {
+        serde_json::json!({ "time": time, "version": version })
+    }
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -76,6 +105,7 @@ struct Entry {
     ec_x: Option<BigNumber>,
     ec_y: Option<BigNumber>,
     rsa_key: Option<RsaKey>,
+    rsa_public_key: Option<RsaPublicKey>,
     public_key: String,
     convergent_version: i32,
 }
@@ -89,10 +119,18 @@ struct RsaKey {
     primes: [BigNumber; 2],
 }
 
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RsaPublicKey {
+    n: BigNumber,
+    e: BigNumber,
+}
+
 /// Writes the backup of `key`. `versions` must be consecutive, and end with the latest.
 pub(crate) fn write(
     key: &PortableKey,
     versions: &[(v1::TransitOutput, &v1::KeyVersion)],
+    now_ms: u64,
 ) -> Option<String> {
     let (first, latest) = (versions.first()?.0.version, versions.last()?.0.version);
     if (latest - first + 1) as usize != versions.len() {
@@ -135,6 +173,7 @@ pub(crate) fn write(
         imported: key.is_imported,
         allow_rotation: key.is_imported && key.features.rotatable,
         soft_deleted: false,
+        backup_info: serde_json::value::to_raw_value(&Occasion::new(now_ms, latest)).ok(),
     };
     let keys = (first == 1).then(Entry::default).into_iter().chain(entries).collect();
     let json =
@@ -154,6 +193,9 @@ fn entry(key: &PortableKey, output: &v1::TransitOutput, version: &v1::KeyVersion
     };
     if algorithm.is_key_pair() && algorithm.rsa_bits().is_none() {
         entry.public_key = encoding::public_key_text(algorithm, public)?;
+    }
+    if version.public_only {
+        return with_public_numbers(entry, algorithm, public);
     }
     if !encoding::is_numeric(algorithm) {
         return Some(Entry {
@@ -177,10 +219,23 @@ fn entry(key: &PortableKey, output: &v1::TransitOutput, version: &v1::KeyVersion
     })
 }
 
+/// Completes the entry of a version that has no private key.
+fn with_public_numbers(entry: Entry, algorithm: Algorithm, public: &[u8]) -> Option<Entry> {
+    if !encoding::is_numeric(algorithm) {
+        return Some(entry);
+    }
+    let mut numbers = encoding::public_numbers(algorithm, public)?.into_iter();
+    let mut next = || RawValue::from_string(numbers.next()?).ok();
+    Some(match algorithm.rsa_bits() {
+        Some(_) => Entry { rsa_public_key: Some(RsaPublicKey { n: next()?, e: next()? }), ..entry },
+        None => Entry { ec_x: next(), ec_y: next(), ..entry },
+    })
+}
+
 /// Reads a backup. The error holds no part of it.
 pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), String> {
-    let damaged = || "the backup is damaged, or lacks a private key".to_owned();
-    let json = Zeroizing::new(base64(text).ok_or_else(damaged)?);
+    let damaged = || "the backup is damaged, or lacks a key".to_owned();
+    let json = json_in(text)?;
     // Each entry takes far more memory than `{}` takes bytes.
     if json.iter().filter(|it| **it == b'{').count() > 3 * MAX_VERSIONS_PER_KEY as usize {
         return Err(too_many_versions());
@@ -225,7 +280,7 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
         .map(|(version, entry)| secrets(algorithm, *version, entry))
         .collect::<Option<_>>()
         .ok_or_else(damaged)?;
-    let key = PortableKey {
+    let mut key = PortableKey {
         name: policy.name,
         algorithm,
         features: v1::TransitFeatures {
@@ -243,9 +298,33 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
             min_decryption_version: Some(policy.min_decryption_version),
         },
         is_imported: policy.imported,
-        rotate_every_s: supported_period_s(policy.auto_rotate_period / NANOS),
+        rotate_every_s: policy.auto_rotate_period / NANOS,
+        annotations: BTreeMap::new(),
     };
+    if let Some(occasion) = policy.backup_info.as_deref().and_then(Occasion::parse) {
+        Remark::BackupInfo.set(&mut key, occasion);
+    }
     Ok((key, versions))
+}
+
+/// Decodes a backup, also one that was saved by an editor or with the rest of a command's output.
+fn json_in(text: &str) -> Result<Zeroizing<Vec<u8>>, String> {
+    let is_object = |it: &[u8]| matches!(it.trim_ascii(), [b'{', .., b'}']);
+    if let Some(json) = base64(text).map(Zeroizing::new).filter(|json| is_object(json)) {
+        return Ok(json);
+    }
+    let text = InputText::from(text);
+    let found = text.find_encoded("backup", &["backup"], is_object);
+    found.map_err(|error| error.to_string())?.ok_or_else(|| {
+        // These are the first characters of any JSON object in base64.
+        match text.parse(|text| Ok::<_, ()>(text.contains("eyJ"))) {
+            Ok(true) => "the backup is truncated; copy all of the field `backup` again".to_owned(),
+            _ => format!(
+                "{}; pass the base64 in the field `backup`, as `vault read -field=backup` prints it",
+                text.missing("backup")
+            ),
+        }
+    })
 }
 
 fn too_many_versions() -> String {
@@ -253,7 +332,14 @@ fn too_many_versions() -> String {
 }
 
 fn secrets(algorithm: Algorithm, version: u32, entry: &Entry) -> Option<PortableVersion> {
+    let has_private_key = entry.key.is_some() || entry.rsa_key.is_some() || entry.ec_d.is_some();
+    let is_public = algorithm.is_key_pair() && !has_private_key;
     let material = match (&entry.rsa_key, &entry.ec_d) {
+        _ if is_public => match &entry.rsa_public_key {
+            Some(RsaPublicKey { n, e }) => encoding::rsa_public_key(algorithm, [n.get(), e.get()]),
+            None => encoding::public_key_of_text(algorithm, &entry.public_key),
+        }
+        .map(Zeroizing::new),
         _ if !encoding::is_numeric(algorithm) => {
             encoding::material_of_text(algorithm, entry.key.as_ref()?)
         }
@@ -270,6 +356,33 @@ fn secrets(algorithm: Algorithm, version: u32, entry: &Entry) -> Option<Portable
     Some(PortableVersion {
         version,
         material: material?,
+        is_public,
         mac_key: Zeroizing::new(base64(mac_key)?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_is_found_as_editors_and_commands_save_it() {
+        let json =
+            br#"{"policy":{"name":"orders","keys":{"1":{"key":"c2VjcmV0IG9mIHRoZSB0ZXN0"}}}}"#;
+        let text = BASE64.encode(json);
+        let utf16: Vec<u8> =
+            format!("\u{feff}{text}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [
+            format!("\u{feff}{text}\r\n"),
+            // The Vault CLI sends a file as UTF-8, and replaces the bytes that are not.
+            String::from_utf8_lossy(&utf16).into_owned(),
+            format!("> {}\n> {}\n", &text[..64], &text[64..]),
+            format!("Key       Value\n---       -----\nbackup    {text}\n"),
+            format!(r#"{{"lease_id": "", "data": {{"backup": "{text}"}}}}"#),
+        ] {
+            assert_eq!(json_in(&saved).unwrap()[..], json[..], "{saved}");
+        }
+        assert!(json_in(&text[..40]).unwrap_err().contains("truncated"));
+        assert!(json_in("orders").unwrap_err().starts_with("no backup was found"));
+    }
 }

@@ -2,9 +2,11 @@
 
 pub(crate) mod backup;
 mod names;
+mod remark;
 
 pub use names::alias_of;
 pub(crate) use names::name_of;
+pub(crate) use remark::Remark;
 
 use conclave_formats::Algorithm;
 use conclave_proto::v1;
@@ -36,7 +38,7 @@ const TYPES: [(&str, Algorithm, u8); 14] = [
     ("mldsa-87", Algorithm::MlDsa87, 14),
 ];
 
-/// Returns the algorithm of a key type. `key_size` selects the one that generates HMAC keys of that length.
+/// Returns the algorithm of a key type. For an HMAC key, `key_size` selects the hash of the native API.
 pub fn algorithm_of(kind: &str, key_size: u32) -> Result<Algorithm, String> {
     let unknown =
         || format!("unsupported key type; use one of {}", TYPES.map(|it| it.0).join(", "));
@@ -72,6 +74,8 @@ pub struct PortableKey {
     pub is_imported: bool,
     /// The rotation period in seconds, or 0.
     pub rotate_every_s: u64,
+    /// Further annotations for a new key.
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// The secrets of one key version.
@@ -82,6 +86,8 @@ pub struct PortableVersion {
     pub material: Zeroizing<Vec<u8>>,
     /// The key of its HMACs; empty for an HMAC key.
     pub mac_key: Zeroizing<Vec<u8>>,
+    /// Whether the material is a public key alone.
+    pub is_public: bool,
 }
 
 impl PortableKey {
@@ -91,7 +97,8 @@ impl PortableKey {
     }
 
     fn options(&self, first_version: u32) -> v1::KeyOptions {
-        let mut annotations = BTreeMap::from_iter(names::annotation(&self.name));
+        let mut annotations = self.annotations.clone();
+        annotations.extend(names::annotation(&self.name));
         annotations.extend(self.is_imported.then(|| (IMPORTED.to_owned(), "true".to_owned())));
         let allow_plaintext_backup = self.config.allow_plaintext_backup;
         v1::KeyOptions {
@@ -170,15 +177,40 @@ impl PortableKey {
 }
 
 impl PortableVersion {
-    /// Adds the secrets to a request.
-    pub fn added_to(&self, request: v1::ImportKeyRequest) -> v1::ImportKeyRequest {
-        let material = Some(v1::import_key_request::Material::Plain(self.material.to_vec()));
-        v1::ImportKeyRequest { material, mac_key: self.mac_key.to_vec(), literal: true, ..request }
+    /// Returns the change that imports this version where `target` says.
+    pub fn import(&self, target: v1::ImportKeyRequest) -> v1::key_change::Request {
+        let (material, mac_key) = (self.material.to_vec(), self.mac_key.to_vec());
+        if self.is_public {
+            return public_key_import(v1::ImportKeyRequest { mac_key, ..target }, material);
+        }
+        let material = Some(v1::import_key_request::Material::Plain(material));
+        let request = v1::ImportKeyRequest { material, mac_key, literal: true, ..target };
+        v1::key_change::Request::ImportKey(request)
     }
 }
 
-/// Returns the nearest rotation period that Conclave supports, or 0 for 0.
-pub fn supported_period_s(seconds: u64) -> u64 {
-    let range = conclave_core::limits::ROTATION_MS;
+/// Returns the change that imports `public_key` where `target` says.
+pub(crate) fn public_key_import(
+    target: v1::ImportKeyRequest,
+    public_key: Vec<u8>,
+) -> v1::key_change::Request {
+    v1::key_change::Request::ImportPublicKey(v1::ImportPublicKeyRequest {
+        alias: target.alias,
+        algorithm: target.algorithm,
+        description: target.description,
+        ring: target.ring,
+        exportable: target.exportable,
+        into: target.into,
+        options: target.options,
+        mac_key: target.mac_key,
+        version: target.version,
+        public_key,
+        ..Default::default()
+    })
+}
+
+/// Returns the nearest rotation period that a cluster at this feature level supports, or 0 for 0.
+pub fn supported_period_s(seconds: u64, feature_level: u32) -> u64 {
+    let range = conclave_core::keys::transit::rotation_periods_ms(feature_level);
     if seconds == 0 { 0 } else { seconds.clamp(range.start() / 1_000, range.end() / 1_000) }
 }

@@ -1,24 +1,33 @@
 //! `conclave migrate vault`: copies the keys of a transit engine. It keeps no state of its own, so it can be repeated.
 
-pub(crate) mod copy_key;
+mod check;
+mod copier;
+mod copy_key;
+mod data_warning;
+pub(crate) mod description;
+mod export;
+mod plan;
+mod report;
 pub(crate) mod source;
 mod verify;
 
 use conclave_cli::offline::{OfflineResult, VaultSource};
 use conclave_client::{Client, Error, Reason};
-use conclave_core::feature_levels;
-use conclave_core::limits::{MAX_VERSIONS_PER_KEY, VERSIONS_PER_KEY};
+use conclave_core::access::roles::Action;
+use conclave_core::limits::KEYS_PER_INSTANCE;
+use conclave_formats::names::instance_of_mount;
 use conclave_proto::v1;
 use conclave_transit::portable::DISABLE_UPSERT;
-use copy_key::{CopiedKey, CopyError, CopyOutcome, KeyCopier};
-use futures::stream::{self, StreamExt};
+use copier::{CopyError, KeyCopier};
+use futures::future::join_all;
 use http::StatusCode;
 use indicatif::{ProgressBar, ProgressStyle};
+use plan::KeyPlan;
+use report::Report;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use source::{Source, SourceError};
-use std::fmt::Write;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 
 const CONCURRENT_KEYS: usize = 16;
 /// OpenBao lists this many names at once. Vault ignores the limit, and lists all.
@@ -32,18 +41,6 @@ struct KeyList {
     keys: Vec<String>,
 }
 
-#[derive(Default)]
-struct Report {
-    copied: u64,
-    updated: u64,
-    unchanged: u64,
-    /// How many of all those keys are locked against export. The others are exportable.
-    locked: u64,
-    /// Names with a reason.
-    failed: Vec<(String, String)>,
-    notes: Vec<(String, String)>,
-}
-
 /// Copies the keys of `from` into the instance of `client`, or only reports what that would do.
 pub async fn run(
     from: &VaultSource,
@@ -54,84 +51,132 @@ pub async fn run(
 ) -> OfflineResult {
     let source = Source::new(from)?;
     let mut names = list(&source, "").await?;
-    client.get_instance(instance).await.map_err(|mut error| {
+    let target = client.get_instance(instance).await.map_err(|mut error| {
         if error.reason == Reason::NotFound {
             error.next = format!("create it, and give yourself the role Manager in it: conclave instance create {instance}").into();
         }
         error
     })?;
-    let copier = KeyCopier {
-        source: &source,
-        client,
-        lock_export,
-        dry_run,
-        new_version_limit: new_version_limit(client).await?,
-    };
-    let mut report = Report::default();
+    let target = target.instance.unwrap_or_default();
+    let level = client.get_caller().await?.feature_level;
+    let copier = KeyCopier { source: &source, client, lock_export, level };
+    let (mut report, mut room) = (Report::default(), room_for_keys(&target));
     let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let progress = ProgressBar::new_spinner().with_style(style);
     while let Some(last) = names.last().cloned() {
         // OpenBao also lists the folder of its wrapping key.
-        let keys = stream::iter(names).filter(|name| std::future::ready(!name.ends_with('/')));
-        let mut copies = keys
-            .map(|name| async { (copier.copy(&name).await, name) })
-            .buffer_unordered(CONCURRENT_KEYS);
-        while let Some((outcome, name)) = copies.next().await {
-            report.add(&name, outcome).inspect_err(|_| progress.finish_and_clear())?;
-            progress.inc(1);
-            if progress.position().is_multiple_of(PROGRESS_KEYS) && !std::io::stderr().is_terminal()
-            {
-                let _ = std::io::Write::write_all(
-                    &mut std::io::stderr(),
-                    format!("{} keys done\n", progress.position()).as_bytes(),
-                );
+        names.retain(|name| !name.ends_with('/'));
+        for group in names.chunks(CONCURRENT_KEYS) {
+            let results = migrate(&copier, group, &mut room, dry_run).await;
+            for (name, result) in group.iter().zip(results) {
+                report.add(name, result).inspect_err(|_| progress.finish_and_clear())?;
+                advance(&progress);
             }
         }
         names = list(&source, &last).await?;
     }
     progress.finish_and_clear();
-    if let Err(problem) = copy_upsert_setting(&source, client, instance, dry_run).await {
-        report
-            .notes
-            .push(("config/keys".to_owned(), format!("disable_upsert was not copied: {problem}")));
+    if let Err(problem) = copy_upsert_setting(&copier, &target, dry_run).await {
+        report.note("config/keys", format!("disable_upsert cannot be copied: {problem}"));
+    }
+    if instance_of_mount(&from.mount).ok().as_ref() != Some(&target.name) {
+        let path = if target.name == "default" { "transit" } else { &target.name };
+        report.note("--mount", format!("clients find the copies at another path, {path}"));
+    }
+    if dry_run && !check::is_supported(level) {
+        let note = "until all nodes are upgraded, the cluster cannot check key material, roles and approvals in advance";
+        report.note("--dry-run", note.to_owned());
     }
     Ok(report.render(instance, dry_run))
 }
 
-/// Returns the version limit that the cluster gives a new transit key.
-async fn new_version_limit(client: &Client) -> Result<u32, Error> {
-    let level = client.get_caller().await?.feature_level;
-    Ok(if level >= feature_levels::VERSION_LIMITS {
-        MAX_VERSIONS_PER_KEY
-    } else {
-        VERSIONS_PER_KEY
-    })
+/// Plans the copies of these keys and, unless this is a dry run, makes them. New keys get the instance's remaining `room`
+/// in the order of their names, so that a quota excludes the same keys in both runs.
+async fn migrate(
+    copier: &KeyCopier<'_>,
+    names: &[String],
+    room: &mut u64,
+    dry_run: bool,
+) -> Vec<Result<KeyPlan, CopyError>> {
+    let has_room = *room > 0;
+    let plans = join_all(names.iter().map(|name| KeyPlan::new(copier, name, has_room))).await;
+    let mut admit = |plan: KeyPlan| {
+        if plan.present.is_none() {
+            *room = room.checked_sub(1).ok_or_else(|| CopyError::Key(plan::NO_ROOM.to_owned()))?;
+        }
+        Ok(plan)
+    };
+    let admitted: Vec<_> = plans.into_iter().map(|plan| plan.and_then(&mut admit)).collect();
+    join_all(admitted.into_iter().map(|plan| finish(copier, plan, dry_run))).await
+}
+
+async fn finish(
+    copier: &KeyCopier<'_>,
+    plan: Result<KeyPlan, CopyError>,
+    dry_run: bool,
+) -> Result<KeyPlan, CopyError> {
+    let plan = plan?;
+    match &plan.approval {
+        _ if !dry_run => copy_key::copy(copier, &plan).await.map(|()| plan),
+        None => Ok(plan),
+        Some(approval) => Err(CopyError::Key(format!(
+            "{approval}; the real run requests it, and continues when you repeat it after the approval"
+        ))),
+    }
+}
+
+/// Returns how many more keys the instance can have.
+fn room_for_keys(instance: &v1::Instance) -> u64 {
+    let quota = instance.quota.map(|it| it.keys).filter(|keys| *keys > 0);
+    let keys: u64 = instance.counts.iter().map(|it| it.keys).sum();
+    quota.unwrap_or(KEYS_PER_INSTANCE).saturating_sub(keys)
+}
+
+fn advance(progress: &ProgressBar) {
+    progress.inc(1);
+    let (done, mut stderr) = (progress.position(), std::io::stderr());
+    if done.is_multiple_of(PROGRESS_KEYS) && !stderr.is_terminal() {
+        let _ = writeln!(stderr, "{done} keys done");
+    }
 }
 
 async fn copy_upsert_setting(
-    source: &Source,
-    client: &Client,
-    instance: &str,
+    copier: &KeyCopier<'_>,
+    target: &v1::Instance,
     dry_run: bool,
 ) -> Result<(), String> {
-    match source.get::<Value>("config/keys").await {
-        Ok(config) if config["disable_upsert"] == true && !dry_run => {
-            let extras = v1::PolicyExtras {
-                annotations: [(DISABLE_UPSERT.to_owned(), "true".to_owned())].into(),
-                dual_auth: None,
-            };
-            let change = v1::SetInstancePolicyRequest {
-                instance: instance.to_owned(),
-                extras: Some(extras),
-                ..Default::default()
-            };
-            client.set_instance_policy(change).await.map(drop).map_err(|error| error.message)
-        }
+    match copier.source.get::<Value>("config/keys").await {
+        Ok(config) if config["disable_upsert"] == true => {}
         // Vault before 1.13 has no such setting.
-        Ok(_) | Err(SourceError::Refused(StatusCode::NOT_FOUND, _)) => Ok(()),
-        Err(SourceError::Refused(_, problem) | SourceError::Unavailable(problem)) => Err(problem),
+        Ok(_) | Err(SourceError::Refused(StatusCode::NOT_FOUND, _)) => return Ok(()),
+        Err(SourceError::Refused(_, problem) | SourceError::Unavailable(problem)) => {
+            return Err(problem);
+        }
     }
+    if target.annotations.get(DISABLE_UPSERT).is_some_and(|it| it.value == "true") {
+        return Ok(());
+    }
+    let held = copier.client.list_permissions(&format!("instance:{}", target.id)).await;
+    let (held, action) = (held.map_err(|it| it.message)?, Action::SetInstancePolicy.to_string());
+    match held.permissions.iter().find(|it| it.action == action) {
+        None => return Err(format!("it needs the action {action}, which a Manager has")),
+        Some(permission) if permission.approvers > 1 => {
+            return Err("it needs approval; write it to config/keys in Conclave".to_owned());
+        }
+        Some(_) if dry_run => return Ok(()),
+        Some(_) => {}
+    }
+    let extras = v1::PolicyExtras {
+        annotations: [(DISABLE_UPSERT.to_owned(), "true".to_owned())].into(),
+        dual_auth: None,
+    };
+    let change = v1::SetInstancePolicyRequest {
+        instance: target.id.clone(),
+        extras: Some(extras),
+        ..Default::default()
+    };
+    copier.client.set_instance_policy(change).await.map(drop).map_err(|error| error.message)
 }
 
 /// Returns the next names in ascending order; none at the end.
@@ -158,85 +203,9 @@ async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
                 "check --mount, the scheme of --from, and that the token is valid and may list keys",
             ));
         }
-        Err(SourceError::Unavailable(problem)) => return Err(unavailable(source, &problem)),
+        Err(SourceError::Unavailable(problem)) => return Err(source.unavailable(&problem)),
     };
     names.retain(|name| name.as_str() > after);
     names.sort_unstable();
     Ok(names)
-}
-
-fn unavailable(source: &Source, problem: &str) -> Error {
-    let next = "check the scheme and address in --from, and --vault-ca-cert, then run the same command again; it will continue";
-    Error::new(Reason::Unreachable, format!("cannot use {}: {problem}", source.base), next)
-}
-
-impl Report {
-    fn add(&mut self, name: &str, outcome: Result<CopiedKey, CopyError>) -> Result<(), Error> {
-        let name = name.escape_debug().to_string();
-        match outcome {
-            Ok(CopiedKey { outcome, is_locked, notes }) => {
-                self.locked += u64::from(is_locked);
-                *match outcome {
-                    CopyOutcome::Copied => &mut self.copied,
-                    CopyOutcome::Updated => &mut self.updated,
-                    CopyOutcome::Unchanged => &mut self.unchanged,
-                } += 1;
-                self.notes.extend(notes.into_iter().map(|note| (name.clone(), note)));
-            }
-            Err(CopyError::Key(reason)) => self.failed.push((name, reason)),
-            Err(CopyError::Fatal(error)) => return Err(*error),
-        }
-        Ok(())
-    }
-
-    fn render(mut self, instance: &str, dry_run: bool) -> (Value, String) {
-        self.failed.sort_unstable();
-        self.notes.sort_unstable();
-        let Self { copied, updated, unchanged, locked, failed, notes } = &self;
-        let mut text = String::new();
-        for (heading, lines) in
-            [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Failed" }, failed)]
-        {
-            if !lines.is_empty() {
-                let _ = writeln!(text, "{heading}:");
-                text.extend(lines.iter().map(|(name, line)| format!("  {name}: {line}\n")));
-            }
-        }
-        let exportable = copied + updated + unchanged - locked;
-        if exportable > 0 {
-            let _ = writeln!(
-                text,
-                "Copies that stay exportable: {exportable}. ReaderPlus, Writer and Manager can read their material. To lock them permanently, run this command with --lock-export."
-            );
-        }
-        if *locked > 0 {
-            let _ = writeln!(
-                text,
-                "Copies that {} locked against export: {locked}.",
-                if dry_run { "will be" } else { "are" }
-            );
-        }
-        let failures = failed.len();
-        let _ = match dry_run {
-            true => writeln!(
-                text,
-                "Dry run for instance {instance}: {copied} to copy, {updated} to update, {unchanged} present, {failures} cannot be copied."
-            ),
-            false => writeln!(
-                text,
-                "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all verified; {failures} failed."
-            ),
-        };
-        let list = |lines: &[(String, String)]| {
-            lines
-                .iter()
-                .map(|(key, reason)| json!({ "key": key, "reason": reason }))
-                .collect::<Value>()
-        };
-        let json = json!({
-            "instance": instance, "dry_run": dry_run, "copied": copied, "updated": updated, "unchanged": unchanged,
-            "exportable": exportable, "export_locked": locked, "failed": list(failed), "notes": list(notes),
-        });
-        (json, text)
-    }
 }

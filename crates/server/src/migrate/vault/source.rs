@@ -79,6 +79,12 @@ impl Source {
         Ok(Self { http, base: format!("{address}/v1/{mount}"), token })
     }
 
+    /// Returns the error that ends a migration because of [`SourceError::Unavailable`].
+    pub(super) fn unavailable(&self, problem: &str) -> Error {
+        let next = "check the scheme and address in --from, and --vault-ca-cert, then run the same command again; it will continue";
+        Error::new(Reason::Unreachable, format!("cannot use {}: {problem}", self.base), next)
+    }
+
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, SourceError> {
         self.send(Method::GET, path, Bytes::new()).await
     }

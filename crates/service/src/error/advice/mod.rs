@@ -99,6 +99,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::ImportedBefore => {
                 "use the key that has the material, or have its owner wrap it under new parameters: `CreateImportParams`"
             }
+            KeyKindProblem::MaterialExpired => {
+                "import the same material again with ImportKeyMaterial of the AWS KMS API"
+            }
             KeyKindProblem::HoldsCopy => "export the key that first received the material instead",
             KeyKindProblem::ExportLocked => {
                 "use the key in Conclave, or create another key that is exportable"
@@ -106,6 +109,10 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::SecretNeedsExport => {
                 "disable the secret instead, or remove the roles that can export it"
             }
+            KeyKindProblem::PublicOnly => {
+                "ask the owner of the private key, or import that key with `into`: `ImportKey`"
+            }
+            KeyKindProblem::NeedsPrivateKey => "import the private key instead: `ImportKey`",
             KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
@@ -131,7 +138,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::Permanent { .. } => "leave the default in place; it can stay empty",
         Refusal::PolicyInvalid(problem) => after_policy(*problem),
-        Refusal::RotationPeriod => "choose 1 to 730 days",
+        Refusal::RotationPeriod => {
+            "choose 1 to 2560 days, or at most 730 until all nodes are upgraded"
+        }
         Refusal::ExpiryInThePast => "choose a date in the future",
         Refusal::RoleScope { .. } => "bind the role with the scope cluster",
         Refusal::VersionDisabled { .. } => "enable the version first: `SetVersionEnabled`",

@@ -150,6 +150,8 @@ impl RealStateMachine {
                     material,
                     imported: None,
                     wrapped_import: None,
+                    terms: None,
+                    part: None,
                 })
             }
             Action::Delete(_) => Command::DeleteKey(DeleteKey {

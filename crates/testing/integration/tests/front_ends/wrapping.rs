@@ -55,3 +55,6 @@ pub async fn import_params(node: &Node) -> String {
 pub fn material(length: usize) -> Vec<u8> {
     (1..=u8::MAX).cycle().take(length).collect()
 }
+
+/// An Ed25519 public key in DER, in Base64. It is the one of RFC 8032's first test vector.
+pub const PUBLIC_KEY: &str = "MCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";

@@ -153,3 +153,39 @@ fn fingerprints_and_lost_versions_keep_their_encoding() {
     let lost = LostVersion { version: 2, enabled: false, reserved: Some(5) };
     assert_eq!(bytes_of(&lost), b"\x83\x02\xf4\x05");
 }
+
+/// A node of an earlier release would take a public key for a damaged private one.
+#[test]
+fn parts_of_a_key_pair_need_their_feature_level_and_keep_their_encoding() {
+    let mut s = ScriptedCluster::unsealed();
+    let level = feature_levels::PUBLIC_KEYS;
+    s.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
+    let pair =
+        |alias| CreateKey { origin: IMPORTED, algorithm: Algorithm::Ed25519, ..create_of(alias) };
+    s.admin().send(Command::CreateKey(pair("pair"))).unwrap();
+    let options = Some(Box::new(KeyOptions { public_only: Some(true), ..Default::default() }));
+    let part = |version, part| {
+        let (imported, part) = (Some(true), Some(part));
+        Command::RotateKey(RotateKey { imported, part, ..rotation("pair", version, 1) })
+    };
+    let public = KeyPairPart::Public([7; 32]);
+    let commands = [Command::CreateKey(CreateKey { options, ..pair("public") }), part(2, public)];
+    for command in commands {
+        assert_eq!(command.check_level(13), Err(Refusal::FeatureLevel { needed: 14, level: 13 }));
+        s.admin().send(command).unwrap();
+    }
+    let is_public = |s: &ScriptedCluster, alias| -> Vec<bool> {
+        let versions = s.machine.state().versions(key_id(alias));
+        versions.iter().map(|it| it.public_only.is_some()).collect()
+    };
+    assert_eq!([is_public(&s, "public"), is_public(&s, "pair")], [vec![true], vec![false, true]]);
+
+    // A private key is never replaced.
+    assert_eq!(s.admin().send(part(1, KeyPairPart::Private)), Err(Refusal::Superseded));
+    s.admin().send(part(2, KeyPairPart::Private)).unwrap();
+    assert_eq!(is_public(&s, "pair"), [false, false]);
+
+    let encoded = |part| conclave_core::codec::hex(&minicbor::to_vec(part).unwrap());
+    assert_eq!(encoded(public), format!("8200815820{}", "07".repeat(32)));
+    assert_eq!(encoded(KeyPairPart::Private), "820180");
+}

@@ -431,6 +431,8 @@ impl ScriptedRun {
                     material,
                     imported: None,
                     wrapped_import: None,
+                    terms: None,
+                    part: None,
                 })
             }
             Action::Update(key) => Command::UpdateKey(UpdateKey {

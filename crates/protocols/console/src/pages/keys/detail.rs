@@ -190,6 +190,7 @@ fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionR
         it if it.erased => "erased",
         it if !it.enabled => "disabled",
         it if !it.usable => "unusable in the key's current state",
+        it if it.public_only => "public key, verifies only",
         it if it.version == primary => as_primary,
         _ => as_earlier,
     };

@@ -205,6 +205,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             instance: InstanceId(from.uuid()?),
             policy: policy_change(from)?,
             extras: None,
+            name: None,
             rules: None,
         }),
         30 => Command::DeleteInstance(c::DeleteInstance { instance: InstanceId(from.uuid()?) }),
@@ -272,6 +273,8 @@ fn rotate_key(from: &mut PostcardReader<'_>) -> PostcardResult<c::RotateKey> {
         material: material(from)?,
         imported: None,
         wrapped_import: None,
+        terms: None,
+        part: None,
     })
 }
 

@@ -6,6 +6,7 @@ use super::protocol::API;
 use super::row::Row;
 use super::row::Target::{Instance, VisiblePart};
 use super::world::HELLO;
+use crate::front_ends::wrapping::PUBLIC_KEY;
 use serde_json::{Value, json};
 
 pub fn operations() -> Vec<String> {
@@ -109,6 +110,19 @@ fn keys() -> Vec<Row> {
             "RotateKey CreateKey",
             Imported,
             &json!({"into": "$KEY", "plain": "$MATERIAL"}),
+        ),
+        row(
+            "ImportPublicKey",
+            "CreateKey",
+            Cipher,
+            &json!({"alias": "$NEW", "publicKey": PUBLIC_KEY}),
+        )
+        .on(Instance),
+        row(
+            "CheckKeyChanges",
+            "SetKeyPolicy",
+            Cipher,
+            &json!({"changes": [{"lockKeyExport": {"key": "$ALIAS"}}]}),
         ),
         row("GetImportParams", "CreateKey", Cipher, &json!({})).for_instance_only(),
         plain("RotateKey", "RotateKey", Cipher),

@@ -3,6 +3,7 @@
 use super::Operation;
 use super::protocol::Request;
 use super::world::{DAY_S, HELLO, World};
+use crate::front_ends::wrapping::PUBLIC_KEY;
 use crate::front_ends::wrapping::rsa_encrypt;
 use conclave_core::access::roles::Role;
 use conclave_core::keys::lifecycle::{DeletionPreset, KeyState};
@@ -105,6 +106,23 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             }
             request
         }
+        ImportPublicKey => {
+            let new = || {
+                let mut request = w.key_request(Some(Algorithm::Ed25519));
+                request["publicKey"] = PUBLIC_KEY.into();
+                request
+            };
+            match w.chance(50) {
+                true => new(),
+                false => {
+                    let key = match w.chance(70) {
+                        true => w.created(w.prepare::<rpc::ImportPublicKey>(new()).await),
+                        false => w.imported_key().await,
+                    };
+                    json!({"into": key.id, "version": w.rarely(2), "publicKey": PUBLIC_KEY})
+                }
+            }
+        }
         CreateImportParams => return Some(rpc.request(json!({"retrievals": w.maybe(1)})).slow()),
         GetImportParams => {
             w.select(w.pick(&["default", "shop"]));
@@ -152,7 +170,7 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             w.prepare::<rpc::RegisterResource>(request.clone()).await;
             request
         }
-        GetKey | ListKeys | ListUpcoming | GetHistory | GetUsage | GetImpact | GetErasure | ListErasures => return None,
+        CheckKeyChanges | GetKey | ListKeys | ListUpcoming | GetHistory | GetUsage | GetImpact | GetErasure | ListErasures => return None,
     }))
 }
 

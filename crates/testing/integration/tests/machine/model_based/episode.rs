@@ -384,6 +384,8 @@ impl Episode {
             material: material(1),
             imported: None,
             wrapped_import: None,
+            terms: None,
+            part: None,
         }
     }
 

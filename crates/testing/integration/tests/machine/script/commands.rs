@@ -189,6 +189,7 @@ pub fn set_instance_policy(name: &str, policy: DeletionPolicyChange) -> Command 
         instance: instance_id(name),
         policy,
         extras: None,
+        name: None,
         rules: None,
     })
 }
@@ -227,6 +228,8 @@ pub fn rotation(alias: &str, version: u32, generation: u32) -> RotateKey {
         material: material(generation),
         imported: None,
         wrapped_import: None,
+        terms: None,
+        part: None,
     }
 }
 

@@ -6,12 +6,14 @@ use conclave_core::access::last_use::CredentialUse;
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::ids::MemberId;
 use conclave_core::keys::lifecycle::{self, KeyAction};
+use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::timers;
 use conclave_core::keys::transit::{NewTransitKey, TransitChange, TransitFeatures};
 use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::keys::wrapped_import::{ImportFingerprint, WrappedImport};
+use conclave_formats::KeyKind;
 use std::collections::BTreeMap;
 
 /// Unwraps the picked key. If the cluster has none, the generator returns a command that creates one.
@@ -64,6 +66,11 @@ impl Workload {
             extras: self.policy_extras(),
             transit: transit.then(|| self.new_transit_key(imported)),
             awaits_import: awaits_import.then_some(true),
+            public_only: self.maybe(50, |_| true).filter(|_| {
+                let signs = algorithm.spec().kind == KeyKind::Signing && !transit;
+                let is_supported = self.level() >= conclave_core::feature_levels::PUBLIC_KEYS;
+                signs && imported && !awaits_import && is_supported
+            }),
             access_policy: self
                 .maybe(20, |it| it.access_document(DocumentKind::Policy))
                 .filter(|_| self.level() >= conclave_core::feature_levels::ACCESS_DOCUMENTS),
@@ -138,6 +145,8 @@ impl Workload {
             material: self.material(),
             imported,
             wrapped_import: self.maybe(30, Self::wrapped_import).filter(|_| imported.is_some()),
+            part: None,
+            terms: None,
         }
     }
 
@@ -145,6 +154,27 @@ impl Workload {
         let key = with_key!(self, self.key_for(KeyAction::Rotate));
         let imports = key.origin().imported && (!key.generates_versions() || self.flip());
         let mut command = self.new_version(&key, imports.then_some(true));
+        let takes_parts = imports
+            && key.algorithm.spec().kind == KeyKind::Signing
+            && self.level() >= conclave_core::feature_levels::PUBLIC_KEYS;
+        if takes_parts && self.flip() {
+            let mut versions = self.state().versions(key.id).into_iter();
+            (command.part, command.version) = match versions.find(|it| it.public_only.is_some()) {
+                Some(public) => (Some(KeyPairPart::Private), public.version),
+                None => (Some(KeyPairPart::Public([7; 32])), command.version),
+            };
+        }
+        let takes_terms = imports
+            && command.part.is_none()
+            && self.level() >= conclave_core::feature_levels::MATERIAL_EXPIRY;
+        if takes_terms && self.rng.chance(40) {
+            let is_renewal = key.awaits_import.is_none() && self.flip();
+            let expires_at_ms = self.maybe(70, Self::expiry);
+            command.terms = Some(ImportTerms { expires_at_ms, is_renewal });
+            if is_renewal {
+                command.version = key.primary_version;
+            }
+        }
         if self.rng.chance(5) {
             command.version = self.any_version(&key);
         }
