@@ -4,7 +4,9 @@ use crate::handler_macro::handlers;
 use crate::middleware::REFLECTION_CALL;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
-use conclave_core::audit::client_request::ClientRequestId;
+use conclave_core::audit::client_request::{
+    ClientRequestId, MAX_CLIENT_OPERATION_BYTES, PROTOCOLS,
+};
 use conclave_core::audit::journal::call_filter::CallFilter;
 use conclave_core::audit::journal::search::{
     AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
@@ -156,15 +158,14 @@ impl AuditService {
             None => None,
         };
         let action = Some(&request.action).filter(|action| !action.is_empty());
-        let action = action.map(|action| choose("action", action, ACTIONS.iter())).transpose();
-        let action = action.map_err(|error| ApiError::field("action", error))?;
+        let action = action.map(|action| wanted_action(action)).transpose()?;
         let before_ms = validate::time("before", request.before)?.unwrap_or(u64::MAX);
         Ok(AuditSearchQuery {
             from_ms: validate::time("from", request.from)?.unwrap_or(0),
             before_ms,
             principal,
             key,
-            action: action.cloned(),
+            action,
             limit: u32::try_from(validate::limit(request.limit)?).unwrap_or(u32::MAX),
             anchors: Some(request.anchors),
             call: call_filter(point, request)?,
@@ -207,6 +208,21 @@ impl AuditService {
         })
         .await
     }
+}
+
+/// Parses an action, or the operation of a front end. Only the front end knows its operations, so any is accepted.
+fn wanted_action(given: &str) -> Result<String, ApiError> {
+    let chosen = match given.split_once(':') {
+        Some((_, name)) if name.is_empty() || given.len() > MAX_CLIENT_OPERATION_BYTES => {
+            let allowed = "expected a protocol and one of its operations, such as aws-kms:Encrypt";
+            return Err(ApiError::field("action", allowed));
+        }
+        Some((protocol, name)) => {
+            choose("protocol", protocol, PROTOCOLS).map(|it| format!("{it}:{name}"))
+        }
+        None => choose("action", given, ACTIONS.iter()).cloned(),
+    };
+    chosen.map_err(|error| ApiError::field("action", error))
 }
 
 /// Whether a request reads whole chains. With a filter, a placeholder would reveal a field of the removed record.

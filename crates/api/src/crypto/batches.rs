@@ -2,6 +2,7 @@
 //! the items share a [`CallBatch`] and one audit log write.
 
 use super::{AuditedByteCount, CryptoService};
+use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::journal::Operation;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
@@ -20,6 +21,7 @@ macro_rules! batches {
             $(pub(super) async fn $batch(&self, request: Request<v1::$request>) -> Result<Response<v1::$answer>, Status> {
                 use v1::$module::Result::{Done, Refused};
                 let (items, request) = self.split_batch(concat!("Batch", stringify!($operation)), request, |all| all.items)?;
+                charge_items(&request, items.len());
                 let (request, batch) = (&request, &self.begin_batch(&request, items.len()).await);
                 let runs = items.into_iter().map(|item| {
                     let draft = AuditDraft::new(Operation::$operation, item.size());
@@ -89,6 +91,13 @@ impl CryptoService {
             return Err(error);
         }
         Ok((items, Request::from_parts(metadata, extensions, ())))
+    }
+}
+
+/// Makes a front end's request cost one unit per item, as a native batch does. Call it before [`CryptoService::begin_batch`].
+pub(super) fn charge_items(request: &Request<()>, count: usize) {
+    if let Some(attempt) = request.extensions().get::<Attempt>() {
+        attempt.charges().note_batch(count);
     }
 }
 

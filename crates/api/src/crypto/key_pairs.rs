@@ -1,7 +1,7 @@
 //! The operations of key pairs other than signing: public keys, decryption, key agreement and encapsulation.
 
 use super::signatures::choice;
-use super::{BoundData, CryptoService, version_of, within};
+use super::{BoundData, CryptoService, decoded, version_of, within};
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
 use conclave_crypto::SecretBytes;
@@ -12,6 +12,7 @@ use conclave_crypto::algorithm::rsa_oaep::{OaepHash, OaepKey};
 use conclave_crypto::key_pair::public_key;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
+use conclave_formats::public_value;
 use conclave_formats::signature::Hash;
 use conclave_formats::text::InputText;
 use conclave_proto::v1;
@@ -29,6 +30,9 @@ impl CryptoService {
         request: v1::GetPublicKeyRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::PublicKeyAnswer>, ApiError> {
+        if call.lookup_purpose.as_ref().is_some_and(|it| it.is_encryption()) {
+            draft.recorded.operation = Operation::Encrypt;
+        }
         let key = validate::key(&request.key)?;
         let purpose =
             Purpose(Operation::GetPublicKey, |_, version| Ok(KeyUsePurpose::PublicKey { version }));
@@ -59,6 +63,12 @@ impl CryptoService {
     ) -> Result<Unaudited<v1::SecretAnswer>, ApiError> {
         let v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label } = request;
         let key = validate::key(&key)?;
+        let only_authorizes = call.is_dry_run() && ciphertext.is_empty();
+        let found = match only_authorizes {
+            true => None,
+            false => decoded("ciphertext", &ciphertext, public_value::ciphertext)?,
+        };
+        let ciphertext = found.unwrap_or(ciphertext);
         within("ciphertext", ciphertext.len(), MAX_PUBLIC_VALUE)?;
         within("label", label.len(), MAX_PUBLIC_VALUE)?;
         let hash = match hash.to_ascii_lowercase().as_str() {
@@ -70,6 +80,9 @@ impl CryptoService {
         });
         let decision =
             self.key_use.permit_use(call, &purpose, &version_of(&key, version), draft).await?;
+        if only_authorizes {
+            return Ok(Unaudited::new(v1::SecretAnswer::default()));
+        }
         let decrypt = move |key: &OaepKey| {
             key.decrypt(hash, &label, &ciphertext).map_err(|_| undecryptable())
         };
@@ -83,6 +96,7 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SecretAnswer>, ApiError> {
         let (key, peer) = (validate::key(&request.key)?, request.peer_public_key);
+        let peer = decoded("peer_public_key", &peer, public_value::peer_key)?.unwrap_or(peer);
         within("peer_public_key", peer.len(), MAX_PUBLIC_VALUE)?;
         let purpose = Purpose(Operation::DeriveSharedSecret, |_, version| {
             Ok(KeyUsePurpose::SharedSecret { version, peer: sha256(&peer) })
@@ -94,9 +108,17 @@ impl CryptoService {
         let agree = move |key: &AgreementKey| {
             let pem =
                 InputText::decode(&peer).pem(&["PUBLIC KEY"], "public key").unwrap_or_default();
-            let peer = if let [der] = &pem[..] { &der[..] } else { &peer[..] };
-            let next = "pass one public key on the same curve, as PEM, DER or a bare point";
-            key.agree(peer)
+            let peer = match (&pem[..], conclave_key_file::public_key(&peer, None)) {
+                ([der], _) => der.to_vec(),
+                (_, Ok(key)) => key.spki,
+                (_, Err(error)) if error.is_certain() => {
+                    let refusal = ApiError::field("peer_public_key", error.to_string());
+                    return Err(refusal.with_next(error.advice()));
+                }
+                (_, Err(_)) => peer.to_vec(),
+            };
+            let next = "pass one public key on the same curve, as PEM, DER, JWK or a bare point";
+            key.agree(&peer)
                 .map_err(|error| ApiError::field("peer_public_key", error).with_next(next))
         };
         Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, agree).await?))
@@ -132,6 +154,8 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SecretAnswer>, ApiError> {
         let (key, ciphertext) = (validate::key(&request.key)?, request.ciphertext);
+        let found = decoded("ciphertext", &ciphertext, public_value::ciphertext)?;
+        let ciphertext = found.unwrap_or(ciphertext);
         within("ciphertext", ciphertext.len(), MAX_PUBLIC_VALUE)?;
         let purpose = Purpose(Operation::Decapsulate, |_, version| {
             Ok(KeyUsePurpose::Decapsulate { version, ciphertext: sha256(&ciphertext) })

@@ -19,12 +19,14 @@ use conclave_formats::Reason;
 use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::limits::{
     MAX_ASSOCIATED_DATA, MAX_DERIVATION_CONTEXT, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM,
+    MAX_SAVED_PUBLIC_VALUE,
 };
+use conclave_formats::text::InputError;
 use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
 use conclave_service::audit::journal_writer::{AuditDraft, DataPlaneLogWriter, Unaudited};
 use conclave_service::error::ApiError;
-use conclave_service::keyring::purpose::{Purpose, WithAssociatedData};
+use conclave_service::keyring::purpose::{LazyKeyUsePurpose, Purpose, WithAssociatedData};
 use conclave_service::keyring::{
     KeyUseAuthorization, KeyUseAuthorizer, KeyVersionSelector, not_authentic,
 };
@@ -164,7 +166,9 @@ impl CryptoService {
         request: v1::GenerateDataKeyRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::GenerateDataKeyAnswer>, ApiError> {
-        let len = validate::number("bytes", request.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?;
+        let sizes =
+            if call.allows_any_data_key_size { 1..=MAX_RANDOM as u32 } else { DATA_KEY_BYTES };
+        let len = validate::number("bytes", request.bytes, DATA_KEY_DEFAULT, &sizes)?;
         draft.bytes(len);
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let mut plaintext = Zeroizing::new(vec![0; len as usize]);
@@ -237,6 +241,10 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::DecryptAnswer>, ApiError> {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
+        if call.is_dry_run() && request.ciphertext.is_empty() {
+            let purpose = WithAssociatedData(KeyUsePurpose::decrypt(&[]), bound.associated_data);
+            return Box::pin(self.authorize_only(call, &request.key, &purpose, draft)).await;
+        }
         let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
         let purpose = Purpose(Operation::Decrypt, |_, _| Ok(KeyUsePurpose::decrypt(&binary)));
@@ -261,6 +269,10 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::RewrapAnswer>, ApiError> {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
+        if call.is_dry_run() && request.ciphertext.is_empty() {
+            let purpose = WithAssociatedData(KeyUsePurpose::rewrap(&[]), bound.associated_data);
+            return Box::pin(self.authorize_only(call, &request.key, &purpose, draft)).await;
+        }
         let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
         let purpose = Purpose(Operation::Rewrap, |_, _| Ok(KeyUsePurpose::rewrap(&binary)));
@@ -279,6 +291,19 @@ impl CryptoService {
             version,
             from_version: old.version(),
         }))
+    }
+
+    /// Answers a dry run that has no ciphertext. It checks everything else, for the key's primary version.
+    async fn authorize_only<A: Default>(
+        &self,
+        call: &CallContext,
+        key: &str,
+        purpose: &dyn LazyKeyUsePurpose,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<A>, ApiError> {
+        let key = validate::key(key)?;
+        self.key_use.permit_use(call, purpose, &KeyVersionSelector::Primary(&key), draft).await?;
+        Ok(Unaudited::new(A::default()))
     }
 
     async fn export_key(
@@ -396,6 +421,17 @@ fn too_large(error: EncryptError) -> ApiError {
             ApiError::too_large("associated_data", found, MAX_ASSOCIATED_DATA)
         }
     }
+}
+
+/// Decodes a signature, a public key or a public-key ciphertext that was saved as text. `None` means that it was not.
+fn decoded<T>(
+    field: &str,
+    given: &[u8],
+    decode: fn(&[u8]) -> Result<Option<T>, InputError>,
+) -> Result<Option<T>, ApiError> {
+    within(field, given.len(), MAX_SAVED_PUBLIC_VALUE)?;
+    let next = "pass one whole value, as it was created";
+    decode(given).map_err(|error| ApiError::field(field, error).with_next(next))
 }
 
 pub(crate) fn within(field: &str, given: usize, limit: usize) -> Result<(), ApiError> {

@@ -18,7 +18,7 @@ fn one_ipv6_network_is_one_source() {
     });
     let calls = |address: &str| {
         let source = Some(SocketAddr::new(address.parse().unwrap(), 1));
-        (0..10).take_while(|_| quota.count_source(source, 0).is_ok()).count()
+        (0..10).take_while(|_| quota.count_source(source, None, 0).is_ok()).count()
     };
     assert_eq!(calls("2001:db8::1"), 3);
     assert_eq!(calls("2001:db8::2"), 0);

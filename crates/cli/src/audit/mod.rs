@@ -60,7 +60,7 @@ struct AuditFilterArgs {
     /// Show only records for this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Show only this command or operation, such as DisableKey or Decrypt
+    /// Show only this command or operation, such as DisableKey, Decrypt or aws-kms:TagResource
     #[arg(long, value_name = "NAME")]
     action: Option<String>,
     /// Show only calls with this credential: a token ID, an access key ID, or an ID from `principal credential list`

@@ -2,6 +2,7 @@
 //! from the network can carry these values.
 
 use super::roles::Action;
+use conclave_formats::Reason;
 
 /// The operation for which a front end reads a key or an instance. `GetKey` and `GetInstance` then require the actions of
 /// that operation in place of their own, so the front end must pass on only what the operation's response holds.
@@ -57,3 +58,12 @@ impl LookupPurpose {
 /// be valid JSON.
 #[derive(Clone, Copy, Debug)]
 pub struct OpaqueAssociatedData;
+
+/// The reasons for which a front end expects a key use to be refused, and then goes on in another way. Such a use is
+/// audited as a lookup. They must be reasons that a node finds before it touches the key.
+#[derive(Clone, Copy, Debug)]
+pub struct ExpectedRefusals(pub &'static [Reason]);
+
+/// Says that a protocol allows data keys of any size in which random bytes can be drawn.
+#[derive(Clone, Copy, Debug)]
+pub struct AnyDataKeySize;

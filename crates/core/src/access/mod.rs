@@ -17,6 +17,7 @@ pub mod login;
 pub(crate) mod login_rules;
 pub mod model;
 pub(crate) mod principal_helpers;
+pub mod request_charges;
 mod resource;
 pub mod restriction;
 pub mod roles;

@@ -31,6 +31,8 @@ impl AuditFacts {
     pub const CALLER_SESSION: &str = "caller_session";
     /// The name of the attribute that holds the client's request id, if that is no UUID.
     pub const CORRELATION_ID: &str = "correlation_id";
+    /// The name of the attribute that holds the protocol and the operation of a front end's request.
+    pub const CLIENT_OPERATION: &str = "client_operation";
 
     /// The principals that approved the command; [`PrincipalId::NOBODY`] represents the custodians.
     pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {

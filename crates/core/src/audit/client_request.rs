@@ -1,4 +1,4 @@
-//! The ID by which a client knows its request, such as the `x-amzn-RequestId` of a response.
+//! How a client knows its request: by an ID, such as the `x-amzn-RequestId` of a response, and by the name of its operation.
 
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::RequestId;
@@ -7,6 +7,21 @@ use uuid::Uuid;
 
 /// The longest correlation ID that records keep as text. Common tracing systems use fewer than 100 characters.
 pub(super) const MAX_CORRELATION_ID_BYTES: usize = 128;
+
+/// The longest name of an operation that use records keep.
+pub const MAX_CLIENT_OPERATION_BYTES: usize = 64;
+
+/// The protocols of the front ends, with which the names of their operations start.
+pub const PROTOCOLS: [&str; 5] = ["aws-kms", "aws-sts", "console", "key-protect", "transit"];
+
+/// An operation that a front end offers to its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClientOperation {
+    /// The protocol, a colon and the operation, such as `aws-kms:TagResource`. All records of a request have it.
+    pub name: &'static str,
+    /// The native call that stands for the operation, such as `UpdateKey`. It is the action of a rejected request.
+    pub action: &'static str,
+}
 
 /// The request ID for the audit records of one request. A front end may turn that request into several commands, each with
 /// an idempotency key of its own.
@@ -18,6 +33,9 @@ pub struct ClientRequestId {
     /// What the client sent, if that is no UUID, but short and printable.
     #[n(1)]
     pub correlation_id: Option<String>,
+    /// In a proposal, the [`ClientOperation::name`] of a front end's request.
+    #[n(2)]
+    pub operation: Option<String>,
 }
 
 impl ClientRequestId {
@@ -31,13 +49,13 @@ impl ClientRequestId {
         let is_kept = (1..=MAX_CORRELATION_ID_BYTES).contains(&given.len())
             && given.iter().all(|byte| matches!(byte, b' '..=b'~'));
         let correlation_id = is_kept.then(|| String::from_utf8_lossy(given).into_owned());
-        Self { id: RequestId(id), correlation_id }
+        Self { id: RequestId(id), correlation_id, operation: None }
     }
 }
 
 impl From<Uuid> for ClientRequestId {
     fn from(id: Uuid) -> Self {
-        Self { id: RequestId(id), correlation_id: None }
+        Self { id: RequestId(id), correlation_id: None, operation: None }
     }
 }
 

@@ -415,6 +415,10 @@ fn append_audit_record(
         .and_some(
             AuditFacts::CORRELATION_ID,
             client_request.and_then(|it| it.correlation_id.as_ref()),
+        )
+        .and_some(
+            AuditFacts::CLIENT_OPERATION,
+            client_request.and_then(|it| it.operation.as_ref()),
         );
     let parts = step.take_held_parts();
     audit::append_with_parts(step.state, step.machine, draft, about, parts);

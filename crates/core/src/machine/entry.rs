@@ -50,7 +50,7 @@ pub struct Proposal {
     /// The caller's reason, for approvers. Always `None` below [`crate::feature_levels::APPROVAL_REASONS`].
     #[n(7)]
     pub reason: Option<String>,
-    /// The id by which the client knows its request, if that is not `request`. Absent below
+    /// The id by which the client knows its request, unless that is `request` and the call is native. Absent below
     /// [`crate::feature_levels::CREDENTIALS_AUDITED`].
     #[n(8)]
     pub client_request: Option<Box<ClientRequestId>>,

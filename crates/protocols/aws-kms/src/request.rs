@@ -13,13 +13,12 @@ use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_JSON_DEPTH;
 use conclave_formats::token::login;
-use conclave_front::http_helpers::{MAX_ANONYMOUS_JSON_VALUES, json_object, json_values};
 use conclave_front::{InProcessClient, Params};
 use conclave_proto::v1;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use serde_json::{Map, Value};
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -42,6 +41,12 @@ impl Deref for AwsRequest {
 
     fn deref(&self) -> &Self::Target {
         &self.client
+    }
+}
+
+impl DerefMut for AwsRequest {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.client
     }
 }
 
@@ -119,16 +124,15 @@ impl AwsRequest {
     }
 
     pub(crate) async fn parse_body(&mut self, body: &[u8]) -> AwsResult<()> {
-        if json_values(body) > MAX_ANONYMOUS_JSON_VALUES {
-            self.caller().await?;
-        }
-        self.params = json_object(body, MAX_JSON_VALUES).map_err(|_| {
+        let malformed = |_| {
             Failure::new(
                 "SerializationException",
-                format!("the body must be a JSON object with at most {MAX_JSON_VALUES} values and {MAX_JSON_DEPTH} levels"),
+                format!(
+                    "the body must be a JSON object with at most {MAX_JSON_VALUES} values and {MAX_JSON_DEPTH} levels"
+                ),
             )
-        })?;
-        self.input().refuse("DryRun", "test a permission with `conclave role check`")?;
+        };
+        self.params = self.parse_json(body, MAX_JSON_VALUES, malformed).await?;
         self.input().refuse("Recipient", "Conclave does not check attestation documents")
     }
 
@@ -142,7 +146,22 @@ impl AwsRequest {
     }
 
     pub(crate) fn key_arn(&self, id: &str) -> String {
-        format!("{}key/{id}", self.arn_prefix)
+        self.key_arn_like("KeyId", id)
+    }
+
+    /// Returns a key's ARN, in the region of the ARN in `parameter` if that has one. Clients compare the two.
+    pub(crate) fn key_arn_like(&self, parameter: &str, id: &str) -> String {
+        let given = self.params.get(parameter).and_then(Value::as_str).unwrap_or_default();
+        let prefix = self.resource(given).map_or("", |it| &given[..given.len() - it.len()]);
+        // Some responses are written without escaping.
+        let is_plain = prefix.bytes().all(|c| c.is_ascii_alphanumeric() || b":-_".contains(&c));
+        let prefix = if is_plain && !prefix.is_empty() { prefix } else { &self.arn_prefix };
+        format!("{prefix}key/{id}")
+    }
+
+    /// The region that the client has signed for.
+    pub(crate) fn region(&self) -> &str {
+        self.arn_prefix.split(':').nth(3).unwrap_or_default()
     }
 
     /// Returns the ID or alias of the key in a parameter: a key ID, an alias name or the ARN of either.

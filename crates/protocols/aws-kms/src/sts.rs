@@ -3,6 +3,7 @@
 use crate::failure::{AwsResult, Failure, UNRECOGNIZED};
 use crate::request::AwsRequest;
 use conclave_formats::access_key::Account;
+use conclave_front::ClientOperation;
 use conclave_front::http_helpers::fields;
 use http::StatusCode;
 
@@ -10,6 +11,12 @@ pub(crate) const ACCESS_DENIED: &str = "AccessDeniedException";
 /// An expired JWT, for which STS has another code than for expired credentials.
 pub(crate) const EXPIRED_IDENTITY: &str = "ExpiredIdentityToken";
 pub(crate) const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
+
+/// Returns the operation of a signed request. The form is not parsed, because its sender is not known yet.
+pub(crate) fn operation(body: &[u8]) -> Option<ClientOperation> {
+    let is_named = body.split(|it| *it == b'&').any(|field| field == b"Action=GetCallerIdentity");
+    is_named.then_some(ClientOperation { name: "aws-sts:GetCallerIdentity", action: "GetCaller" })
+}
 
 pub(crate) async fn serve(request: &AwsRequest, body: &[u8], id: &str) -> AwsResult<String> {
     let (caller, account) = (request.caller().await?, request.account);

@@ -3,13 +3,12 @@
 use crate::failure::{AwsResult, Failure, shown};
 use crate::signature::TARGET;
 use crate::sts::{self, ACCESS_DENIED, EXPIRED_IDENTITY, NAMESPACE, escaped};
-use conclave_core::audit::attempt::Attempt;
 use conclave_formats::Reason;
 use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::token::find_bearer;
 use conclave_formats::values::time::UtcTime;
 use conclave_front::http_helpers::fields;
-use conclave_front::{CallError, InProcessClient};
+use conclave_front::{CallError, ClientOperation, InProcessClient};
 use conclave_proto::{rpc, v1};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -49,13 +48,13 @@ pub(crate) fn form(request: &Parts, body: &[u8]) -> Option<Form> {
 pub(crate) async fn assume_role(
     form: &Form,
     client: InProcessClient,
-    attempt: &Attempt,
     id: &str,
 ) -> AwsResult<String> {
-    attempt.set_name(Some("LogIn"));
-    let answer = credentials(form, client, id).await;
+    let name = "aws-sts:AssumeRoleWithWebIdentity";
+    client.set_operation(Some(ClientOperation { name, action: "LogIn" }));
+    let answer = credentials(form, client.clone(), id).await;
     if let Some(reason) = answer.as_ref().err().and_then(Failure::audit_reason) {
-        attempt.record_refusal(reason);
+        client.record_refusal(reason).await;
     }
     answer
 }

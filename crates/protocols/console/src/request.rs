@@ -4,7 +4,6 @@ use crate::error::{ConsoleError, PageError, if_permitted};
 use crate::response::ROOT;
 use crate::session::ConsoleTlsMode;
 use crate::single_sign_on::SingleSignOn;
-use conclave_core::audit::attempt::Attempt;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::token::Token;
@@ -48,8 +47,6 @@ pub(crate) struct ConsoleRequest {
     pub(crate) is_from_elsewhere: bool,
     /// The error to show, once the request has been rejected.
     pub(crate) refused: Option<PageError>,
-    /// Records a form submission in the audit log if it is refused.
-    pub(crate) attempt: Attempt,
     pub(crate) clock: Arc<dyn Clock>,
     /// A new request id (idempotency key), embedded in the forms of the response for the next change.
     pub(crate) request_id: Uuid,
@@ -70,8 +67,6 @@ impl ConsoleRequest {
         // The request id comes from the form, so submitting the form twice has only one effect.
         let id = form.get("request_id").map_or("", |id| id.trim()).to_owned();
         client.derive_request_ids(move |_, _| id.clone());
-        let attempt = Attempt::default();
-        client.attach(attempt.clone());
         ConsoleRequest {
             method,
             path: path_segments(uri.path().strip_prefix(ROOT).unwrap_or_default()),
@@ -89,7 +84,6 @@ impl ConsoleRequest {
             is_from_here: is_from_here(&headers, &uri),
             is_from_elsewhere: headers.get(SITE).is_some_and(|site| site == "cross-site"),
             refused: None,
-            attempt,
             clock,
         }
     }

@@ -1,6 +1,10 @@
 //! In-process gRPC calls that a front end makes on behalf of its client.
 
 use crate::error::CallError;
+use crate::http_helpers::{JsonBodyError, MAX_ANONYMOUS_JSON_VALUES, json_object, json_values};
+use conclave_core::access::front_end_calls::{ExpectedRefusals, LookupPurpose};
+use conclave_core::audit::attempt::Attempt;
+use conclave_core::audit::client_request::{ClientOperation, ClientRequestId};
 use conclave_formats::Reason;
 use conclave_proto::codec;
 use conclave_proto::rpc::{self, Change, Effect, Rpc};
@@ -10,6 +14,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Extensions, HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
+use serde_json::{Map, Value};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -24,7 +29,7 @@ use uuid::Uuid;
 /// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
 const HOLD: Duration = Duration::from_secs(15);
 const HOLD_PAUSE: Duration = Duration::from_millis(50);
-/// The pause before a call that a rate limit has refused is repeated. Each refusal writes an audit record.
+/// The pause before a call that a full queue has refused is repeated. Each refusal writes an audit record.
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(250);
 
 /// The bytes before a gRPC message: a flag for compression, and the length.
@@ -39,6 +44,8 @@ type RequestIdSource = dyn Fn(&str, &[u8]) -> String + Send + Sync;
 
 /// An in-process gRPC client for one request of a front end, whose protocol need not be HTTP. It sends its headers and
 /// the identity of the request's connection with each call, and returns errors as `E`.
+///
+/// All calls of a client and its clones are one request for rate limits, metrics and the audit log.
 pub struct InProcessClient<E = CallError> {
     channel: Channel,
     translate: Arc<dyn Fn(CallError) -> E + Send + Sync>,
@@ -52,17 +59,9 @@ struct Channel {
     connection: Extensions,
     new_id: fn() -> Uuid,
     request_ids: Option<Arc<RequestIdSource>>,
-    progress: Arc<Progress>,
-}
-
-/// What the calls of one request share.
-#[derive(Default)]
-struct Progress {
+    attempt: Attempt,
     /// Set once a call has been held in vain, so that the remaining calls of the request do not wait again.
-    has_given_up: AtomicBool,
-    /// Set once a mutation has succeeded. A rate limit then delays the remaining calls, or it would end the request
-    /// half done.
-    has_begun: AtomicBool,
+    has_given_up: Arc<AtomicBool>,
 }
 
 impl<E> Clone for InProcessClient<E> {
@@ -73,8 +72,9 @@ impl<E> Clone for InProcessClient<E> {
 
 impl InProcessClient {
     pub(crate) fn new(routes: Routes, connection: Extensions, new_id: fn() -> Uuid) -> Self {
-        let (headers, request_ids, progress) = Default::default();
-        let channel = Channel { routes, headers, connection, new_id, request_ids, progress };
+        let (headers, request_ids, attempt, has_given_up) = Default::default();
+        let channel =
+            Channel { routes, headers, connection, new_id, request_ids, attempt, has_given_up };
         Self { channel, translate: Arc::new(|error| error) }
     }
 
@@ -86,7 +86,7 @@ impl InProcessClient {
         InProcessClient { channel: self.channel, translate: Arc::new(translate) }
     }
 
-    /// Sends a complete gRPC request, which has its own headers.
+    /// Sends a complete gRPC request, which has its own headers and is a native call.
     pub(crate) async fn forward(mut self, mut request: Request<Body>) -> Response<Body> {
         *request.extensions_mut() = self.channel.connection;
         let Ok(response) = self.channel.routes.call(request).await;
@@ -170,6 +170,43 @@ impl<E> InProcessClient<E> {
         (self.channel.new_id)()
     }
 
+    /// Sets the ID that the client sees in the response, for the audit records of further calls.
+    pub fn set_request_id(&self, id: ClientRequestId) {
+        self.channel.attempt.set_request_id(id);
+    }
+
+    /// Names the operation that the client has asked for, if there is one. Call this before any call is made.
+    pub fn set_operation(&self, operation: Option<ClientOperation>) {
+        operation.into_iter().for_each(|it| self.channel.attempt.set_operation(it));
+    }
+
+    /// Records in the audit log that the request was refused, unless one of its calls has done so.
+    pub async fn record_refusal(&self, reason: Reason) {
+        if self.channel.attempt.needs_lookup() {
+            // The service reports the caller and the outcome to the attempt.
+            let _ = self.caller().await;
+        }
+        self.channel.attempt.record_refusal(reason);
+    }
+
+    /// Records in the audit log that the request was a dry run that has passed, unless one of its calls has done so.
+    pub fn record_dry_run(&self) {
+        self.channel.attempt.record_dry_run();
+    }
+
+    /// Parses a body with [`json_object`]. A large one is parsed only if the credential is valid.
+    pub async fn parse_json(
+        &self,
+        body: &[u8],
+        max_values: usize,
+        translate: impl FnOnce(JsonBodyError) -> E,
+    ) -> Result<Map<String, Value>, E> {
+        if json_values(body) > MAX_ANONYMOUS_JSON_VALUES {
+            self.caller().await?;
+        }
+        json_object(body, max_values).map_err(translate)
+    }
+
     /// Makes [`Self::change`] take its request ids from `source`, which gets the path of the RPC and the encoded request.
     /// A protocol whose clients mark their retries uses this, so that a retry takes effect once even on another node.
     pub fn derive_request_ids(
@@ -182,7 +219,19 @@ impl<E> InProcessClient<E> {
     /// Calls the RPC `R`, and holds the call while the cluster elects a leader. A mutation whose outcome is unknown is not
     /// repeated; [`Self::change`] repeats it.
     pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, E> {
-        self.decode(self.channel.send(R::PATH, frame(&request), R::EFFECT == Effect::None).await)
+        let is_idempotent = R::EFFECT == Effect::None;
+        self.decode(self.channel.send(R::PATH, frame(&request), is_idempotent, &[]).await)
+    }
+
+    /// Like [`Self::call`], for a key use whose refusal for one of `reasons` does not end the request. Such a refusal is
+    /// audited only if the request fails.
+    pub async fn call_expecting<R: Rpc>(
+        &self,
+        request: R::Request,
+        reasons: &'static [Reason],
+    ) -> Result<R::Answer, E> {
+        let is_idempotent = R::EFFECT == Effect::None;
+        self.decode(self.channel.send(R::PATH, frame(&request), is_idempotent, reasons).await)
     }
 
     /// Runs the mutation `R` through an election. All attempts have one request id, so it takes effect once. If the
@@ -196,15 +245,7 @@ impl<E> InProcessClient<E> {
             None => self.new_request_id().to_string(),
         };
         let is_idempotent = !request.request_id().is_empty();
-        let answer = self.channel.send(R::PATH, frame(&request), is_idempotent).await;
-        self.channel.progress.has_begun.fetch_or(answer.is_ok(), Ordering::Relaxed);
-        self.decode(answer)
-    }
-
-    /// Pauses after a rate limit has refused a call, and returns whether to repeat it. `pauses` counts the earlier pauses
-    /// of that call. Only the items of a batch need this, because their refusals are no errors of the call.
-    pub async fn waits_for_rate_limit(&self, pauses: &mut u32) -> bool {
-        self.channel.waits_for_rate_limit(pauses).await
+        self.decode(self.channel.send(R::PATH, frame(&request), is_idempotent, &[]).await)
     }
 
     /// Checks the credential, and returns the principal that it identifies. Boxed, because it is on the rare paths of
@@ -213,11 +254,11 @@ impl<E> InProcessClient<E> {
         Box::pin(self.call::<rpc::GetCaller>(v1::GetCallerRequest {}))
     }
 
-    /// Reads a key for another operation, which `purpose` describes to the service; it is a `LookupPurpose` of `core`.
+    /// Reads a key for another operation, which `purpose` describes to the service.
     /// Returns `None` if that operation is optional and not permitted.
-    pub async fn look_up_key<P: Clone + Send + Sync + 'static>(
+    pub async fn look_up_key(
         &self,
-        purpose: P,
+        purpose: LookupPurpose,
         key: &str,
     ) -> Result<Option<v1::Key>, E> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
@@ -236,11 +277,12 @@ impl Channel {
         path: &'static str,
         frame: Bytes,
         is_idempotent: bool,
+        expected: &'static [Reason],
     ) -> BoxFuture<'_, Result<Bytes, CallError>> {
         Box::pin(async move {
             let (start, mut unknown, mut pauses) = (Instant::now(), None, 0);
             loop {
-                let error = match self.attempt(path, frame.clone()).await {
+                let error = match self.send_once(path, frame.clone(), expected).await {
                     Ok(answer) => return Ok(answer),
                     Err(error) => error,
                 };
@@ -269,9 +311,10 @@ impl Channel {
         })
     }
 
+    /// Quotas spare a request that has changed something, but a queue for slow work can still be full. The call then
+    /// waits, or the request would end half done. `pauses` counts its earlier pauses.
     async fn waits_for_rate_limit(&self, pauses: &mut u32) -> bool {
-        let has_begun = self.progress.has_begun.load(Ordering::Relaxed);
-        let waits = has_begun && RATE_LIMIT_PAUSE * *pauses < HOLD;
+        let waits = self.attempt.charges().has_changed() && RATE_LIMIT_PAUSE * *pauses < HOLD;
         if waits {
             *pauses += 1;
             sleep(RATE_LIMIT_PAUSE).await;
@@ -281,15 +324,24 @@ impl Channel {
 
     fn may_hold(&self, start: Instant) -> bool {
         let is_over = start.elapsed() >= HOLD;
-        !(self.progress.has_given_up.fetch_or(is_over, Ordering::Relaxed) || is_over)
+        !(self.has_given_up.fetch_or(is_over, Ordering::Relaxed) || is_over)
     }
 
     /// Sends one gRPC frame. tonic's client would allocate two large buffers for that.
-    async fn attempt(&self, path: &'static str, frame: Bytes) -> Result<Bytes, CallError> {
+    async fn send_once(
+        &self,
+        path: &'static str,
+        frame: Bytes,
+        expected: &'static [Reason],
+    ) -> Result<Bytes, CallError> {
         let mut request = Request::new(Body::new(Full::from(frame)));
         (*request.method_mut(), *request.uri_mut()) = (Method::POST, Uri::from_static(path));
         (*request.headers_mut(), *request.extensions_mut()) =
             (self.headers.clone(), self.connection.clone());
+        request.extensions_mut().insert(self.attempt.clone());
+        if !expected.is_empty() {
+            request.extensions_mut().insert(ExpectedRefusals(expected));
+        }
         request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         let response = self.routes.clone().call(request);
         let Ok(response) = response.await;

@@ -11,6 +11,7 @@ mod params;
 mod router;
 mod routes;
 
+pub use conclave_core::audit::client_request::ClientOperation;
 pub use connect::Connect;
 pub use error::{CallError, parse_reason, reason_of_status};
 pub use in_process_client::{InProcessClient, RequestMemory};

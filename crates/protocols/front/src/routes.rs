@@ -2,13 +2,14 @@
 
 /// Declares a front end's operations together with their routes and handlers, so that none lacks a row.
 ///
-/// A row reads `Name as Rpc: pattern => handler,`. `Rpc` is the call of the native API that stands for the operation in
-/// the audit log. The pattern is matched against the first parameter of the function, and `else` has the remaining arms.
+/// A row reads `Name as Rpc: pattern => handler,`. Audit records name the operation by the table's prefix and `Name`, so
+/// never rename a row. `Rpc` is the call of the native API that is the action of a rejected request. The pattern is matched
+/// against the first parameter of the function, and `else` has the remaining arms.
 #[macro_export]
 macro_rules! routes {
     (
         $(#[$doc:meta])*
-        pub enum $table:ident;
+        pub enum $table:ident in $prefix:literal;
         $vis:vis async fn $serve:ident(
             $route:ident: $route_type:ty $(, $argument:ident: $type:ty)* $(,)?
         ) -> $result:ty {
@@ -38,11 +39,19 @@ macro_rules! routes {
                 }
             }
 
-            /// Returns the audit name of the operation at a route, if this table has it.
+            /// Returns how audit records name this operation.
+            pub fn audited(self) -> $crate::ClientOperation {
+                let name = match self {
+                    $(Self::$name => concat!($prefix, stringify!($name)),)*
+                };
+                $crate::ClientOperation { name, action: self.audit_name() }
+            }
+
+            /// Returns the operation at a route, if this table has it.
             #[allow(unused_variables, reason = "the patterns bind them for the handlers")]
-            pub(crate) fn audit_name_at($route: $route_type) -> Option<&'static str> {
+            pub(crate) fn at($route: $route_type) -> Option<$crate::ClientOperation> {
                 match $route {
-                    $($pattern $(if $guard)? => Some(Self::$name.audit_name()),)*
+                    $($pattern $(if $guard)? => Some(Self::$name.audited()),)*
                     _ => None,
                 }
             }

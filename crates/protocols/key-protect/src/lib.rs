@@ -59,13 +59,13 @@ impl KeyProtect {
             return Err(RestError::header("Bluemix-Instance", sentence));
         }
         let asked = RestRequest::read(parts, body, client, self.clock.clone()).await?;
-        asked.attempt.set_request_id(ClientRequestId::parse(correlation.as_bytes()));
+        asked.caller.set_request_id(ClientRequestId::parse(correlation.as_bytes()));
         let answer = match is_controller {
             true => resource_controller::route(&asked).await,
             false => route(&asked).await,
         };
-        if let Err(error) = &answer {
-            asked.record_refusal(error).await;
+        if let Some(reason) = answer.as_ref().err().and_then(RestError::audit_reason) {
+            asked.caller.record_refusal(reason).await;
         }
         answer
     }
@@ -110,13 +110,13 @@ async fn route(asked: &RestRequest) -> RestResult {
             action => path.extend(["actions", action]),
         }
     }
-    let call = Operation::audit_name_at((method, &path[..]));
-    asked.attempt.set_name(call);
+    let operation = Operation::at((method, &path[..]));
+    asked.caller.set_operation(operation);
     // If the request names a key ring, a key in any other ring is reported as not found.
     if let ["keys", key, ..] = path[..]
         && key != "registrations"
         && let Some(ring) = asked.ring()
-        && key_of_call(asked, call.unwrap_or_default(), key).await?.ring != ring
+        && key_of_call(asked, operation.map_or("", |it| it.action), key).await?.ring != ring
     {
         return Err(subresources::not_in_ring(asked, ring).await);
     }
@@ -134,7 +134,7 @@ async fn key_of_call(asked: &RestRequest, call: &str, key: &str) -> Result<v1::K
 
 conclave_front::routes! {
     /// The operations of the Key Protect API.
-    pub enum Operation;
+    pub enum Operation in "key-protect:";
     async fn dispatch(route: (&str, &[&str]), asked: &RestRequest) -> RestResult {
         LogIn as SignIn: ("POST", ["identity" | "oidc", "token"]) => token_exchange::login(asked).await,
         CountKeys as ListKeys: ("HEAD", ["keys"]) => keys::count(asked).await,

@@ -4,7 +4,6 @@ use crate::error::RestError;
 use crate::limits::{MAX_JSON_VALUES, MAX_PAGE_SIZE};
 use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
 use conclave_core::access::roles::Action;
-use conclave_core::audit::attempt::Attempt;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
@@ -38,8 +37,6 @@ pub(crate) struct RestRequest {
     json: OnceLock<Result<Map<String, Value>, JsonBodyError>>,
     /// Makes Conclave API calls with the request's credentials.
     pub(crate) caller: InProcessClient,
-    /// Records the request in the audit log if it is refused.
-    pub(crate) attempt: Attempt,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -92,8 +89,6 @@ impl RestRequest {
         if let Some(instance) = headers.get(INSTANCE) {
             caller = caller.in_instance(instance.clone());
         }
-        let attempt = Attempt::default();
-        caller.attach(attempt.clone());
         // The list `aad` has no names.
         caller.attach(OpaqueAssociatedData);
         let host = || headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
@@ -107,19 +102,8 @@ impl RestRequest {
             body,
             json: OnceLock::new(),
             caller,
-            attempt,
             clock,
         })
-    }
-
-    /// Records in the audit log that the request has failed with `error`.
-    pub(crate) async fn record_refusal(&self, error: &RestError) {
-        let Some(reason) = error.audit_reason() else { return };
-        if self.attempt.needs_lookup() {
-            // The attempt learns the outcome.
-            let _ = self.caller.caller().await;
-        }
-        self.attempt.record_refusal(reason);
     }
 
     /// Fetches a key by id or alias, with the request's credentials.

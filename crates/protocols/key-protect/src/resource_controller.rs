@@ -26,13 +26,13 @@ pub(crate) fn matches(path: &str) -> bool {
 pub(crate) async fn route(asked: &RestRequest) -> RestResult {
     let path: Vec<&str> = asked.path.iter().skip(1).map(String::as_str).collect();
     let route = (asked.method.as_str(), &path[..]);
-    asked.attempt.set_name(ControllerOperation::audit_name_at(route));
+    asked.caller.set_operation(ControllerOperation::at(route));
     dispatch(route, asked).await
 }
 
 conclave_front::routes! {
     /// The operations of the Resource Controller API.
-    pub enum ControllerOperation;
+    pub enum ControllerOperation in "key-protect:controller/";
     async fn dispatch(route: (&str, &[&str]), asked: &RestRequest) -> RestResult {
         ListGroups as ListPermissions: ("GET", ["resource_groups"]) => groups(asked).await,
         ListInstances as ListInstances: ("GET", ["resource_instances"]) => list(asked).await,

@@ -5,6 +5,7 @@
 
 mod auth;
 mod keys;
+mod known_params;
 pub mod limits;
 mod mounts;
 mod operations;
@@ -21,10 +22,11 @@ pub use status::{NodeHealth, NodeHealthProbe};
 use conclave_core::ports::platform::Clock;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::http_helpers::{path_segments, read_body};
-use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
+use conclave_front::{ClientOperation, FrontEnd, InProcessClient, ResponseFuture};
 use conclave_proto::v1::TransitOperation::{Decrypt, Encrypt, Rewrap};
 use futures::future::BoxFuture;
 use http::request::Parts;
+use mounts::{configure, describe, remount};
 use request::Verb::{Delete, Read, Write};
 use request::{TransitRequest, Verb};
 use response::{Failure, TransitResult};
@@ -71,6 +73,7 @@ impl Transit {
         request: &mut TransitRequest,
         body: &[u8],
     ) -> TransitResult {
+        request.set_operation(operation_at(request.verb, path));
         let is_public = matches!(
             path,
             ["sys", "health" | "seal-status" | "leader" | "init"]
@@ -91,30 +94,37 @@ impl Transit {
                 Box::pin(status::seal(request, name, (self.health)().await)).await
             }
             (verb, ["sys" | "auth", ..]) => {
-                request.attempt.set_name(SystemOperation::audit_name_at((verb, path)));
                 Box::pin(route_system((verb, path), request, now_ms)).await
             }
             (verb, _) => {
-                let mount = (1..path.len()).find(|at| is_endpoint(verb, &path[*at..]));
-                let (mount, endpoint) = path.split_at(mount.ok_or_else(Failure::unsupported_path)?);
+                let (mount, endpoint) =
+                    split_mount(verb, path).ok_or_else(Failure::unsupported_path)?;
                 request.select(mount)?;
-                let route = (verb, endpoint);
-                let name = MountOperation::audit_name_at(route);
-                request.attempt.set_name(name.or_else(|| KeyOperation::audit_name_at(route)));
-                route_in_mount(route, request, now_ms).await
+                request.warnings =
+                    Vec::from_iter(known_params::warning(endpoint, request.params()));
+                route_in_mount((verb, endpoint), request, now_ms).await
             }
         }
     }
 }
 
 conclave_front::routes! {
-    /// The operations on mounts and tokens.
-    pub enum SystemOperation;
+    /// The operations on mounts and tokens, and the tools.
+    pub enum SystemOperation in "transit:system/";
     async fn route_system(route: (Verb, &[&str]), request: &mut TransitRequest, now_ms: u64) -> TransitResult {
-        ListMounts as ListInstances: (Read, ["sys", "mounts"]) => mounts::list(request).await,
-        ReadMount as GetInstance: (Read, ["sys", "mounts", mount @ ..]) if is_mount(mount) => mounts::read(request, mount).await,
-        Mount as CreateInstance: (Write, ["sys", "mounts", mount @ ..]) if is_mount(mount) => mounts::enable(request, mount).await,
+        ListMounts as ListInstances: (Read, ["sys", "mounts"]) => describe::list(request).await,
+        ReadMount as GetInstance: (Read, ["sys", "mounts", mount @ ..]) if is_mount(mount) => describe::read(request, mount).await,
+        Mount as CreateInstance: (Write, ["sys", "mounts", mount @ ..]) if is_mount(mount) => configure::enable(request, mount).await,
         Unmount as DeleteInstance: (Delete, ["sys", "mounts", mount @ ..]) => keys::unmount(request, mount).await,
+        ReadTuning as GetInstance: (Read, ["sys", "mounts", mount @ .., "tune"]) if !mount.is_empty() => describe::tuning(request, mount).await,
+        Tune as SetInstancePolicy: (Write, ["sys", "mounts", mount @ .., "tune"]) if !mount.is_empty() => configure::tune(request, mount).await,
+        Remount as SetInstancePolicy: (Write, ["sys", "remount"]) => remount::start(request).await,
+        ReadRemountStatus as GetInstance: (Read, ["sys", "remount", "status", id]) => remount::status(request, id).await,
+        Reload as GetInstance: (Write, ["sys", "plugins", "reload", "backend"]) => configure::reload(request).await,
+        ListVisibleMounts as ListInstances: (Read, ["sys", "internal", "ui", "mounts"]) => describe::list_visible(request).await,
+        FindMount as GetInstance: (Read, ["sys", "internal", "ui", "mounts", path @ ..]) => describe::containing(request, path).await,
+        Hash as GetCaller: (Write, ["sys", "tools", "hash", hash @ ..]) if hash.len() < 2 => tools::hash(request, hash.first().copied()).await,
+        Random as Random: (Write, ["sys", "tools", "random", rest @ ..]) if rest.len() < 3 => tools::random(request, rest).await,
         LookUpToken as GetCaller: (Read | Write, ["auth", "token", "lookup-self"]) => auth::lookup(request, now_ms).await,
         RenewToken as RenewToken: (Write, ["auth", "token", "renew-self"]) => auth::renew(request, now_ms).await,
         RevokeToken as SignOut: (Write, ["auth", "token", "revoke-self"]) => auth::revoke(request).await,
@@ -125,7 +135,7 @@ conclave_front::routes! {
             Err(Failure::bad("unsupported login method; use a JWT, Kubernetes, AppRole or a certificate"))
         }
         (Write, ["auth", "token", "create-orphan"]) => Err(Failure::bad(auth::USE_API_TOKEN)),
-        (_, ["sys", "mounts", mount @ ..]) if mount.is_empty() || is_mount(mount) => {
+        (_, ["sys", "mounts", ..] | ["sys", "remount"] | ["sys", "tools", "hash" | "random"]) => {
             Err(Failure::unsupported_operation())
         }
         _ => Err(Failure::unsupported_path()),
@@ -135,6 +145,19 @@ conclave_front::routes! {
 /// Whether what follows `sys/mounts` is the path of a mount, and not of its tuning.
 fn is_mount(path: &[&str]) -> bool {
     !matches!(path, [] | [_, .., "tune"])
+}
+
+fn operation_at(verb: Verb, path: &[&str]) -> Option<ClientOperation> {
+    if let ["sys" | "auth", ..] = path {
+        return SystemOperation::at((verb, path));
+    }
+    let route = (verb, split_mount(verb, path)?.1);
+    MountOperation::at(route).or_else(|| KeyOperation::at(route))
+}
+
+/// Splits a path into that of a mount and what follows it.
+fn split_mount<'a>(verb: Verb, path: &'a [&'a str]) -> Option<(&'a [&'a str], &'a [&'a str])> {
+    (1..path.len()).find(|at| is_endpoint(verb, &path[*at..])).map(|at| path.split_at(at))
 }
 
 /// Whether `path` is what follows a mount, whose own path may end in `keys`.
@@ -152,7 +175,7 @@ fn is_endpoint(verb: Verb, path: &[&str]) -> bool {
 
 conclave_front::routes! {
     /// The operations in a mount, apart from those that manage its keys.
-    pub enum MountOperation;
+    pub enum MountOperation in "transit:";
     async fn route_in_mount(route: (Verb, &[&str]), request: &TransitRequest, now_ms: u64) -> TransitResult {
         Encrypt as Encrypt: (Write, ["encrypt", key]) => operations::cipher(request, Encrypt, key).await,
         Decrypt as Decrypt: (Write, ["decrypt", key]) => operations::cipher(request, Decrypt, key).await,
@@ -163,14 +186,16 @@ conclave_front::routes! {
         DataKey as GenerateDataKey: (Write, ["datakey", form, key]) => Box::pin(operations::data_key(request, form, key)).await,
         Hash as GetCaller: (Write, ["hash", hash @ ..]) if hash.len() < 2 => Box::pin(tools::hash(request, hash.first().copied())).await,
         Random as Random: (Write, ["random", rest @ ..]) if rest.len() < 3 => Box::pin(tools::random(request, rest)).await,
-        ReadConfig as GetInstance: (Read, ["config", "keys"]) => Box::pin(mounts::key_config(request)).await,
-        Configure as SetInstancePolicy: (Write, ["config", "keys"]) => Box::pin(mounts::key_config(request)).await,
+        ReadConfig as GetInstance: (Read, ["config", "keys"]) => Box::pin(configure::key_config(request)).await,
+        Configure as SetInstancePolicy: (Write, ["config", "keys"]) => Box::pin(configure::key_config(request)).await,
+        ReadCacheConfig as GetInstance: (Read, ["cache-config"]) => Box::pin(configure::cache_config(request)).await,
+        ConfigureCache as SetInstancePolicy: (Write, ["cache-config"]) => Box::pin(configure::cache_config(request)).await,
     } else {
         (
             _,
             ["encrypt" | "decrypt" | "rewrap" | "sign" | "verify" | "hmac", _]
             | ["datakey", _, _]
-            | ["hash" | "random"]
+            | ["hash" | "random" | "cache-config"]
             | ["config", "keys"],
         ) => Err(Failure::unsupported_operation()),
         (_, path) => Box::pin(keys::serve(request, path, now_ms)).await,
@@ -198,7 +223,7 @@ impl FrontEnd for Transit {
             let answer = async {
                 let body = read_body(body, MAX_MESSAGE).await?;
                 let mut request = TransitRequest::new(&parts, client)?;
-                request.attempt.set_request_id(id.into());
+                request.set_request_id(id.into());
                 let segments = path_segments(parts.uri.path());
                 let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
                 let answer = match self.route(&path, &mut request, &body).await {
@@ -213,15 +238,11 @@ impl FrontEnd for Transit {
                     answer => answer,
                 };
                 if let Some(reason) = answer.as_ref().err().and_then(Failure::audit_reason) {
-                    if request.attempt.needs_lookup() {
-                        // The attempt learns the outcome.
-                        let _ = request.caller().await;
-                    }
-                    request.attempt.record_refusal(reason);
+                    request.record_refusal(reason).await;
                 }
-                answer
+                answer.map(|reply| reply.into_http(&id, request.warnings))
             };
-            answer.await.map_or_else(Failure::into_http, |reply| reply.into_http(&id))
+            answer.await.unwrap_or_else(Failure::into_http)
         })
     }
 }

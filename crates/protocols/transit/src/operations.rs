@@ -156,17 +156,17 @@ impl<'a> Batch<'a> {
         // Vault signs an absent input as an empty one, except in a batch.
         let input =
             || if self.is_batch { params.required_bytes("input") } else { params.bytes("input") };
+        let required = |name: &str| match self.is_batch {
+            true => params.required_bytes(name),
+            false => params.nullable_bytes(name),
+        };
         match self.call.operation() {
-            Operation::Encrypt => {
-                (item.version, item.data) = (version()?, params.required_bytes("plaintext")?)
-            }
+            Operation::Encrypt => (item.version, item.data) = (version()?, required("plaintext")?),
             Operation::Decrypt | Operation::Rewrap => {
                 (item.version, item.data) = parse_versioned(params, "ciphertext", false)?
             }
             Operation::Sign => (item.version, item.data) = (version()?, input()?),
-            Operation::Hmac => {
-                (item.version, item.data) = (version()?, params.required_bytes("input")?)
-            }
+            Operation::Hmac => (item.version, item.data) = (version()?, required("input")?),
             Operation::Verify => {
                 ((item.version, item.signature), item.data) =
                     (parse_versioned(params, "signature", self.call.jws)?, input()?)
@@ -250,17 +250,7 @@ impl<'a> Batch<'a> {
         let mut all = self.items.iter().filter_map(|it| Some(self.item(*it).ok()?.associated_data));
         let shared = all.next().filter(|first| all.all(|other| other == *first));
         keys::create_on_first_use(self.request, self.name, &key, shared).await?;
-        let (is_limited, mut pauses) = (|it: &Failure| it.reason == Some(Reason::RateLimited), 0);
-        loop {
-            let results = self.attempt().await;
-            let must_wait = results.as_ref().map_or_else(is_limited, |items| {
-                let failures = items.iter().filter_map(|item| item.as_ref().err());
-                failures.clone().count() == items.len() && failures.into_iter().any(is_limited)
-            });
-            if !must_wait || !self.request.waits_for_rate_limit(&mut pauses).await {
-                return results;
-            }
-        }
+        self.attempt().await
     }
 
     /// Writes the members of an item's result. Hand-written, because this runs for every call, and no value needs escaping.
@@ -315,7 +305,7 @@ impl<'a> Batch<'a> {
                 let unset = match self.call.operation() {
                     Operation::Decrypt => r#""plaintext":"","#,
                     Operation::Sign => r#""key_version":0,"#,
-                    Operation::Verify => r#""valid":false,"#,
+                    Operation::Verify | Operation::VerifyHmac => r#""valid":false,"#,
                     _ => "",
                 };
                 let _ = write!(json, r#"{unset}"error":{}"#, Value::from(failure.message));

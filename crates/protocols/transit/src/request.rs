@@ -3,15 +3,13 @@
 use crate::limits::MAX_JSON_VALUES;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
-use conclave_core::audit::attempt::Attempt;
 use conclave_core::machine::dry_run::DryRun;
+use conclave_formats::Reason;
 use conclave_formats::approval_reason;
 use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
 use conclave_front::InProcessClient;
-use conclave_front::http_helpers::{
-    JsonBodyError, MAX_ANONYMOUS_JSON_VALUES, fields, json_object, json_values,
-};
+use conclave_front::http_helpers::{JsonBodyError, fields};
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::{rpc, v1};
 use http::header::AUTHORIZATION;
@@ -44,8 +42,8 @@ pub(crate) struct TransitRequest {
     namespace: String,
     /// The body of a write; otherwise the query.
     params: Map<String, Value>,
-    /// Records the request in the audit log if it is refused.
-    pub(crate) attempt: Attempt,
+    /// What a successful response warns of.
+    pub(crate) warnings: Vec<String>,
     client: Client,
 }
 
@@ -86,8 +84,6 @@ impl TransitRequest {
             client = client.with_token(token);
         }
         client.copy_headers(&parts.headers, &[approval_reason::HEADER]);
-        let attempt = Attempt::default();
-        client.attach(attempt.clone());
         let namespace = header("x-vault-namespace").unwrap_or_default().trim_matches('/');
         let namespace = if namespace == "root" { "" } else { namespace }.to_owned();
         Ok(Self {
@@ -96,7 +92,7 @@ impl TransitRequest {
             instance: String::new(),
             namespace,
             params,
-            attempt,
+            warnings: Vec::new(),
             client: client.with_errors(Failure::from),
         })
     }
@@ -111,15 +107,13 @@ impl TransitRequest {
             self.params = of_form(body);
             return Ok(());
         }
-        if json_values(body) > MAX_ANONYMOUS_JSON_VALUES {
-            self.caller().await?;
-        }
-        self.params = json_object(body, MAX_JSON_VALUES).map_err(|error| match error {
+        let malformed = |error| match error {
             JsonBodyError::TooManyValues(_) => Failure::bad(format!(
                 "the body has more than {MAX_JSON_VALUES} values; a batch has at most {MAX_ITEMS} items"
             )),
             JsonBodyError::NoObject => Failure::bad(format!("failed to parse JSON input: {error}")),
-        })?;
+        };
+        self.params = self.parse_json(body, MAX_JSON_VALUES, malformed).await?;
         Ok(())
     }
 
@@ -160,10 +154,9 @@ impl TransitRequest {
     }
 
     pub(crate) fn without_token(&self) -> Self {
-        let (client, (instance, namespace, params)) =
+        let (client, (token, instance, namespace, params, warnings)) =
             (self.client.clone().without_token(), Default::default());
-        let (verb, attempt) = (self.verb, self.attempt.clone());
-        Self { token: Zeroizing::default(), client, instance, namespace, params, verb, attempt }
+        Self { token, client, instance, namespace, params, warnings, verb: self.verb }
     }
 
     /// Returns a client whose mutations are checked and see each other's effects, but change nothing.
@@ -177,7 +170,15 @@ impl TransitRequest {
         request: v1::TransitRequest,
     ) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
         use v1::transit_result::Result::{Done, Refused};
-        let results = self.call::<rpc::UseTransitKey>(request).await?.results.into_iter();
+        let expected: &[Reason] = match request.operation() {
+            // The key is then created.
+            v1::TransitOperation::Encrypt => &[Reason::NotFound],
+            // The description of a key leaves out the public keys of disabled versions.
+            v1::TransitOperation::PublicKey => &[Reason::KeyState, Reason::VersionState],
+            _ => &[],
+        };
+        let answer = self.call_expecting::<rpc::UseTransitKey>(request, expected).await?;
+        let results = answer.results.into_iter();
         let result = |item: v1::TransitResult| match item.result {
             Some(Done(output)) => Ok(output),
             Some(Refused(refusal)) => Err(refusal.into()),

@@ -50,7 +50,7 @@ impl LoginIssuer {
         let point = self.ctx.fresh(call).await?;
         let mut draft = AuditDraft::new(Operation::LogIn, 0);
         draft.recorded.details.source = call.peer.address();
-        draft.recorded.set_request(call.client_request());
+        call.label(&mut draft.recorded);
         let who = point.identified(call, &mut draft)?;
         point.check_level(feature_levels::LOGINS)?;
         // A login that is dated by a wrong clock could outlive the record of its revocation.

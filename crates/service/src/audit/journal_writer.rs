@@ -11,7 +11,7 @@ use crate::keys::usage_counters::{self, UsageCounters};
 use crate::metrics::Metrics;
 use crate::request::shared_result::SharedResult;
 use crate::request::validate;
-use conclave_core::audit::attempt::Attempt;
+use conclave_core::audit::attempt::{Attempt, DRY_RUN};
 use conclave_core::audit::journal::{
     AuditLogUnwritable, AuditOutcome, DataPlaneLog, DataPlaneRecord, Operation, OptionalAuditFields,
 };
@@ -62,6 +62,12 @@ pub struct AuditDraft {
     /// The audit record as far as it is known.
     pub recorded: DataPlaneRecord,
     begun: Instant,
+    /// The request of a front end to which the operation belongs.
+    attempt: Option<Attempt>,
+    /// Whether the operation was refused as its front end expected, so that it gets no record of its own.
+    pub(super) is_lookup: bool,
+    /// Whether the front end discards the result, so that the operation is no use of its key.
+    pub(crate) is_dry_run: bool,
 }
 
 impl AuditDraft {
@@ -80,14 +86,15 @@ impl AuditDraft {
             bytes: bytes as u64,
             details: OptionalAuditFields::default(),
         };
-        Self { recorded, begun: Instant::now() }
+        Self { recorded, begun: Instant::now(), attempt: None, is_lookup: false, is_dry_run: false }
     }
 
-    /// Records the caller's address, and the request id if a front end or the metadata has one.
+    /// Records the caller's address, the request id if a front end or the metadata has one, and a front end's operation.
     pub fn requested<T>(&mut self, request: &Request<T>) -> Result<(), ApiError> {
         self.recorded.details.source = request.extensions().get().and_then(PeerIdentity::address);
-        match request.extensions().get().and_then(Attempt::request_id) {
-            Some(id) => self.recorded.set_request(Some(id.clone())),
+        self.attempt = request.extensions().get().cloned();
+        match &self.attempt {
+            Some(attempt) => attempt.label(&mut self.recorded),
             None => {
                 self.recorded.request = validate::request_id_header(request.metadata().as_ref())?
             }
@@ -125,8 +132,17 @@ impl AuditDraft {
         if let Err(error) = &outcome {
             self.recorded.verdict = verdict(error);
             self.recorded.reason = Some(error.reason_text().into());
+        } else if self.is_dry_run {
+            self.recorded.verdict = AuditOutcome::Refused;
+            self.recorded.reason = Some(DRY_RUN.into());
         }
-        OutcomeAwaitingAudit { recorded: self.recorded, begun: self.begun, outcome }
+        let Self { recorded, begun, attempt, is_lookup, is_dry_run } = self;
+        match (attempt.filter(|_| !is_lookup), &outcome) {
+            (Some(attempt), Ok(_)) if !is_dry_run => attempt.note_success(),
+            (Some(attempt), _) => attempt.note_recorded_refusal(),
+            (None, _) => {}
+        }
+        OutcomeAwaitingAudit { recorded, begun, is_lookup, outcome }
     }
 }
 
@@ -134,6 +150,7 @@ impl AuditDraft {
 pub struct OutcomeAwaitingAudit<T> {
     recorded: DataPlaneRecord,
     begun: Instant,
+    is_lookup: bool,
     outcome: Result<Unaudited<T>, ApiError>,
 }
 
@@ -181,7 +198,10 @@ impl DataPlaneLogWriter {
 
     /// Writes the audit record and then returns the unwrapped outcome. Also used for single items of a batch.
     pub async fn outcome<T>(&self, entry: OutcomeAwaitingAudit<T>) -> Result<T, ApiError> {
-        let OutcomeAwaitingAudit { recorded, begun, outcome } = entry;
+        let OutcomeAwaitingAudit { recorded, begun, is_lookup, outcome } = entry;
+        if is_lookup && let Err(error) = outcome {
+            return Err(error);
+        }
         let (operation, verdict) = (recorded.operation, recorded.verdict);
         let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
         let log = self.refusals.as_ref().filter(|_| is_apart).unwrap_or(&self.uses);

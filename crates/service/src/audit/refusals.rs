@@ -21,7 +21,15 @@ impl AuditDraft {
     /// caller.
     pub fn failed(&mut self, ctx: &NodeContext, call: &CallContext, error: ApiError) -> ApiError {
         ctx.attribute(call, &error, &mut self.recorded);
-        call.attempt.iter().for_each(Attempt::note_recorded_refusal);
+        self.is_lookup = error.reason().is_some_and(|it| call.expected_refusals.contains(&it));
+        if let (true, Some(attempt), Some(journal)) =
+            (self.is_lookup, &call.attempt, &ctx.config.audit.refusals)
+        {
+            let DataPlaneRecord { principal, key, request, details, .. } = self.recorded.clone();
+            let rejected = ctx.rejected_call(self.recorded.operation.as_str(), Some(&error));
+            let record = DataPlaneRecord { principal, key, request, details, ..rejected };
+            attempt.note_expected_refusal(journal, record);
+        }
         if let Some(key) = self.recorded.key {
             call.is_about(RefusalAuditTarget::Key(key));
         }
@@ -41,10 +49,17 @@ impl NodeContext {
     ) {
         match (&call.attempt, error) {
             (Some(attempt), _) if is_read_only || call.dry_run.is_some() => {
+                if !is_read_only && error.is_none() {
+                    attempt.note_success();
+                }
                 self.report_lookup(attempt, call, name, error);
             }
             (_, Some(error)) => self.audit_refusal(call, name, error),
-            (_, None) => {}
+            (Some(attempt), None) => {
+                attempt.note_success();
+                attempt.charges().note_change();
+            }
+            (None, None) => {}
         }
     }
 
@@ -64,20 +79,22 @@ impl NodeContext {
             None => {
                 record.principal = call.principal().unwrap_or(PrincipalId::NOBODY);
                 record.details.credential = call.audit_credential().cloned();
-                record.set_request(call.client_request());
+                call.label(&mut record);
                 add_target(call, &mut record);
             }
         }
         attempt.note_lookup(journal, record);
     }
 
-    /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome.
+    /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome. A step of a
+    /// front end's request is recorded as the operation that the client has asked for.
     pub fn audit_refusal(&self, call: &CallContext, name: &str, error: &ApiError) {
         call.attempt.iter().for_each(Attempt::note_recorded_refusal);
         if call.is_in_chain() {
             return;
         }
-        self.record_refusal(name, error, |refused| {
+        let operation = call.attempt.as_ref().and_then(Attempt::operation);
+        self.record_refusal(operation.map_or(name, |it| it.action), error, |refused| {
             refused.details.source = call.peer.address();
             self.attribute(call, error, refused);
         });
@@ -86,10 +103,15 @@ impl NodeContext {
     /// Records a refusal that occurred before the request's metadata was parsed.
     pub fn audit_early_refusal(&self, extensions: &Extensions, name: &str, error: &ApiError) {
         let source = extensions.get().and_then(PeerIdentity::address);
-        self.record_refusal(name, error, |refused| {
-            refused.details.source = source;
-            refused.set_request(extensions.get().and_then(Attempt::request_id).cloned());
-        });
+        let (Some(attempt), Some(journal)) =
+            (extensions.get::<Attempt>(), &self.config.audit.refusals)
+        else {
+            return self.record_refusal(name, error, |refused| refused.details.source = source);
+        };
+        let mut refused = self.rejected_call(name, Some(error));
+        refused.details.source = source;
+        attempt.label(&mut refused);
+        attempt.note_lookup(journal, refused);
     }
 
     /// Adds the caller, its credential, the request id, and the key or instance concerned to the audit record of an unsuccessful call.
@@ -110,7 +132,7 @@ impl NodeContext {
             Some(caller) => access::audit_credential(&*point.view, caller),
             None => call.unknown_credential(&point.view),
         });
-        record.set_request(call.client_request());
+        call.label(record);
         add_target(call, record);
     }
 

@@ -163,7 +163,7 @@ impl BackupManager {
                 DataPlaneRecord { principal, ..self.copy_record(Operation::ReadBackup, backup) };
             copy.details.source = source;
             copy.details.credential = credential.cloned();
-            copy.set_request(call.client_request());
+            call.label(&mut copy);
             self.record(copy)?;
             readers.insert(reader);
         }

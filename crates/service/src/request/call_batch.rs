@@ -1,5 +1,6 @@
 //! What the items of a batch share: the parsed metadata, one read barrier, the caller's authentication, and the
 //! authorization for each key. Rate limits, quotas, usage limits, approvals and audit records stay per item.
+//! A front end's batch is admitted as a whole; see [`super::call_rate_limits`].
 
 use super::call_context::CallContext;
 use super::node_context::NodeContext;

@@ -1,10 +1,13 @@
 //! Rate limits that a node applies per source address, per principal and per instance.
+//!
+//! A native call counts by itself. The calls that a front end makes for one request share its [`RequestCharges`].
 
 use super::token_bucket::RateLimiter;
 use crate::access::client_identity::network_of;
 use crate::access::credential_uses::CredentialUses;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
+use conclave_core::access::request_charges::{RateLimit, RequestCharges};
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::limits::INSTANCES;
 use conclave_formats::Reason;
@@ -39,19 +42,29 @@ impl CallRateLimits {
     }
 
     /// Counts a call against the rate limit of its source address.
-    pub fn count_source(&self, source: Option<SocketAddr>, now_ms: u64) -> Result<(), ApiError> {
+    pub fn count_source(
+        &self,
+        source: Option<SocketAddr>,
+        request: Option<&RequestCharges>,
+        now_ms: u64,
+    ) -> Result<(), ApiError> {
         let Some(limiter) = &self.of_sources else { return Ok(()) };
         let source = source.map(|source| network_of(source.ip()));
-        let counted = limiter.count(source, now_ms);
+        let counted = count(limiter, source, request, RateLimit::Source, now_ms);
         counted.map_err(|pause| {
             too_many("this address", limiter.per_second(), pause, BY_CONFIGURATION)
         })
     }
 
     /// Counts a call against the rate limit of its principal.
-    pub(crate) fn count_principal(&self, who: PrincipalId, now_ms: u64) -> Result<(), ApiError> {
+    pub(crate) fn count_principal(
+        &self,
+        who: PrincipalId,
+        request: Option<&RequestCharges>,
+        now_ms: u64,
+    ) -> Result<(), ApiError> {
         let Some(limiter) = &self.of_principals else { return Ok(()) };
-        let counted = limiter.count(who, now_ms);
+        let counted = count(limiter, who, request, RateLimit::Principal(who), now_ms);
         counted.map_err(|pause| {
             too_many("this principal", limiter.per_second(), pause, BY_CONFIGURATION)
         })
@@ -62,6 +75,7 @@ impl CallRateLimits {
         &self,
         instance: InstanceId,
         per_second: NonZeroU32,
+        request: Option<&RequestCharges>,
         now_ms: u64,
     ) -> Result<(), ApiError> {
         let mut limiters = self.of_instances.lock();
@@ -74,7 +88,7 @@ impl CallRateLimits {
         if present.per_second() != u64::from(per_second.get()) {
             *present = new();
         }
-        present.count((), now_ms).map_err(|pause| {
+        count(present, (), request, RateLimit::Instance(instance), now_ms).map_err(|pause| {
             let per_second = per_second.get().into();
             too_many(
                 "this instance",
@@ -83,6 +97,22 @@ impl CallRateLimits {
                 "an Administrator can raise its quota: `SetQuota`",
             )
         })
+    }
+}
+
+/// Counts a native call, or charges a front end's request what it still owes to `limit`.
+fn count<K: Ord>(
+    limiter: &RateLimiter<K>,
+    who: K,
+    request: Option<&RequestCharges>,
+    limit: RateLimit,
+    now_ms: u64,
+) -> Result<(), Duration> {
+    match request {
+        Some(request) => {
+            request.charge(limit, |paid, cost| limiter.count_units(who, paid, cost, now_ms))
+        }
+        None => limiter.count(who, now_ms),
     }
 }
 

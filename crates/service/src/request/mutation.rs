@@ -9,6 +9,7 @@ use super::validate::KeySelector;
 use crate::error::ApiError;
 use crate::limits::PREPARE_ATTEMPTS;
 use conclave_core::access::roles::Action;
+use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::feature_levels;
@@ -46,7 +47,8 @@ pub struct Mutation<'a> {
 
 /// The local state from which a command is prepared. It may be stale: the state machine checks the command again.
 pub struct PrepareContext<'a> {
-    pub(crate) call: &'a CallContext,
+    /// The call that asks for the mutation.
+    pub call: &'a CallContext,
     /// The view and time that decisions are based on.
     pub point: &'a ViewAndTime,
     /// The state at or above `point`.
@@ -293,7 +295,7 @@ impl MutationPipeline {
             proof: None,
             source: self.recordable(call.peer.address()),
             reason: self.reason(call),
-            client_request: self.client_request(call).filter(|it| it.id != request),
+            client_request: self.client_request(call, request),
         };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
@@ -304,7 +306,7 @@ impl MutationPipeline {
     }
 
     /// Returns the outcome that a command would have. A dry run opens no approval request, so that error names none.
-    async fn execute_dry(
+    pub(crate) async fn execute_dry(
         &self,
         dry_run: &DryRun,
         call: &CallContext,
@@ -342,7 +344,8 @@ impl MutationPipeline {
         command: Command,
     ) -> Result<Applied, ProposeError> {
         let proposal = self.proposal_with_fresh_id(call.peer.address(), caller, command);
-        let (reason, client_request) = (self.reason(call), self.client_request(call));
+        let (reason, client_request) =
+            (self.reason(call), self.client_request(call, proposal.request));
         let proposal = Proposal { reason, client_request, ..proposal };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
@@ -386,12 +389,21 @@ impl MutationPipeline {
         call.reason.clone().filter(|_| level() >= feature_levels::APPROVAL_REASONS)
     }
 
-    /// Returns the id by which the client knows its request, unless members on an older release would reject the entry.
-    fn client_request(&self, call: &CallContext) -> Option<Box<ClientRequestId>> {
+    /// Returns how the client knows its request, unless the idempotency key `request` says all of that, or members on an
+    /// older release would reject the entry.
+    fn client_request(
+        &self,
+        call: &CallContext,
+        request: RequestId,
+    ) -> Option<Box<ClientRequestId>> {
+        let operation = call.attempt.as_ref().and_then(Attempt::operation);
+        let known = ClientRequestId {
+            operation: operation.map(|it| it.name.to_owned()),
+            ..call.client_request().unwrap_or_else(|| request.0.into())
+        };
         let level = || self.ctx.view.load().feature_level();
-        call.client_request()
-            .filter(|_| level() >= feature_levels::CREDENTIALS_AUDITED)
-            .map(Box::new)
+        let is_needed = known.id != request || known.operation.is_some();
+        (is_needed && level() >= feature_levels::CREDENTIALS_AUDITED).then(|| Box::new(known))
     }
 
     /// Returns the source address, unless members on an older release would reject an entry that has one.

@@ -6,25 +6,26 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The cost of one request. Buckets count in thousandths, so that each millisecond refills a whole number.
-const UNIT: u64 = 1_000;
+const UNIT: i64 = 1_000;
 
 /// A rate limiter with one token bucket per key, such as a source address or principal.
 pub struct RateLimiter<K> {
     per_second: u64,
-    full: u64,
+    full: i64,
     buckets: Mutex<BTreeMap<K, RateLimitBucket>>,
 }
 
 #[derive(Clone, Copy)]
 struct RateLimitBucket {
-    level: u64,
+    /// Negative while the bucket is in debt.
+    level: i64,
     at_ms: u64,
 }
 
 impl<K: Ord> RateLimiter<K> {
     /// Creates a limiter that allows each key `per_second` requests per second, in bursts of up to `burst`.
     pub fn new(per_second: u64, burst: u64) -> RateLimiter<K> {
-        RateLimiter { per_second, full: burst * UNIT, buckets: Mutex::default() }
+        RateLimiter { per_second, full: burst.cast_signed() * UNIT, buckets: Mutex::default() }
     }
 
     /// Returns the allowed number of requests per second.
@@ -34,6 +35,18 @@ impl<K: Ord> RateLimiter<K> {
 
     /// Counts a request at monotonic time `now_ms`. If the limit is exceeded, returns how long to wait as the error.
     pub fn count(&self, who: K, now_ms: u64) -> Result<(), Duration> {
+        self.count_units(who, 0, 1, now_ms)
+    }
+
+    /// Counts a request that costs `cost` units, of which it has `paid` some before. It is admitted if a request of one
+    /// unit would be. The bucket may then be in debt, so a request of any size passes whole, and the rate still holds.
+    pub(crate) fn count_units(
+        &self,
+        who: K,
+        paid: u32,
+        cost: u32,
+        now_ms: u64,
+    ) -> Result<(), Duration> {
         let mut buckets = self.buckets.lock();
         if buckets.len() >= MAX_RATE_LIMIT_BUCKETS && !buckets.contains_key(&who) {
             // A full bucket is equivalent to a new one, so it can be dropped.
@@ -45,11 +58,12 @@ impl<K: Ord> RateLimiter<K> {
         let bucket =
             buckets.entry(who).or_insert(RateLimitBucket { level: self.full, at_ms: now_ms });
         let level = self.level_at(*bucket, now_ms);
-        if level < UNIT {
+        let available = level + i64::from(paid) * UNIT;
+        if available < UNIT {
             *bucket = RateLimitBucket { level, at_ms: now_ms };
-            return Err(Duration::from_millis((UNIT - level).div_ceil(self.per_second)));
+            return Err(Duration::from_millis(UNIT.abs_diff(level).div_ceil(self.per_second)));
         }
-        *bucket = RateLimitBucket { level: level - UNIT, at_ms: now_ms };
+        *bucket = RateLimitBucket { level: available - i64::from(cost) * UNIT, at_ms: now_ms };
         Ok(())
     }
 
@@ -60,9 +74,9 @@ impl<K: Ord> RateLimiter<K> {
         }
     }
 
-    fn level_at(&self, bucket: RateLimitBucket, now_ms: u64) -> u64 {
+    fn level_at(&self, bucket: RateLimitBucket, now_ms: u64) -> i64 {
         let filled = now_ms.saturating_sub(bucket.at_ms).saturating_mul(self.per_second);
-        bucket.level.saturating_add(filled).min(self.full)
+        bucket.level.saturating_add_unsigned(filled).min(self.full)
     }
 }
 
@@ -82,6 +96,17 @@ mod tests {
         assert_eq!(limiter.count(1, 499), Err(Duration::from_millis(1)));
         assert_eq!(burst(&limiter, 1, 1_000), 2);
         assert_eq!(burst(&limiter, 2, 1_000), 10);
+    }
+
+    #[test]
+    fn a_large_request_passes_whole_and_later_ones_wait_until_it_is_paid() {
+        let limiter = RateLimiter::new(2, 2);
+        assert_eq!(burst(&limiter, 1, 0), 2);
+        // Both requests have paid one unit, and then turn out to cost ten.
+        assert_eq!(limiter.count_units(1, 1, 10, 0), Ok(()));
+        assert_eq!(limiter.count_units(1, 1, 10, 0), Err(Duration::from_secs(5)));
+        assert_eq!(burst(&limiter, 1, 4_999), 0);
+        assert_eq!(burst(&limiter, 1, 5_000), 1);
     }
 
     #[test]

@@ -93,7 +93,8 @@ pub fn append_frame(
     chained.extend_from_slice(recorded.principal.bytes());
     chained.extend_from_slice(&uuid(recorded.key.map(|key| key.0)));
     chained.extend_from_slice(&uuid(recorded.request.map(|request| request.0)));
-    let flags = recorded.details.append(chained);
+    let [more_flags, flags] = recorded.details.append(chained);
+    chained[length_at + OPERATION_AT] |= more_flags;
     chained[verdict_at] |= flags;
     chained.extend_from_slice(reason);
     // The length is at most `MAX_BODY_BYTES`, so it fits in a `u16`.
@@ -176,7 +177,8 @@ fn fields(mut rest: &[u8]) -> Option<(u64, DataPlaneRecord)> {
     let bytes = number(&mut rest)?;
     let version = u32::from_le_bytes(take(&mut rest)?);
     let [operation, verdict] = take(&mut rest)?;
-    let (flags, verdict) = (verdict & optional_fields::FLAGS, verdict & !optional_fields::FLAGS);
+    let flags = [operation & optional_fields::CLIENT_OPERATION, verdict & optional_fields::FLAGS];
+    let (operation, verdict) = (operation & !flags[0], verdict & !flags[1]);
     let principal = PrincipalId(Uuid::from_bytes(take(&mut rest)?));
     let key = id(&mut rest)?;
     let request = id(&mut rest)?;

@@ -4,8 +4,9 @@
 use super::frame::take;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::caller_credential::{CallerCredential, CredentialId};
-use crate::audit::client_request::MAX_CORRELATION_ID_BYTES;
+use crate::audit::client_request::{MAX_CLIENT_OPERATION_BYTES, MAX_CORRELATION_ID_BYTES};
 use crate::ids::{InstanceId, TokenId};
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::str::FromStr;
 use uuid::Uuid;
@@ -19,6 +20,8 @@ const CREDENTIAL: u8 = 0x04;
 const CORRELATION_ID: u8 = 0x08;
 /// The mask of all optional-field flags.
 pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT | CREDENTIAL | CORRELATION_ID;
+/// The flag of the last field. The verdict's byte is full, so it shares a byte with the operation's number.
+pub(super) const CLIENT_OPERATION: u8 = 0x80;
 
 /// Flags in the first byte of a credential: its ID is a text instead of a UUID, a subject follows, a session follows.
 const NAMED: u8 = 0x01;
@@ -28,8 +31,12 @@ const SESSION: u8 = 0x04;
 /// Longer credential IDs and subjects are truncated. OpenID Connect limits a subject to 255 ASCII characters.
 const MAX_NAME_BYTES: usize = 512;
 /// The maximum size of all optional fields together, in bytes. A text has a length of two bytes before it.
-pub(super) const MAX_OPTIONAL_BYTES: usize =
-    16 + 16 + 4 + (1 + 2 * (2 + MAX_NAME_BYTES) + 16) + (2 + MAX_CORRELATION_ID_BYTES);
+pub(super) const MAX_OPTIONAL_BYTES: usize = 16
+    + 16
+    + 4
+    + (1 + 2 * (2 + MAX_NAME_BYTES) + 16)
+    + (2 + MAX_CORRELATION_ID_BYTES)
+    + (2 + MAX_CLIENT_OPERATION_BYTES);
 
 const INSTANCE_FACT: &str = "instance";
 const RECIPIENT_FACT: &str = "to_node";
@@ -47,11 +54,13 @@ pub struct OptionalAuditFields {
     pub credential: Option<CallerCredential>,
     /// The client's request id, if that is no UUID.
     pub correlation_id: Option<Box<str>>,
+    /// The protocol and the operation of a front end's request.
+    pub client_operation: Option<Cow<'static, str>>,
 }
 
 impl OptionalAuditFields {
-    /// Appends the fields that are present, and returns their flags.
-    pub(super) fn append(&self, to: &mut Vec<u8>) -> u8 {
+    /// Appends the fields that are present, and returns their flags for the operation's byte and for the verdict's.
+    pub(super) fn append(&self, to: &mut Vec<u8>) -> [u8; 2] {
         let mut flags = 0;
         let mut add = |flag: u8, bytes: &[u8]| {
             flags |= flag;
@@ -76,11 +85,13 @@ impl OptionalAuditFields {
             flags |= CORRELATION_ID;
             append_text(to, &text[..text.floor_char_boundary(MAX_CORRELATION_ID_BYTES)]);
         }
-        flags
+        let Some(text) = &self.client_operation else { return [0, flags] };
+        append_text(to, &text[..text.floor_char_boundary(MAX_CLIENT_OPERATION_BYTES)]);
+        [CLIENT_OPERATION, flags]
     }
 
-    /// Reads the optional fields that `flags` marks as present.
-    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<Self> {
+    /// Reads the optional fields that the flags mark as present.
+    pub(super) fn read([more_flags, flags]: [u8; 2], rest: &mut &[u8]) -> Option<Self> {
         let source = match flags & (IPV4 | IPV6) {
             0 => None,
             IPV4 => Some(IpAddr::from(take::<4>(rest)?)),
@@ -100,6 +111,9 @@ impl OptionalAuditFields {
         if flags & CORRELATION_ID != 0 {
             details.correlation_id = Some(read_text(rest)?.into());
         }
+        if more_flags & CLIENT_OPERATION != 0 {
+            details.client_operation = Some(read_text(rest)?.to_owned().into());
+        }
         Some(details)
     }
 
@@ -110,7 +124,8 @@ impl OptionalAuditFields {
             .and_some(INSTANCE_FACT, self.instance)
             .and_some(RECIPIENT_FACT, self.recipient)
             .with_credential(self.credential.as_ref())
-            .and_some(AuditFacts::CORRELATION_ID, self.correlation_id.as_ref());
+            .and_some(AuditFacts::CORRELATION_ID, self.correlation_id.as_ref())
+            .and_some(AuditFacts::CLIENT_OPERATION, self.client_operation.as_ref());
         (!facts.0.is_empty()).then_some(facts)
     }
 
@@ -122,6 +137,7 @@ impl OptionalAuditFields {
             recipient: parsed(facts, RECIPIENT_FACT),
             credential: facts.and_then(CallerCredential::of_facts),
             correlation_id: parsed::<String>(facts, AuditFacts::CORRELATION_ID).map(Into::into),
+            client_operation: parsed::<String>(facts, AuditFacts::CLIENT_OPERATION).map(Into::into),
         };
         // Read the fields back, or text beyond the point of truncation would go unnoticed.
         let mut bytes = Vec::new();

@@ -36,7 +36,7 @@ pub struct AuditSearchQuery {
     /// Matches only records about this key.
     #[n(3)]
     pub key: Option<KeyId>,
-    /// Matches only the command or operation with this name.
+    /// Matches only the command or operation with this name, or the requests for this operation of a front end.
     #[n(4)]
     pub action: Option<String>,
     /// The approximate number of records to return. Records of the same millisecond are never split.
@@ -335,21 +335,30 @@ impl AuditSearchQuery {
 
     /// Whether a change record matches the query.
     pub fn wants_change(&self, record: &AuditRecord) -> bool {
-        self.wants(record.at_ms, record.principal, record.key, &record.action)
+        let action = self.compared_name(&record.action, client_operation(record.about.as_ref()));
+        self.wants(record.at_ms, record.principal, record.key, action)
             && self.wants_call(Some(record.request), record.about.as_ref())
     }
 
     /// Whether a use record matches the query.
     pub fn wants_use(&self, frame: &DecodedDataAuditRecord) -> bool {
         let DataPlaneRecord { at_ms, principal, key, request, ref details, .. } = frame.recorded;
-        self.wants(at_ms, principal, key, frame.action())
+        let action = self.compared_name(frame.action(), details.client_operation.as_deref());
+        self.wants(at_ms, principal, key, action)
             && self.call.as_ref().is_none_or(|it| it.wants(request, details.credential.as_ref()))
     }
 
     /// Whether a record of either kind matches the query.
     pub fn wants_record(&self, record: &AuditSearchRecord) -> bool {
-        self.wants(record.at_ms, record.principal, record.key, &record.action)
+        let action = self.compared_name(&record.action, client_operation(record.about.as_ref()));
+        self.wants(record.at_ms, record.principal, record.key, action)
             && self.wants_call(record.request, record.about.as_ref())
+    }
+
+    /// Returns the name of a record to compare with the wanted action. Only the operations of front ends have a colon.
+    fn compared_name<'a>(&self, action: &'a str, client_operation: Option<&'a str>) -> &'a str {
+        let wants_operation = self.action.as_ref().is_some_and(|it| it.contains(':'));
+        client_operation.filter(|_| wants_operation).unwrap_or(action)
     }
 
     fn wants_call(&self, request: Option<RequestId>, about: Option<&AuditFacts>) -> bool {
@@ -366,6 +375,10 @@ impl AuditSearchQuery {
                 None => ![ANCHOR, REMOVED].contains(&action) || self.anchors == Some(true),
             }
     }
+}
+
+fn client_operation(about: Option<&AuditFacts>) -> Option<&str> {
+    about?.0.get(AuditFacts::CLIENT_OPERATION).map(String::as_str)
 }
 
 /// Collects the newest audit records, up to a limit, from input in any order.

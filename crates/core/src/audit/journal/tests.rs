@@ -65,6 +65,11 @@ fn by_session(text: &str) -> DataPlaneRecord {
     record
 }
 
+fn of_front_end(mut record: DataPlaneRecord, operation: &str) -> DataPlaneRecord {
+    record.details.client_operation = Some(operation.to_owned().into());
+    record
+}
+
 /// Encodes the initial chain hash followed by the records of `uses`.
 fn chained(uses: &[DataPlaneRecord]) -> (Vec<u8>, HashChainPosition) {
     let mut position = HashChainPosition::START;
@@ -84,6 +89,7 @@ fn records_come_back_in_order() {
     });
     let uses: Vec<DataPlaneRecord> = all
         .chain([refused(), with_all_details(), from_ipv4(), by_token(), by_session("é")])
+        .chain([encrypted(), by_session("ab")].map(|it| of_front_end(it, "transit:Encrypt")))
         .collect();
     let (bytes, end) = chained(&uses);
     let mut at = 0;
@@ -125,7 +131,7 @@ fn every_changed_bit_and_every_cut_is_found() {
 fn a_long_reason_is_cut() {
     let text = "R".repeat(1_000);
     let long = DataPlaneRecord { reason: Some(text.clone().into()), ..by_session(&text) };
-    let (bytes, _) = chained(&[long]);
+    let (bytes, _) = chained(&[of_front_end(long, &text)]);
     assert_eq!(bytes.len(), LINK_BYTES + MAX_JOURNAL_FRAME_BYTES);
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
 }
@@ -192,6 +198,40 @@ fn optional_fields_are_golden() {
     let session =
         concat!("07", "02006162", "02006162", "00000000000000000000000000000066", "02006162");
     assert_eq!(rest, [&all[..72], session, &all[72..]].concat());
+    let labelled = of_front_end(from_ipv4(), "ab");
+    assert_eq!(chained(std::slice::from_ref(&labelled)).0[LINK_BYTES + 38], 0x81);
+    assert_eq!(fields(labelled), ["5e00", "11", "c000020702006162"]);
+}
+
+#[test]
+fn the_clients_operation_is_hashed_and_can_be_searched_like_the_action() {
+    let (bytes, end) = chained(&[of_front_end(encrypted(), "aws-kms:ReEncrypt")]);
+    let (chain, frame) = (search::JournalId { node: 1, worker: 1 }, read_frame(&bytes).unwrap());
+    let record =
+        search::AuditSearchRecord::of_use(chain, HashChainPosition::START.head, frame.clone());
+    assert_eq!(record.recompute_hash(), Some(end.head));
+    let about = record.about.clone().map(|about| about.and("client_operation", "aws-kms:Encrypt"));
+    let changed = search::AuditSearchRecord { about, ..record.clone() };
+    assert_ne!(changed.recompute_hash(), Some(end.head));
+    for (action, is_found) in
+        [("Encrypt", true), ("aws-kms:reencrypt", true), ("aws-kms:Encrypt", false)]
+    {
+        let query = search::AuditSearchQuery {
+            from_ms: 0,
+            before_ms: u64::MAX,
+            principal: None,
+            key: None,
+            action: Some(action.to_owned()),
+            limit: 1,
+            anchors: None,
+            call: None,
+        };
+        assert_eq!(
+            [query.wants_use(&frame), query.wants_record(&record)],
+            [is_found; 2],
+            "{action}"
+        );
+    }
 }
 
 #[test]

@@ -4,14 +4,13 @@ use super::{base64, secret_base64};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::input::missing;
 use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
-use crate::keys;
 use crate::limits::{MAX_CIPHERTEXT, MAX_PLAINTEXT};
 use crate::request::AwsRequest;
-use conclave_core::access::front_end_calls::LookupPurpose;
+use crate::{dry_run, keys, material_id};
+use conclave_core::access::front_end_calls::{AnyDataKeySize, LookupPurpose};
 use conclave_core::access::roles::Action;
 use conclave_crypto::algorithm::rsa_oaep::{OaepHash, encrypt_with_hash};
 use conclave_formats::ciphertext::Envelope;
-use conclave_formats::limits::{MAX_DATA_KEY, MIN_DATA_KEY};
 use conclave_formats::signature::Hash;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
@@ -41,12 +40,26 @@ struct Cipher {
     associated_data: Vec<u8>,
 }
 
+/// A ciphertext or a plaintext, and the key that has produced it.
+struct Output {
+    data: Vec<u8>,
+    key_id: String,
+    /// The version of a symmetric key. AWS gives only their material an ID.
+    version: Option<u32>,
+}
+
+impl Output {
+    fn material_id(&self) -> Option<String> {
+        self.version.map(|version| material_id::of(&self.key_id, version))
+    }
+}
+
 impl Cipher {
-    /// Reads the parameters with these names. Only a symmetric decryption can do without a key.
+    /// Reads the parameters with these names. Only a symmetric decryption with a ciphertext can do without a key.
     fn read(
         request: &AwsRequest,
         [key, scheme, context]: [&str; 3],
-        decrypts: bool,
+        has_ciphertext: bool,
     ) -> AwsResult<Self> {
         let input = request.input();
         let (scheme, associated_data) =
@@ -56,7 +69,7 @@ impl Cipher {
                 "{context} is not supported with an asymmetric algorithm"
             )));
         }
-        let has_key = !decrypts || scheme.oaep.is_some() || input.text(key)?.is_some();
+        let has_key = !has_ciphertext || scheme.oaep.is_some() || input.text(key)?.is_some();
         Ok(Self {
             key: if has_key { request.key(key)? } else { String::new() },
             scheme,
@@ -64,12 +77,7 @@ impl Cipher {
         })
     }
 
-    /// Returns the ciphertext and the key's ID.
-    async fn encrypt(
-        self,
-        request: &AwsRequest,
-        plaintext: Vec<u8>,
-    ) -> AwsResult<(Vec<u8>, String)> {
+    async fn encrypt(self, request: &AwsRequest, plaintext: Vec<u8>) -> AwsResult<Output> {
         if let Some((_, hash)) = self.scheme.oaep {
             return Box::pin(self.encrypt_with_public_key(
                 request,
@@ -87,7 +95,7 @@ impl Cipher {
                 ..Default::default()
             })
             .await?;
-        Ok((made.ciphertext, made.key_id))
+        Ok(Output { data: made.ciphertext, key_id: made.key_id, version: Some(made.version) })
     }
 
     async fn encrypt_with_public_key(
@@ -95,10 +103,10 @@ impl Cipher {
         request: &AwsRequest,
         hash: OaepHash,
         plaintext: Zeroizing<Vec<u8>>,
-    ) -> AwsResult<(Vec<u8>, String)> {
+    ) -> AwsResult<Output> {
         let key = request.key_for(Action::Encrypt, &self.key).await?;
         KeySpec::for_use(&key, ENCRYPT, self.scheme.name)?;
-        if key.state() == v1::KeyState::Deactivated {
+        if key.state() == v1::KeyState::Deactivated && !key.awaits_import {
             return Err(Failure::new(INVALID_STATE, "the key has expired, and only decrypts"));
         }
         let public = request
@@ -110,15 +118,11 @@ impl Cipher {
                 "the plaintext is too long for this key and algorithm; encrypt a data key instead",
             )
         };
-        Ok((encrypt_with_hash(&public.der, hash, &plaintext).ok_or_else(too_long)?, public.key_id))
+        let data = encrypt_with_hash(&public.der, hash, &plaintext).ok_or_else(too_long)?;
+        Ok(Output { data, key_id: public.key_id, version: None })
     }
 
-    /// Returns the plaintext and the key's ID.
-    async fn decrypt(
-        self,
-        request: &AwsRequest,
-        ciphertext: Vec<u8>,
-    ) -> AwsResult<(Vec<u8>, String)> {
+    async fn decrypt(self, request: &AwsRequest, ciphertext: Vec<u8>) -> AwsResult<Output> {
         let Self { key, scheme, associated_data } = self;
         if let Some((hash, _)) = scheme.oaep {
             let call = v1::DecryptAsymmetricRequest {
@@ -128,7 +132,7 @@ impl Cipher {
                 ..Default::default()
             };
             let made = Box::pin(request.call::<rpc::DecryptAsymmetric>(call)).await?;
-            return Ok((made.plaintext, made.key_id));
+            return Ok(Output { data: made.plaintext, key_id: made.key_id, version: None });
         }
         let made = request
             .call::<rpc::Decrypt>(v1::DecryptRequest {
@@ -138,46 +142,66 @@ impl Cipher {
                 ..Default::default()
             })
             .await?;
-        Ok((made.plaintext, made.key_id))
+        Ok(Output { data: made.plaintext, key_id: made.key_id, version: Some(made.version) })
+    }
+
+    /// Fails if the request names another key than the ciphertext does.
+    async fn check_key_of(&self, request: &AwsRequest, ciphertext: &[u8]) -> AwsResult<()> {
+        let envelope = Envelope::decode(ciphertext).ok().filter(|_| !self.key.is_empty());
+        let Some(named) = envelope.map(|it| it.key_id.to_string()) else { return Ok(()) };
+        let given = request.look_up_key(LookupPurpose::optional([Action::Decrypt]), &self.key);
+        match given.await?.filter(|key| key.id != named) {
+            Some(_) => Err(Failure::new(
+                "IncorrectKeyException",
+                "the ciphertext was encrypted with a different key than SourceKeyId; name that key, or omit the parameter",
+            )),
+            None => Ok(()),
+        }
     }
 }
 
 const PARAMETERS: [&str; 3] = ["KeyId", "EncryptionAlgorithm", "EncryptionContext"];
 
-/// Formats the response of `Encrypt` or `Decrypt`, in which nothing needs escaping.
-fn answer(request: &AwsRequest, field: &str, data: &str, key: &str, scheme: &str) -> String {
-    format!(
-        r#"{{"{field}":"{data}","KeyId":"{}","EncryptionAlgorithm":"{scheme}"}}"#,
-        request.key_arn(key)
-    )
+/// Returns the ciphertext, which is empty in a dry run that ignores it.
+fn ciphertext(request: &AwsRequest) -> AwsResult<Vec<u8>> {
+    match dry_run::ignores_ciphertext(request)? {
+        true => Ok(Vec::new()),
+        false => request.input().blob("CiphertextBlob", MAX_CIPHERTEXT),
+    }
 }
 
+// Nothing in the responses of `Encrypt` and `Decrypt` needs escaping, so these frequent operations format them directly.
 pub(crate) async fn encrypt(request: &AwsRequest) -> AwsResult<String> {
     let (plaintext, cipher) = (
         request.input().blob("Plaintext", MAX_PLAINTEXT)?,
         Cipher::read(request, PARAMETERS, false)?,
     );
     let scheme = cipher.scheme.name;
-    let (ciphertext, key) = cipher.encrypt(request, plaintext).await?;
-    Ok(answer(request, "CiphertextBlob", &base64(&ciphertext), &key, scheme))
+    let made = cipher.encrypt(request, plaintext).await?;
+    let (data, arn) = (base64(&made.data), request.key_arn(&made.key_id));
+    Ok(format!(r#"{{"CiphertextBlob":"{data}","KeyId":"{arn}","EncryptionAlgorithm":"{scheme}"}}"#))
 }
 
 pub(crate) async fn decrypt(request: &AwsRequest) -> AwsResult<String> {
-    let (ciphertext, cipher) = (
-        request.input().blob("CiphertextBlob", MAX_CIPHERTEXT)?,
-        Cipher::read(request, PARAMETERS, true)?,
-    );
+    let ciphertext = ciphertext(request)?;
+    let cipher = Cipher::read(request, PARAMETERS, !ciphertext.is_empty())?;
     let scheme = cipher.scheme.name;
-    let (plaintext, key) = cipher.decrypt(request, ciphertext).await?;
-    Ok(answer(request, "Plaintext", &Zeroizing::new(secret_base64(plaintext)), &key, scheme))
+    let made = cipher.decrypt(request, ciphertext).await?;
+    let material = made.material_id().map(|id| format!(r#","KeyMaterialId":"{id}""#));
+    let (data, arn) = (Zeroizing::new(secret_base64(made.data)), request.key_arn(&made.key_id));
+    Ok(format!(
+        r#"{{"Plaintext":"{}","KeyId":"{arn}","EncryptionAlgorithm":"{scheme}"{}}}"#,
+        *data,
+        material.unwrap_or_default()
+    ))
 }
 
 pub(crate) async fn re_encrypt(request: &AwsRequest) -> AwsResult {
-    let ciphertext = request.input().blob("CiphertextBlob", MAX_CIPHERTEXT)?;
+    let ciphertext = ciphertext(request)?;
     let from = Cipher::read(
         request,
         ["SourceKeyId", "SourceEncryptionAlgorithm", "SourceEncryptionContext"],
-        true,
+        !ciphertext.is_empty(),
     )?;
     let to = Cipher::read(
         request,
@@ -187,24 +211,38 @@ pub(crate) async fn re_encrypt(request: &AwsRequest) -> AwsResult {
     let schemes = (from.scheme.name, to.scheme.name);
     // Look first, so that a wrong destination does not use up an approval of the decryption.
     let (destination, rewraps) = destination(request, &from, &to, &ciphertext).await?;
-    KeySpec::for_use(&destination, ENCRYPT, to.scheme.name)?;
-    keys::check_enabled(request, &destination)?;
-    let (source, (ciphertext, key)) = if rewraps {
+    let usable = KeySpec::for_use(&destination, ENCRYPT, to.scheme.name);
+    if let Err(failure) = usable.and_then(|_| keys::check_enabled(request, &destination)) {
+        // AWS reports a wrong source before a wrong destination.
+        return from.check_key_of(request, &ciphertext).await.and(Err(failure));
+    }
+    let (source, made) = if rewraps {
         let Cipher { key, associated_data, .. } = from;
         let call = v1::RewrapRequest { key, ciphertext, associated_data, ..Default::default() };
         let made = request.call::<rpc::Rewrap>(call).await?;
-        (made.key_id.clone(), (made.ciphertext, made.key_id))
+        let output = |data, version| Output { data, key_id: made.key_id.clone(), version };
+        (
+            output(Vec::new(), Some(made.from_version)),
+            output(made.ciphertext.clone(), Some(made.version)),
+        )
     } else {
-        let (plaintext, source) = from.decrypt(request, ciphertext).await?;
-        (source, to.encrypt(request, plaintext).await?)
+        let mut source = from.decrypt(request, ciphertext).await?;
+        let made = to.encrypt(request, std::mem::take(&mut source.data)).await?;
+        (source, made)
     };
-    Ok(json!({
-        "CiphertextBlob": base64(&ciphertext),
-        "SourceKeyId": request.key_arn(&source),
-        "KeyId": request.key_arn(&key),
+    let mut answer = json!({
+        "CiphertextBlob": base64(&made.data),
+        "SourceKeyId": request.key_arn_like("SourceKeyId", &source.key_id),
+        "KeyId": request.key_arn_like("DestinationKeyId", &made.key_id),
         "SourceEncryptionAlgorithm": schemes.0,
         "DestinationEncryptionAlgorithm": schemes.1,
-    }))
+    });
+    for (name, output) in [("SourceKeyMaterialId", source), ("DestinationKeyMaterialId", made)] {
+        if let Some(id) = output.material_id() {
+            answer[name] = id.into();
+        }
+    }
+    Ok(answer)
 }
 
 /// Returns the destination key of `ReEncrypt`, and whether to rewrap instead of decrypting and encrypting.
@@ -224,7 +262,12 @@ async fn destination(
         if let found @ Some(_) = look_up(both.with_associated_data(&to.associated_data)).await? {
             return Ok((request.existing(found)?, false));
         }
-        let source = Envelope::decode(ciphertext).ok().map(|it| it.key_id.to_string());
+        let source = if ciphertext.is_empty() {
+            let rewrap = LookupPurpose::optional([Action::Rewrap]);
+            request.look_up_key(rewrap, &from.key).await?.map(|it| it.id)
+        } else {
+            Envelope::decode(ciphertext).ok().map(|it| it.key_id.to_string())
+        };
         let found = look_up(LookupPurpose::optional([Action::Rewrap])).await?;
         if let found @ Some(_) = found.filter(|key| Some(&key.id) == source.as_ref()) {
             return Ok((request.existing(found)?, true));
@@ -243,19 +286,14 @@ pub(crate) async fn data_key(request: &AwsRequest, with_plaintext: bool) -> AwsR
         .xor(input.choice("KeySpec", &[("AES_256", 32), ("AES_128", 16)])?);
     let bytes = bytes
         .ok_or_else(|| Failure::invalid("Please specify either number of bytes or key spec."))?;
-    let (plaintext, ciphertext, key) = if (MIN_DATA_KEY..=MAX_DATA_KEY).contains(&(bytes as usize))
-    {
-        let call = v1::GenerateDataKeyRequest { key, bytes, associated_data, ..Default::default() };
-        let made = request.call::<rpc::GenerateDataKey>(call).await?;
-        (Zeroizing::new(made.plaintext), made.wrapped, made.key_id)
-    } else {
-        let plaintext =
-            Zeroizing::new(request.call::<rpc::Random>(v1::RandomRequest { bytes }).await?.bytes);
-        let cipher = Cipher { key, scheme: SCHEMES[0].1, associated_data };
-        let (ciphertext, key) = cipher.encrypt(request, plaintext.to_vec()).await?;
-        (plaintext, ciphertext, key)
-    };
-    let mut answer = json!({"CiphertextBlob": base64(&ciphertext), "KeyId": request.key_arn(&key)});
+    let call = v1::GenerateDataKeyRequest { key, bytes, associated_data, ..Default::default() };
+    let made = request.attaching(AnyDataKeySize).call::<rpc::GenerateDataKey>(call).await?;
+    let (plaintext, ciphertext, key) = (Zeroizing::new(made.plaintext), made.wrapped, made.key_id);
+    let mut answer = json!({
+        "CiphertextBlob": base64(&ciphertext),
+        "KeyId": request.key_arn(&key),
+        "KeyMaterialId": material_id::of(&key, made.version),
+    });
     if with_plaintext {
         answer["Plaintext"] = base64(&plaintext).into();
     }

@@ -41,11 +41,7 @@ pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
     };
     let (status, was_change) = (refused.status, visit.is_change());
     if let Some(reason) = reason_of_status(status) {
-        if visit.attempt.needs_lookup() {
-            // The attempt learns the outcome.
-            let _ = visit.caller.caller().await;
-        }
-        visit.attempt.record_refusal(reason);
+        visit.caller.record_refusal(reason).await;
     }
     visit.refuse(refused);
     // If a form submission is rejected, show the form's page again with the error.
@@ -73,7 +69,7 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
     }
     if visit.is_change() {
         let form = (&path[..], visit.form("do"));
-        visit.attempt.set_name(Form::audit_name_at(form));
+        visit.caller.set_operation(Form::at(form));
         return submit(form, visit).await;
     }
     match &path[..] {
@@ -97,7 +93,7 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
 
 conclave_front::routes! {
     /// The forms that need a session, apart from those for keys. Each has a path, and may have a value of the field `do`.
-    pub enum Form;
+    pub enum Form in "console:";
     async fn submit(form: (&[&str], &str), visit: &ConsoleRequest) -> PageResult {
         SignOut as SignOut: (["sign-out"], _) => sign_in::sign_out(visit).await,
         Approve as Approve: (["approvals", id], "approve") => approvals::decide(visit, id).await,

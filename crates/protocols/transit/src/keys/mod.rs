@@ -1,5 +1,6 @@
 //! The endpoints that create, configure, list and delete keys.
 
+mod byok;
 mod describe;
 mod transfer;
 mod unmount;
@@ -8,16 +9,19 @@ pub(crate) use unmount::unmount;
 
 use crate::mounts;
 use crate::params::Params;
-use crate::portable::{self, PortableKey, alias_of, name_of};
+use crate::portable::{self, PortableKey, Remark, alias_of, name_of};
 use crate::request::Verb::{Delete, List, Read, Write};
 use crate::request::{Client, TransitRequest, Verb};
 use crate::response::{Failure, Reply, TransitResult};
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
+use conclave_core::feature_levels;
+use conclave_core::keys::transit::HMAC_KEY_BYTES;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// What can follow a key's name in a path.
 pub(crate) const ACTIONS: [&str; 7] =
@@ -37,7 +41,7 @@ pub(crate) fn bad_name(problem: String) -> Failure {
 
 conclave_front::routes! {
     /// The operations that manage the keys of a mount.
-    pub enum KeyOperation;
+    pub enum KeyOperation in "transit:keys/";
     async fn dispatch(route: (Verb, &[&str]), request: &TransitRequest, now_ms: u64) -> TransitResult {
         List as ListKeys: (List, ["keys"]) => list(request).await,
         Read as GetKey: (Read, ["keys", name]) => NamedKey::new(request, name)?.read().await,
@@ -53,8 +57,9 @@ conclave_front::routes! {
         WrappingKey as GetImportParams: (Read, ["wrapping_key"]) => transfer::wrapping_key(request, now_ms).await,
         ExportPublicKey as GetPublicKey: (Read, ["export", part @ "public-key", name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export(part, version.first().copied()).await,
         Export as ExportKey: (Read, ["export", part, name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export(part, version.first().copied()).await,
-        Backup as ExportKey: (Read, ["backup", name]) => NamedKey::new(request, name)?.backup().await,
-        Restore as ImportKey: (Write, ["restore", name @ ..]) if name.len() < 2 => transfer::restore(request, name.first().copied()).await,
+        ExportWrapped as ExportKey: (Read, ["byok-export", destination, name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export_wrapped(destination, version.first().copied()).await,
+        Backup as ExportKey: (Read, ["backup", name]) => NamedKey::new(request, name)?.backup(now_ms).await,
+        Restore as ImportKey: (Write, ["restore", name @ ..]) if name.len() < 2 => transfer::restore(request, name.first().copied(), now_ms).await,
     } else {
         (_, ["keys" | "wrapping_key" | "restore"] | ["keys" | "backup", _]) => {
             Err(Failure::unsupported_operation())
@@ -80,6 +85,16 @@ pub(crate) async fn serve(request: &TransitRequest, path: &[&str], now_ms: u64) 
 /// Whether the key was created through transit. Only such keys are replaced by a restore, or deleted with their mount.
 fn is_transit_key(key: &v1::Key) -> bool {
     key.transit.is_some_and(|it| it.features.is_some())
+}
+
+/// Refuses a rotation period that Vault refuses too. The cluster checks the narrower range of other keys and earlier releases.
+fn check_period(seconds: u64) -> TransitResult<()> {
+    match seconds == portable::supported_period_s(seconds, feature_levels::SUPPORTED) {
+        true => Ok(()),
+        false => Err(Failure::bad(
+            "auto_rotate_period: must be 0 to turn rotation off, or from 1 hour to 292 years",
+        )),
+    }
 }
 
 /// Visits the keys of the mount that are not deleted.
@@ -139,9 +154,12 @@ pub(crate) async fn key_for_first_use(
 ) -> TransitResult<PortableKey> {
     let mount = mounts::require(request).await?;
     let Some(item) = upsert.filter(|_| mount.upserts()) else {
-        return Err(mount.no_key(Failure::bad(format!(
-            "encryption key not found: no key is named {name}, or you have no role on it"
-        ))));
+        return Err(mount.no_key(
+            Failure::bad(format!(
+                "encryption key not found: no key is named {name}, or you have no role on it"
+            ))
+            .because(Reason::NotFound),
+        ));
     };
     let named = NamedKey::new(request, name)?;
     let mut key = named.settings(
@@ -204,29 +222,38 @@ impl<'a> NamedKey<'a> {
     /// Returns a key of this type with the default settings.
     fn settings(&self, kind: &str, derived: bool) -> TransitResult<PortableKey> {
         let params = self.request.params();
-        let kind = match kind {
-            "" => "aes256-gcm96".to_owned(),
-            "ml-dsa" => format!("mldsa-{}", params.text("parameter_set")?),
-            kind => kind.to_owned(),
+        let parameter_set = (kind == "ml-dsa").then(|| params.text("parameter_set")).transpose()?;
+        let own_kind = match &parameter_set {
+            Some(set) => format!("mldsa-{set}"),
+            None if kind.is_empty() => "aes256-gcm96".to_owned(),
+            None => kind.to_owned(),
         };
         let key_size = params.number("key_size")?.unwrap_or_default();
-        Ok(PortableKey {
+        let mut key = PortableKey {
             name: self.name.to_owned(),
-            algorithm: portable::algorithm_of(&kind, key_size).map_err(Failure::bad)?,
+            algorithm: portable::algorithm_of(&own_kind, key_size).map_err(Failure::bad)?,
             features: v1::TransitFeatures { derived, key_size, ..Default::default() },
             config: v1::TransitChange::default(),
             is_imported: false,
             rotate_every_s: 0,
-        })
+            annotations: BTreeMap::new(),
+        };
+        if let Some(set) = parameter_set {
+            Remark::Type.set(&mut key, kind);
+            Remark::ParameterSet.set(&mut key, set);
+        }
+        Ok(key)
     }
 
     /// Returns the key that the parameters of `keys/NAME` or `keys/NAME/import` describe.
     fn requested(&self) -> TransitResult<PortableKey> {
         let params = self.request.params();
         let mut key = self.settings(&params.text("type")?, params.flag("derived")?)?;
-        // Vault accepts the flag for a derived signing key, where it has no effect.
-        key.features.convergent = params.flag("convergent_encryption")?
-            && !(key.algorithm == Algorithm::Ed25519 && key.features.derived);
+        key.features.convergent = params.flag("convergent_encryption")?;
+        if key.features.convergent && key.features.derived && key.algorithm == Algorithm::Ed25519 {
+            key.features.convergent = false;
+            Remark::ConvergentEncryption.set(&mut key, true);
+        }
         key.config.exportable = params.flag("exportable")?;
         key.config.allow_plaintext_backup = params.flag("allow_plaintext_backup")?;
         key.rotate_every_s = params.seconds("auto_rotate_period")?.unwrap_or_default();
@@ -235,12 +262,12 @@ impl<'a> NamedKey<'a> {
 
     async fn create(&self) -> TransitResult {
         let key = self.requested()?;
-        let size =
-            if key.algorithm.spec().kind == KeyKind::Mac { key.algorithm.key_len() } else { 0 };
-        if key.features.key_size as usize != size {
-            return Err(Failure::bad(
-                "key_size: must be 32, 48 or 64 for an hmac key, and absent for other types",
-            ));
+        let sizes = if key.algorithm.spec().kind == KeyKind::Mac { HMAC_KEY_BYTES } else { 0..=0 };
+        if !sizes.contains(&key.features.key_size) {
+            let (min, max) = HMAC_KEY_BYTES.into_inner();
+            return Err(Failure::bad(format!(
+                "key_size: must be {min} to {max} for an hmac key, and absent for other types"
+            )));
         }
         mounts::require(self.request).await?;
         match self.create_unless_present(self.request, &key).await? {
@@ -260,6 +287,7 @@ impl<'a> NamedKey<'a> {
         if let Some(present) = self.find_for(Action::GetKey).await? {
             return Ok(Some(present));
         }
+        check_period(key.rotate_every_s)?;
         let name = self.name;
         match creator.change::<rpc::CreateKey>(key.create_request(self.alias.clone())).await {
             Err(failure) if failure.reason == Some(Reason::AlreadyExists) => match self.get().await
@@ -304,10 +332,16 @@ impl<'a> NamedKey<'a> {
             min_decryption_version: params.number("min_decryption_version")?,
         };
         let key = self.get_for(Action::SetKeyPolicy).await?;
-        // Setting the period again restarts it, and tools repeat their configuration. Only a stopped schedule needs that.
-        let is_present =
-            |every_s: u64| key.rotation.map_or(every_s == 0, |it| it.on && it.every_s == every_s);
-        let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| !is_present(*it));
+        // Setting the period again restarts it, and tools repeat their configuration. Only a stopped schedule with room for
+        // a version needs that.
+        let is_present = |every_s: u64| match key.rotation {
+            Some(it) => it.every_s == every_s && (it.on || describe::is_full(&key)),
+            None => every_s == 0,
+        };
+        let turns_off = params.get("auto_rotate_period").is_some_and(|it| it == "");
+        let period_s = params.seconds("auto_rotate_period")?.or(turns_off.then_some(0));
+        let rotate_every_s = period_s.filter(|it| !is_present(*it));
+        rotate_every_s.map(check_period).transpose()?;
         let change = v1::SetKeyPolicyRequest {
             key: key.id,
             transit: Some(transit),

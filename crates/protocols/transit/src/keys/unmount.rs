@@ -4,7 +4,7 @@
 //! fail. The earlier ones are then undone.
 
 use super::{for_each, is_transit_key, request_deletion};
-use crate::mounts::{self, UNMOUNTED};
+use crate::mounts::{self, DEFAULT_INSTANCE, hide};
 use crate::request::{Client, TransitRequest};
 use crate::response::{Failure, Reply, TransitResult};
 use conclave_formats::Reason;
@@ -27,20 +27,18 @@ pub(crate) async fn unmount(request: &mut TransitRequest, mount: &[&str]) -> Tra
     let request = &*request;
     let Some(instance) = mounts::find_whole(request).await? else {
         // Vault reports success, but the mount may be another tenant's.
-        request.attempt.record_refusal(Reason::NotFound);
+        request.record_refusal(Reason::NotFound).await;
         return Ok(Reply::Empty);
     };
-    // Several paths lead to one instance, and a typing mistake must not delete the keys of another mount.
-    let path = mounts::path_of(&instance);
-    if path != request.mount_path(mount) {
-        return Err(Failure::bad(format!(
-            "the instance {} is mounted at {path}/; unmount that path",
-            instance.name
-        )));
-    }
+    mounts::check_exact_path(&instance, &request.mount_path(mount))?;
+    // Such an instance stays, and only its mount disappears.
+    let stays = match instance.name == DEFAULT_INSTANCE {
+        true => Reason::InvalidArgument,
+        false => Reason::NotEmpty,
+    };
     let deletion = v1::InstanceRequest { instance: request.instance.clone(), ..Default::default() };
     let trial = request.dry_run().change::<rpc::DeleteInstance>(deletion.clone()).await;
-    if !trial.is_err_and(|failure| failure.reason == Some(Reason::NotEmpty)) {
+    if !trial.is_err_and(|failure| failure.reason == Some(stays)) {
         return request.change::<rpc::DeleteInstance>(deletion).await.map(|_| Reply::Empty);
     }
     let keys = live_keys(request, &instance).await?;
@@ -67,22 +65,29 @@ async fn live_keys(
     request: &TransitRequest,
     instance: &v1::Instance,
 ) -> TransitResult<Vec<MountedKey>> {
-    let (mut keys, mut foreign) = (Vec::new(), None);
+    let (mut keys, mut others) = (Vec::new(), Vec::new());
     for_each(request, &mut |key| {
         if !is_transit_key(&key) {
-            foreign = Some(key.id.clone());
+            return others.push(key.id);
         }
         let has_grace = key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0);
         keys.push(MountedKey { state: key.state(), has_grace, id: key.id, aliases: key.aliases });
     })
     .await?;
-    if let Some(id) = foreign {
-        return Err(Failure::bad(format!("key {id} is no transit key; delete it first")));
+    // Enabling `transit` succeeds although it is in use, so the client that unmounts it may not know all of its keys.
+    let obstacle = match instance.name == DEFAULT_INSTANCE {
+        true => keys.first().map(|key| format!("transit/ still has the key {}", key.id)),
+        false => others.first().map(|id| format!("key {id} is no transit key")),
+    };
+    if let Some(obstacle) = obstacle {
+        return Err(Failure::bad(format!("{obstacle}; delete it first")));
     }
     let is_live = |it: &&v1::StateCount| {
         !matches!(it.state(), KeyState::PendingDeletion | KeyState::Destroyed)
     };
-    if (keys.len() as u64) < instance.counts.iter().filter(is_live).map(|it| it.keys).sum() {
+    if ((keys.len() + others.len()) as u64)
+        < instance.counts.iter().filter(is_live).map(|it| it.keys).sum()
+    {
         return Err(Failure::denied(
             "the mount has keys that you cannot see; unmounting requires the Manager role in its instance",
         ));
@@ -100,10 +105,6 @@ async fn delete(client: &Client, key: &MountedKey) -> TransitResult<()> {
         }
         _ => Failure { message: format!("key {}: {}", key.id, failure.message), ..failure },
     })
-}
-
-async fn hide(client: &Client, instance: &str) -> TransitResult<()> {
-    mounts::annotate(client, instance, &[(UNMOUNTED, "true")]).await
 }
 
 fn explain_hiding(failure: Failure) -> Failure {

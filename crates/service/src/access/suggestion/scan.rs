@@ -231,7 +231,7 @@ fn read_uses(state: &State<'_>, evidence: &mut Evidence, key: &KeyRecord) -> boo
         for used in record.uses.iter().filter(|it| it.principal == counted_as) {
             evidence.doubts.has_shared_counts |= !has_own;
             actions.extend(used.operation.key_use().map(|spec| spec.action));
-            // Front ends encrypt with an RSA key by fetching its public key, under the action `Encrypt`.
+            // Earlier releases counted a front end's encryption with an RSA key as `GetPublicKey`.
             if used.operation == Operation::GetPublicKey && is_for_decryption {
                 actions.insert(Action::Encrypt);
             }

@@ -7,13 +7,15 @@ use crate::tidy::sources::production_lines;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("core", &["formats"]),
     ("crypto", &["core", "formats"]),
+    ("key-file", &["crypto", "formats"]),
     ("storage", &["core", "formats"]),
     ("raft", &["core", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
     // The test fixture of api sends requests through front.
-    ("api", &["core", "crypto", "formats", "front", "proto", "service"]),
-    // A front end sees only the public API, so it cannot permit more than the API does.
-    ("front", &["formats", "proto"]),
+    ("api", &["core", "crypto", "formats", "front", "key-file", "proto", "service"]),
+    // A front end sees only the public API, so it cannot permit more than the API does. From core it takes the
+    // values that in-process calls carry.
+    ("front", &["core", "formats", "proto"]),
     // From core they take the clock, entropy, presets and roles.
     ("key-protect", &["core", "formats", "front", "proto"]),
     // From crypto they take hashes and key encodings; they hold no key of the cluster.
@@ -26,7 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("protogen", &["formats"]),
     ("bench", &["client", "formats", "git-commit", "proto", "version"]),
     // Signed approvals are verified without a cluster.
-    ("cli", &["bench", "client", "proto", "formats", "core", "version"]),
+    ("cli", &["bench", "client", "proto", "formats", "key-file", "core", "version"]),
     ("config", &["formats", "storage", "service"]),
     (
         "node",
@@ -41,6 +43,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "api",
             "console",
             "front",
+            "key-file",
             "key-protect",
             "aws-kms",
             "transit",
@@ -93,6 +96,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "crypto",
             "formats",
             "front",
+            "key-file",
             "key-protect",
             "kms-plugin",
             "raft",
@@ -107,14 +111,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Third-party crates, each with the only workspace crates that may depend on it.
-const CONFINED_DEPENDENCIES: [(&str, &[&str]); 9] = [
+const CONFINED_DEPENDENCIES: [(&str, &[&str]); 11] = [
     // Replacing the consensus library would affect one crate.
     ("openraft", &["raft"]),
     // Only storage makes bytes durable.
     ("redb", &["storage", "testkit"]),
-    // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates.
-    ("aws-lc-rs", &["core", "crypto", "client", "cli", "bench", "fuzz"]),
+    // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates,
+    // and decrypt key files.
+    ("aws-lc-rs", &["core", "crypto", "client", "cli", "key-file", "bench", "fuzz"]),
     ("aes-siv", &["crypto"]),
+    ("sha3", &["crypto"]),
+    ("hmac", &["crypto"]),
     // Only crypto handles shares.
     ("sharks", &["crypto"]),
     ("age", &["crypto"]),

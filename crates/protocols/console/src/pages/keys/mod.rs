@@ -34,13 +34,13 @@ pub(super) async fn show(visit: &ConsoleRequest, path: &[&str]) -> PageResult {
 
 pub(super) async fn submit(visit: &ConsoleRequest, path: &[&str]) -> PageResult {
     let form = (path, visit.form(if path.last() == Some(&"edit") { "do" } else { "action" }));
-    visit.attempt.set_name(KeyForm::audit_name_at(form));
+    visit.caller.set_operation(KeyForm::at(form));
     dispatch(form, visit).await
 }
 
 conclave_front::routes! {
     /// The forms for keys. Each has a path, and may have a value of the field that names the pressed button.
-    pub enum KeyForm;
+    pub enum KeyForm in "console:keys/";
     async fn dispatch(form: (&[&str], &str), visit: &ConsoleRequest) -> PageResult {
         Create as CreateKey: (["new"], _) => create::create(visit).await,
         Verify as Verify: ([key, "sign"], "verify") => signatures::show(visit, key).await,

@@ -5,11 +5,13 @@
 //! and with a condition on the encryption context. The full run binds each of these both on the instance and on the key; the
 //! default run chooses one of the two.
 
+mod aws_dry_runs;
 mod aws_kms;
 mod conditions;
 mod key_protect;
 mod keys;
 mod native;
+mod one_request;
 mod protocol;
 mod row;
 mod transit;

@@ -52,6 +52,9 @@ impl Protocol {
                 let head = head.uri(path_of(&rpc(line))).header("content-type", "application/json");
                 node.send(&caller, head, body).await
             }
+            Self::Transit if path.starts_with('/') => {
+                node.send(&caller, head.uri(path), body).await
+            }
             Self::Transit => {
                 node.send(&caller, head.uri(format!("/v1/transit/{path}")), body).await
             }

@@ -87,7 +87,10 @@ pub struct World {
 
 impl World {
     pub async fn new(protocol: Protocol) -> World {
-        let node = Node::with_shares().await.0;
+        World::on(Node::with_shares().await.0, protocol).await
+    }
+
+    pub async fn on(node: Node, protocol: Protocol) -> World {
         let wrapping_key = import_params(&node).await;
         let secret = node.admin.colleague("colleague", "Manager").await.secret().to_owned();
         node.admin.bind("KeyPurge", "colleague").await.unwrap();

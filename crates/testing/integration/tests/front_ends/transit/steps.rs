@@ -20,7 +20,7 @@ async fn shop(api: &Api) -> (TestCaller, TestCaller) {
     (api.0.admin.in_instance("shop"), mary)
 }
 
-async fn guard(who: &TestCaller, scope: &str, action: &str) {
+pub(super) async fn guard(who: &TestCaller, scope: &str, action: &str) {
     let policy = v1::SetApprovalPolicyRequest {
         scope: scope.into(),
         actions: vec![action.into()],
@@ -129,14 +129,13 @@ async fn an_unmount_names_the_keys_that_it_cannot_bring_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_has_begun_waits_for_the_rate_limit() {
+async fn a_request_of_many_steps_needs_one_call_of_the_quota() {
     let api = Api::new().await;
     let (admin, _) = shop(&api).await;
     limit_rate(&api, "shop", 2).await;
-    let encrypt = api.send("PUT shop/encrypt/four", json!({"plaintext": HELLO}));
-    api.0.with_running_clock(encrypt).await.is(200);
-    limit_rate(&api, "shop", 4).await;
-    api.0.with_running_clock(api.send(UNMOUNT, Value::Null)).await.is(204);
+    api.send("PUT shop/encrypt/four", json!({"plaintext": HELLO})).await.is(200);
+    api.send(UNMOUNT, Value::Null).await.is(204);
+    api.send(UNMOUNT, Value::Null).await.is(429);
     limit_rate(&api, "shop", 0).await;
     assert_eq!(keys(&admin).await, vec![(String::new(), KeyState::PendingDeletion); 4]);
 }
