@@ -37,14 +37,33 @@ pub fn check_all(requests: &[RecordedRequest], fixture: &UnpackedFixture) -> Res
             found.push(format!("the status was {} and is {status}: {body}", request.status));
         } else if !request.json.is_null() {
             let json = serde_json::from_str(&body).unwrap_or(Value::String(body));
-            compare("", &request.json, &json, &mut found);
+            compare("", &request.corrected(), &json, &mut found);
         }
         failures.extend(found.iter().map(|it| format!("{}: {it}", request.route)));
     }
     ensure(failures.is_empty(), || failures.join("\n"))
 }
 
+/// Empties the description of each mount in a list, which is repeated under `data`.
+fn clear_descriptions(mounts: &mut Value) {
+    for (path, mount) in mounts.as_object_mut().into_iter().flatten() {
+        match path.as_str() {
+            "data" => clear_descriptions(mount),
+            _ => mount["description"] = "".into(),
+        }
+    }
+}
+
 impl RecordedRequest {
+    /// Returns the expected body. Release d65ea7e5 wrongly reported a description for mounts that were given none.
+    fn corrected(&self) -> Value {
+        let mut json = self.json.clone();
+        if self.route == "GET /v1/sys/mounts" {
+            clear_descriptions(&mut json);
+        }
+        json
+    }
+
     fn send(&self, fixture: &UnpackedFixture) -> Result<(u16, String)> {
         let body = self.body.as_ref().map(Value::to_string).unwrap_or_default().into_bytes();
         let signature = self.access_key.clone().map(|(access_key_id, secret)| {

@@ -98,7 +98,7 @@ pub(super) fn parse(
         is_digest,
         hash,
         padding,
-        max_salt: false,
+        ..SignatureRequest::default()
     })
 }
 

@@ -78,6 +78,8 @@ impl InstancesService {
         let policy = parse_deletion_policy::policy_change(request.policy.as_ref())?;
         let rules = request.rules.as_ref().map(rules::parse).transpose()?;
         let extras = request.extras.clone().map(parse_options::extras).transpose()?;
+        let name = Some(request.name.as_str()).filter(|it| !it.is_empty());
+        let name = name.map(selector::group_name).transpose()?;
         let (action, on) = (Action::SetInstancePolicy, AccessTarget::Instance(&selector));
         let done = self
             .mutations
@@ -88,6 +90,7 @@ impl InstancesService {
                     policy: policy.clone(),
                     rules: rules.clone(),
                     extras: extras.clone(),
+                    name: name.clone(),
                 }))
             })
             .await?;

@@ -19,8 +19,9 @@ impl KeyAdmission {
 
 impl InstanceRules {
     /// Applies this change to `present`.
-    pub(crate) fn of(&self, present: Option<Self>) -> Result<Self, Refusal> {
-        self.rotate_every_ms.filter(|ms| *ms > 0).map(rotation::check_period).transpose()?;
+    pub(crate) fn of(&self, present: Option<Self>, level: u32) -> Result<Self, Refusal> {
+        let period_ms = self.rotate_every_ms.filter(|ms| *ms > 0);
+        period_ms.map(|ms| rotation::check_period(ms, level)).transpose()?;
         LimitKind::Networks
             .check(self.networks.as_ref().map_or(0, Vec::len), limits::NETWORKS_PER_INSTANCE)?;
         let present = present.unwrap_or_default();

@@ -3,7 +3,20 @@
 use super::model::KeyRecord;
 use super::operation::Operation;
 use crate::machine::outcome::{Refusal, TransitProblem};
+use crate::{feature_levels, limits};
 use minicbor::{Decode, Encode};
+use std::ops::RangeInclusive;
+
+/// The lengths that the generated versions of an HMAC key can have, in bytes, as in Vault.
+pub const HMAC_KEY_BYTES: RangeInclusive<u32> = 32..=512;
+
+/// Returns the rotation periods that a transit key can have at a feature level.
+pub fn rotation_periods_ms(level: u32) -> RangeInclusive<u64> {
+    match level >= feature_levels::TRANSIT_ROTATION {
+        true => limits::TRANSIT_ROTATION_MS,
+        false => limits::ROTATION_MS,
+    }
+}
 
 /// A key's transit settings. A minimum version of 0 means that there is none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -32,6 +45,9 @@ pub struct TransitSettings {
     /// When a pending trim was requested that has no date of its own; see [`KeyRecord::pending_trims`].
     #[n(7)]
     pub trimmed_at_ms: Option<u64>,
+    /// Set once the cluster has generated a version of an imported key.
+    #[n(8)]
+    pub has_generated_version: Option<bool>,
 }
 
 /// The permanent properties of a transit key.

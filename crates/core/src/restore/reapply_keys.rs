@@ -133,7 +133,7 @@ fn state(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&KeyLedgerFa
 }
 
 fn policies(
-    step: &ApplyContext,
+    step: &mut ApplyContext,
     merge: &mut RestoreContext,
     key: &mut KeyRecord,
     later: &KeyLedgerFact,
@@ -149,7 +149,10 @@ fn policies(
             merge.count(ReappliedChange::KeyPolicies);
         }
     }
-    if let Some(every_ms) = later.rotate_every_ms.and_then(|ms| rotation::check_period(ms).ok())
+    // Every release can run any stored period, so the level of the backup does not matter.
+    let is_transit_key = key.transit().features.is_some();
+    let checked = |ms| rotation::check_key_period(ms, is_transit_key, feature_levels::SUPPORTED);
+    if let Some(every_ms) = later.rotate_every_ms.and_then(|ms| checked(ms).ok())
         && key.rotation.is_none_or(|rotation| every_ms < rotation.every_ms)
     {
         key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
@@ -161,7 +164,7 @@ fn policies(
 
 /// Reapplies a changed expiry, also a later one: at the old date, the key would otherwise expire permanently.
 fn expiry(
-    step: &ApplyContext,
+    step: &mut ApplyContext,
     merge: &mut RestoreContext,
     key: &mut KeyRecord,
     later: &KeyLedgerFact,
@@ -174,6 +177,12 @@ fn expiry(
         key.restorable_until_ms(step.now_ms).min(key.expires_at_ms.unwrap_or(u64::MAX));
     let end_ms = Some(end_ms.max(earliest_ms)).filter(|end_ms| *end_ms < u64::MAX);
     merge.set(ReappliedChange::KeyPolicies, &mut key.expires_at_ms, end_ms);
+    let is_possible = end_ms.is_some() && key.origin().imported;
+    let of_material = later.material_expires.filter(|_| is_possible);
+    if of_material.is_some() {
+        raise_level(step, feature_levels::MATERIAL_EXPIRY);
+    }
+    merge.set(ReappliedChange::KeyPolicies, &mut key.material_expires, of_material);
 }
 
 /// Reapplies the minimum versions, and forbids deletion through transit if it was forbidden later. Format 2 does not

@@ -56,10 +56,15 @@ impl StateMut<'_> {
         self.put(Table::InstanceNames, instance.name.as_bytes(), &instance.id);
     }
 
+    /// Frees the name that an instance had.
+    pub(crate) fn delete_instance_name(&mut self, name: &str) {
+        self.0.delete(Table::InstanceNames, name.as_bytes());
+    }
+
     /// Removes an instance with its name and counts.
     pub fn delete_instance(&mut self, instance: &InstanceRecord) {
         self.0.delete(Table::Instances, instance.id.bytes());
-        self.0.delete(Table::InstanceNames, instance.name.as_bytes());
+        self.delete_instance_name(&instance.name);
         self.0.delete(Table::InstanceCounts, instance.id.bytes());
     }
 

@@ -20,7 +20,20 @@ pub enum OaepHash {
 }
 
 impl OaepHash {
-    fn scheme(self) -> &'static rsa::OaepAlgorithm {
+    /// The hash that applies unless a client names another.
+    pub const DEFAULT: Self = Self::Sha2(Hash::Sha256);
+
+    /// Returns the hash with a name such as `sha384`, where the empty name stands for the default.
+    pub fn named(name: &str) -> Option<Self> {
+        match name {
+            "" => Some(Self::DEFAULT),
+            "sha1" => Some(Self::Sha1),
+            _ => name.parse().ok().map(Self::Sha2),
+        }
+    }
+
+    /// Returns the padding with this hash.
+    pub fn scheme(self) -> &'static rsa::OaepAlgorithm {
         match self {
             Self::Sha1 => &rsa::OAEP_SHA1_MGF1SHA1,
             Self::Sha2(Hash::Sha384) => &rsa::OAEP_SHA384_MGF1SHA384,

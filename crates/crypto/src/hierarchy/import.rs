@@ -5,9 +5,7 @@ use aws_lc_rs::aead::{AES_128_GCM, AES_192_GCM, AES_256_GCM, Aad, LessSafeKey, N
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::error::Unspecified;
 use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded};
-use aws_lc_rs::rsa::{
-    KeySize, OAEP_SHA256_MGF1SHA256, OaepPrivateDecryptingKey, PrivateDecryptingKey,
-};
+use aws_lc_rs::rsa::{KeySize, OaepAlgorithm, OaepPrivateDecryptingKey, PrivateDecryptingKey};
 use conclave_core::keys::wrapped_import::ImportFingerprint;
 use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
 use conclave_formats::wiping_stack;
@@ -28,9 +26,9 @@ const KWP_OVERHEAD: usize = 15;
 /// The scheme with which a client wraps material for import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImportWrapScheme {
-    /// RSA-OAEP with SHA-256.
+    /// RSA-OAEP.
     RsaOaep,
-    /// An AES-256 key encrypted with RSA-OAEP and SHA-256, followed by the material wrapped under it (RFC 5649).
+    /// An AES-256 key encrypted with RSA-OAEP, followed by the material wrapped under it (RFC 5649).
     AesKwp,
 }
 
@@ -89,22 +87,23 @@ impl ImportUnwrapper {
         OaepPrivateDecryptingKey::new(key).map(Self).map_err(|_| WrapError::NotAuthentic)
     }
 
-    /// Unwraps key material that a client wrapped with `scheme`.
+    /// Unwraps key material that a client wrapped with `scheme`, and with `hash` for RSA-OAEP.
     pub fn unwrap(
         &self,
         scheme: ImportWrapScheme,
+        hash: &'static OaepAlgorithm,
         wrapped: &[u8],
     ) -> Result<UnwrappedFile, ImportUnwrapError> {
         wiping_stack(|| match scheme {
             ImportWrapScheme::RsaOaep => {
-                Ok(UnwrappedFile { material: self.decrypt(wrapped)?, temporary_key: None })
+                Ok(UnwrappedFile { material: self.decrypt(hash, wrapped)?, temporary_key: None })
             }
             ImportWrapScheme::AesKwp => {
                 let (key, rest) = wrapped.split_at_checked(RSA_BYTES).ok_or(ImportUnwrapError)?;
                 if rest.len() > MAX_SECRET + KWP_OVERHEAD {
                     return Err(ImportUnwrapError);
                 }
-                let key = self.decrypt(key)?;
+                let key = self.decrypt(hash, key)?;
                 let kek = AesKek::new(&AES_256, key.expose()).map_err(|_| ImportUnwrapError)?;
                 let mut opened = SecretBytes::zeroed(rest.len());
                 let opened = kek.unwrap_with_padding(rest, opened.expose_mut());
@@ -114,9 +113,13 @@ impl ImportUnwrapper {
         })
     }
 
-    fn decrypt(&self, wrapped: &[u8]) -> Result<SecretBytes, ImportUnwrapError> {
+    fn decrypt(
+        &self,
+        hash: &'static OaepAlgorithm,
+        wrapped: &[u8],
+    ) -> Result<SecretBytes, ImportUnwrapError> {
         let mut opened = SecretBytes::zeroed(self.0.min_output_size());
-        let opened = self.0.decrypt(&OAEP_SHA256_MGF1SHA256, wrapped, opened.expose_mut(), None);
+        let opened = self.0.decrypt(hash, wrapped, opened.expose_mut(), None);
         opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
     }
 }
@@ -168,13 +171,15 @@ mod tests {
     use super::*;
     use crate::hierarchy::WrappingKey;
     use crate::testing::SeededEntropy;
-    use aws_lc_rs::rsa::{OaepPublicEncryptingKey, PublicEncryptingKey};
+    use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
+
+    const SHA256: &OaepAlgorithm = &OAEP_SHA256_MGF1SHA256;
 
     fn encrypt(public: &[u8], plain: &[u8]) -> Vec<u8> {
         let key = PublicEncryptingKey::from_der(public).unwrap();
         let key = OaepPublicEncryptingKey::new(key).unwrap();
         let mut wrapped = vec![0; key.ciphertext_size()];
-        key.encrypt(&OAEP_SHA256_MGF1SHA256, plain, &mut wrapped, None).unwrap();
+        key.encrypt(SHA256, plain, &mut wrapped, None).unwrap();
         wrapped
     }
 
@@ -190,7 +195,7 @@ mod tests {
         let material = [7; 32];
         let wrapped = encrypt(&public, &material);
         assert_eq!(
-            key.unwrap(ImportWrapScheme::RsaOaep, &wrapped).unwrap().material.expose(),
+            key.unwrap(ImportWrapScheme::RsaOaep, SHA256, &wrapped).unwrap().material.expose(),
             material
         );
 
@@ -200,16 +205,16 @@ mod tests {
             let mut inner = vec![0; long.len() + KWP_OVERHEAD];
             let inner = kek.wrap_with_padding(&long, &mut inner).unwrap();
             let both = [&wrapped[..], inner].concat();
-            let file = key.unwrap(ImportWrapScheme::AesKwp, &both).unwrap();
+            let file = key.unwrap(ImportWrapScheme::AesKwp, SHA256, &both).unwrap();
             assert_eq!(file.material.expose(), long);
             assert_eq!(file.temporary_key.unwrap().expose(), material);
-            assert!(key.unwrap(ImportWrapScheme::RsaOaep, &both).is_err());
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, SHA256, &both).is_err());
             let damaged = [&both[..both.len() - 1], &[!both[both.len() - 1]]].concat();
-            assert!(key.unwrap(ImportWrapScheme::AesKwp, &damaged).is_err());
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, SHA256, &damaged).is_err());
         }
         for nonsense in [&b""[..], &wrapped[1..], &[0; RSA_BYTES]] {
-            assert!(key.unwrap(ImportWrapScheme::RsaOaep, nonsense).is_err());
-            assert!(key.unwrap(ImportWrapScheme::AesKwp, nonsense).is_err());
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, SHA256, nonsense).is_err());
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, SHA256, nonsense).is_err());
         }
 
         let elsewhere = ImportKeyAad { instance: Uuid::from_u128(9), ..context };

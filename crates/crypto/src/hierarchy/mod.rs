@@ -5,6 +5,7 @@ pub(crate) mod kdf;
 pub mod wrap;
 pub mod wrapping_keys_codec;
 
+use conclave_core::keys::transit::{HMAC_KEY_BYTES, TransitFeatures};
 use conclave_core::ports::platform::Entropy;
 use conclave_formats::Algorithm;
 use conclave_formats::limits::ROOT_KEY_LEN;
@@ -118,6 +119,16 @@ impl KeyMaterial {
             algorithm,
             bytes: SecretBytes::generate(entropy, algorithm.key_len()),
             mac_key: None,
+        }
+    }
+
+    /// Returns random material of the length that a transit key's `features` ask for, or else this generated material.
+    #[must_use]
+    pub fn sized_for(self, entropy: &dyn Entropy, features: Option<TransitFeatures>) -> Self {
+        let is_mac = self.algorithm.spec().kind == conclave_formats::KeyKind::Mac;
+        match features.map(|it| it.key_size).filter(|it| is_mac && HMAC_KEY_BYTES.contains(it)) {
+            Some(len) => Self { bytes: SecretBytes::generate(entropy, len as usize), ..self },
+            None => self,
         }
     }
 

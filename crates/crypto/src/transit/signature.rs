@@ -3,8 +3,8 @@
 use super::encoding;
 use super::hash::TransitHash;
 use crate::algorithm::LoadedKey;
-use crate::algorithm::signing::SignatureRequest;
 use crate::algorithm::signing::ecdsa_format::{fitted, from_jws, scalar_len, to_jws};
+use crate::algorithm::signing::{PssSalt, SignatureRequest};
 use crate::hierarchy::{KeyMaterial, kdf};
 use crate::key_pair::der;
 use crate::secret::SecretBytes;
@@ -65,17 +65,19 @@ impl SignatureOptions {
             "pkcs1v15" => Padding::Pkcs1,
             _ => return Err(("signature_algorithm", "must be pss or pkcs1v15")),
         };
-        let max_salt = match (
-            self.salt_length.to_ascii_lowercase().as_str(),
-            self.salt_length.parse::<usize>(),
-        ) {
-            _ if padding == Padding::Pkcs1 => false,
-            ("" | "auto" | "0", _) => true,
-            ("hash" | "-1", _) => false,
-            (_, Ok(salt)) if salt == len || salt == bits / 8 - len - 2 => salt != len,
-            _ => return Err(("salt_length", "must be auto or hash")),
+        let exact = |salt: usize| {
+            let salt = u16::try_from(salt).ok().filter(|_| salt <= bits / 8 - len - 2);
+            salt.map(PssSalt::Exact)
         };
-        Ok(SignatureRequest { padding: Some(padding), max_salt, ..request })
+        let salt = match self.salt_length.to_ascii_lowercase().as_str() {
+            _ if padding == Padding::Pkcs1 => Some(PssSalt::Usual),
+            "" | "auto" | "0" => Some(PssSalt::Auto),
+            "hash" | "-1" => exact(len),
+            number => number.parse().ok().and_then(exact),
+        };
+        let salt = salt
+            .ok_or(("salt_length", "must be auto, hash, or a number of bytes that fits the key"))?;
+        Ok(SignatureRequest { padding: Some(padding), salt, ..request })
     }
 
     /// Converts a signature that a key has made to the requested form.

@@ -121,5 +121,6 @@ pub(crate) fn imported(new: JsonObject<'_>) -> Result<Option<Material>, RestErro
         material: payload,
         nonce,
         iv: iv.ok_or_else(wrong_iv)?,
+        hash: String::new(),
     })))
 }

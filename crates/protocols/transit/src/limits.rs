@@ -10,3 +10,6 @@ pub const MAX_RANDOM_BYTES: u32 = 128 * 1024;
 
 /// The most JSON values in a body: a full batch whose items have every field.
 pub const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
+
+/// The most characters in the settings of a mount as JSON. They take 12 of the annotations of its instance.
+pub const MAX_MOUNT_SETTINGS: usize = 12 * conclave_formats::limits::MAX_LABEL_VALUE;

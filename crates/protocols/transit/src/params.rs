@@ -26,6 +26,21 @@ impl<'a> Params<'a> {
         self.0.get(name)
     }
 
+    /// Returns the names that are given, including those with `null`.
+    pub(crate) fn names(self) -> serde_json::map::Keys<'a> {
+        self.0.names()
+    }
+
+    /// Returns a list of strings, which may be given as one string with commas.
+    pub(crate) fn texts(self, name: &str) -> TransitResult<Vec<String>> {
+        let texts = |value: &Value| match value {
+            Value::Array(all) => all.iter().map(|it| as_text(it).map(Cow::into_owned)).collect(),
+            Value::String(text) if text.is_empty() => Some(Vec::new()),
+            _ => Some(as_text(value)?.split(',').map(|it| it.trim().to_owned()).collect()),
+        };
+        Ok(self.0.typed(name, "a list of strings", texts)?.unwrap_or_default())
+    }
+
     /// Returns a string, which is empty if the parameter is absent.
     pub(crate) fn text(self, name: &str) -> TransitResult<Cow<'a, str>> {
         Ok(self.0.typed(name, "a string", as_text)?.unwrap_or_default())
@@ -64,6 +79,14 @@ impl<'a> Params<'a> {
     pub(crate) fn required_bytes(self, name: &str) -> TransitResult<Vec<u8>> {
         self.get(name).ok_or_else(|| Failure::bad(format!("missing {name}")))?;
         self.bytes(name)
+    }
+
+    /// Like [`Self::required_bytes`], but `null` is empty, as it is in Vault outside of batches.
+    pub(crate) fn nullable_bytes(self, name: &str) -> TransitResult<Vec<u8>> {
+        match self.names().any(|it| it == name) {
+            true => self.bytes(name),
+            false => self.required_bytes(name),
+        }
     }
 
     /// Parses a string. An empty one counts as absent.

@@ -15,16 +15,16 @@ pub(crate) async fn hash(request: &TransitRequest, in_path: Option<&str>) -> Tra
     if hash.name == "sha1" {
         return Err(Failure::bad("unsupported hash algorithm sha1"));
     }
-    let (input, format) = (request.params().required_bytes("input")?, format(request, HEXLOWER)?);
+    let (input, format) = (request.params().nullable_bytes("input")?, format(request, HEXLOWER)?);
     request.caller().await?;
     Ok(Reply::data(&json!({ "sum": format.encode(&hash.digest(&input)) })))
 }
 
 pub(crate) async fn random(request: &TransitRequest, path: &[&str]) -> TransitResult {
     let count = match path {
-        [] | ["platform" | "all"] => request.params().number("bytes")?.or(Some(32)),
-        [count] | ["platform" | "all", count] => count.parse().ok(),
-        _ => return Err(Failure::bad("the source of random bytes must be platform or all")),
+        [] | ["platform" | "seal" | "all"] => request.params().number("bytes")?.or(Some(32)),
+        [count] | ["platform" | "seal" | "all", count] => count.parse().ok(),
+        _ => return Err(Failure::bad("the source of random bytes must be platform, seal or all")),
     };
     let count = count.filter(|it| (1..=MAX_RANDOM_BYTES).contains(it));
     let count = count

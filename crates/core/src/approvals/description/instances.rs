@@ -13,11 +13,13 @@ impl CommandDescriber<'_> {
     }
 
     pub(super) fn set_instance_policy(&self, command: &SetInstancePolicy) -> String {
-        let SetInstancePolicy { instance, policy, rules, extras } = command;
+        let SetInstancePolicy { instance, policy, rules, extras, name } = command;
         let mut changes = format_values::deletion_policy(policy);
         changes.extend(rules.iter().flat_map(format_values::rules));
         changes.extend(extras.iter().flat_map(format_values::extras));
-        let what = if rules.is_some() || extras.is_some() { "policies" } else { "deletion policy" };
+        changes.extend(name.iter().map(|name| format!("rename it to {name}")));
+        let is_extended = rules.is_some() || extras.is_some() || name.is_some();
+        let what = if is_extended { "policies" } else { "deletion policy" };
         format!("change the {what} of {}: {}", self.instance(instance), list(changes, "no change"))
     }
 

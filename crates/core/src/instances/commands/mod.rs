@@ -48,6 +48,9 @@ pub struct SetInstancePolicy {
     /// Further changes.
     #[n(3)]
     pub extras: Option<PolicyExtras>,
+    /// A new name for the instance. Requires permission to create instances.
+    #[n(4)]
+    pub name: Option<String>,
 }
 
 /// Deletes an empty instance. The instance may still contain destroyed keys past their purge floor if the caller may

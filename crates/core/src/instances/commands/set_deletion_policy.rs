@@ -1,10 +1,11 @@
-//! Changing the deletion policy of an instance.
+//! Changing the policies of an instance, or its name.
 
 use super::SetInstancePolicy;
+use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
-use crate::instances;
+use crate::instances::{self, model::InstanceRecord};
 use crate::machine::prelude::*;
-use crate::{annotations, feature_levels};
+use crate::{annotations, feature_levels, limits};
 
 impl CommandRules for SetInstancePolicy {
     fn about(&self) -> CommandSpec {
@@ -16,6 +17,9 @@ impl CommandRules for SetInstancePolicy {
     }
 
     fn since(&self) -> u32 {
+        if self.name.is_some() {
+            return feature_levels::INSTANCE_RENAMES;
+        }
         let is_extended = self.rules.is_some() || self.extras.is_some();
         if is_extended { feature_levels::INSTANCE_RULES } else { self.policy.since() }
     }
@@ -24,6 +28,8 @@ impl CommandRules for SetInstancePolicy {
         let present = || step.read().instance(self.instance)?.approvals;
         match self.extras.as_ref().is_some_and(|extras| extras.changes(present().as_ref())) {
             true => PrivilegeImpact::Policy(Scope::Instance(self.instance)),
+            // The old name could then direct applications to keys without the policies.
+            false if self.name.is_some() => PrivilegeImpact::Keys(Scope::Instance(self.instance)),
             false => PrivilegeImpact::Nothing,
         }
     }
@@ -37,18 +43,19 @@ impl CommandRules for SetInstancePolicy {
 
     fn facts_at(&self, level: u32) -> AuditFacts {
         match level >= feature_levels::SETTINGS_AUDITED {
-            true => self.facts().and_windows(&self.policy),
+            true => self.facts().and_windows(&self.policy).and_some("name", self.name.as_ref()),
             false => self.facts(),
         }
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut instance = instances::find_open(step, self.instance)?;
+        let new_name = self.checked_name(step, who, &instance)?;
         let policy = self.policy.of(&instance.policy);
         policy.check(step.machine.deletion_floor_ms).map_err(Refusal::PolicyInvalid)?;
         instance.policy = policy;
         if let Some(rules) = &self.rules {
-            instance.rules = Some(rules.of(instance.rules)?);
+            instance.rules = Some(rules.of(instance.rules, step.machine.feature_level())?);
         }
         if let Some(extras) = &self.extras {
             let scope = Scope::Instance(instance.id);
@@ -60,7 +67,36 @@ impl CommandRules for SetInstancePolicy {
                 &extras.annotations,
             )?;
         }
+        if let Some(name) = new_name {
+            step.state.delete_instance_name(&instance.name);
+            name.clone_into(&mut instance.name);
+        }
         step.state.put_instance(&instance);
         Ok(Effect::Instance(self.instance))
+    }
+}
+
+impl SetInstancePolicy {
+    /// Returns the name that `instance` gets, unless it keeps its own.
+    fn checked_name(
+        &self,
+        step: &ApplyContext,
+        who: &Authenticated,
+        instance: &InstanceRecord,
+    ) -> Result<Option<&str>, Refusal> {
+        let Some(name) = self.name.as_deref() else { return Ok(None) };
+        let now_ms = step.time.rights_ms();
+        access::authorize(&step.read(), who, Action::CreateInstance, Resource::Cluster, now_ms)?;
+        if name == instance.name {
+            return Ok(None);
+        }
+        if instance.name == instances::DEFAULT {
+            return Err(Refusal::Permanent { what: ObjectKind::Instance });
+        }
+        if step.read().instance_named(name).is_some() {
+            return Err(Refusal::AlreadyExists { what: ObjectKind::Instance });
+        }
+        LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
+        Ok(Some(name))
     }
 }

@@ -102,7 +102,9 @@ impl CommandRules for SetKeyPolicy {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
                 }
                 Some(RotationChange::Every(every_ms)) => {
-                    let every_ms = rotation::check_period(every_ms)?;
+                    let level = step.machine.feature_level();
+                    let is_transit_key = key.transit().features.is_some();
+                    let every_ms = rotation::check_key_period(every_ms, is_transit_key, level)?;
                     key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
                 }
             }

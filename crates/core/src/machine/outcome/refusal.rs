@@ -97,9 +97,10 @@ pub enum Refusal {
     #[error("{0}")]
     #[n(61)]
     Restriction(#[n(0)] RestrictionProblem),
-    /// The caller has already approved. Making the request counts as the requester's approval.
+    /// The caller has already approved, or is the requester. A request counts as its requester's approval, unless its
+    /// credential never votes.
     #[error(
-        "you have already approved this request; each principal counts once, including the requester"
+        "you made this request or have already approved it, so you cannot add an approval"
     )]
     #[n(36)]
     AgreedBefore,
@@ -358,7 +359,7 @@ pub enum Refusal {
     #[error("the automatic operation is not due, or is no longer needed")]
     #[n(27)]
     NotDue,
-    /// The default instance and default key rings cannot be deleted.
+    /// The default instance and default key rings cannot be deleted, and the former cannot be renamed.
     #[error("the {what} `default` cannot be deleted")]
     #[n(28)]
     Permanent {
@@ -420,7 +421,7 @@ pub enum Refusal {
     #[n(62)]
     Issuer(#[n(0)] IssuerProblem),
     /// The period of a rotation schedule is out of bounds.
-    #[error("the rotation period must be 1 to 730 days")]
+    #[error("the rotation period must be 1 to 2560 days")]
     #[n(31)]
     RotationPeriod,
     /// The expiry date lies in the past.

@@ -1,5 +1,6 @@
 //! What is signed: a digest for ECDSA and RSA, and the whole message for the other algorithms.
 
+use super::pss::PssSalt;
 use aws_lc_rs::digest;
 use conclave_formats::Algorithm;
 use conclave_formats::signature::{Hash, Padding};
@@ -16,8 +17,8 @@ pub struct SignatureRequest {
     pub hash: Option<Hash>,
     /// The padding, unless it is the algorithm's default.
     pub padding: Option<Padding>,
-    /// Whether a PSS signature gets the longest possible salt, instead of one as long as the digest.
-    pub max_salt: bool,
+    /// The length of the salt, for PSS.
+    pub salt: PssSalt,
 }
 
 /// A request with the defaults of an algorithm filled in, and the message hashed if the algorithm allows.
@@ -29,7 +30,7 @@ pub struct SignatureInput<'a> {
     pub hash: Option<Hash>,
     /// The padding, for RSA.
     pub padding: Option<Padding>,
-    pub(super) max_salt: bool,
+    pub(super) salt: PssSalt,
 }
 
 /// A request that does not fit the key's algorithm.
@@ -85,7 +86,7 @@ impl SignatureRequest {
             Some(hash) => digest::digest(function(hash), &self.data).as_ref().to_vec().into(),
             None => self.data[..].into(),
         };
-        Ok(SignatureInput { bytes, hash, padding, max_salt: self.max_salt })
+        Ok(SignatureInput { bytes, hash, padding, salt: self.salt })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Describes a key as Vault does.
 
 use super::NamedKey;
-use crate::portable::{COUNTER_KDF, IMPORTED, PortableKey, type_of};
+use crate::portable::{COUNTER_KDF, IMPORTED, PortableKey, Remark, type_of};
 use crate::response::{Failure, Reply, TransitResult, time_text};
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
@@ -9,6 +9,7 @@ use conclave_crypto::transit::encoding::public_key_text;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::v1::{self, TransitOperation};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// The number of versions in one call. It stays within the size of a batch, and of the queue for slow operations.
 const VERSIONS_PER_CALL: usize = 100;
@@ -17,6 +18,35 @@ const VERSIONS_PER_CALL: usize = 100;
 pub(super) fn listed_versions(key: &v1::Key) -> Vec<&v1::KeyVersion> {
     let oldest = key.transit.unwrap_or_default().min_decryption_version;
     key.versions.iter().filter(|it| it.version >= oldest).collect()
+}
+
+/// Returns the listed versions, or the one that the last segment of a path names.
+pub(super) fn selected_versions<'a>(
+    key: &'a v1::Key,
+    version: Option<&str>,
+) -> TransitResult<Vec<&'a v1::KeyVersion>> {
+    let mut versions = listed_versions(key);
+    let wanted = match version {
+        None => return Ok(versions),
+        Some("latest") => Ok(key.primary_version),
+        Some(version) => version.trim_start_matches('v').parse(),
+    };
+    versions.retain(|it| Ok(it.version) == wanted);
+    if versions.is_empty() {
+        return Err(Failure::bad("the version does not exist, or is below min_decryption_version"));
+    }
+    Ok(versions)
+}
+
+/// Whether a client has imported the key. It may have been rotated since.
+pub(super) fn was_imported(key: &v1::Key) -> bool {
+    key.annotations.contains_key(IMPORTED)
+        || (!super::is_transit_key(key) && key.origin() == v1::KeyOrigin::Imported)
+}
+
+/// Whether the key has no room for another version.
+pub(super) fn is_full(key: &v1::Key) -> bool {
+    key.version_count >= key.max_versions
 }
 
 impl NamedKey<'_> {
@@ -41,8 +71,8 @@ impl NamedKey<'_> {
                 min_encryption_version: Some(settings.min_encryption_version),
                 min_decryption_version: Some(settings.min_decryption_version.max(1)),
             },
-            is_imported: key.annotations.contains_key(IMPORTED)
-                || (settings.features.is_none() && key.origin() == v1::KeyOrigin::Imported),
+            is_imported: was_imported(key) && !settings.has_generated_version,
+            annotations: BTreeMap::new(),
             rotate_every_s: key.rotation.map_or(0, |it| it.every_s),
         })
     }
@@ -151,8 +181,7 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
         "supports_signing": algorithm.spec().kind == KeyKind::Signing,
         "supports_derivation": is_transit_key && (algorithm.is_cipher() || algorithm == Algorithm::Ed25519),
     });
-    if key.rotation.is_some_and(|it| !it.on) {
-        data["auto_rotate_period"] = 0.into();
+    if key.rotation.is_some_and(|it| !it.on || is_full(key)) {
         data["auto_rotate_stopped"] = format!(
             "the key has reached its limit of {} versions; rotation every {} s resumes when trimmed versions are erased, or \
              when the limit is raised with conclave key policy --max-versions",
@@ -169,6 +198,11 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
     }
     if features.convergent {
         data["convergent_encryption_version"] = (-1).into();
+    }
+    for remark in Remark::ALL {
+        if let Some(value) = remark.of(key) {
+            data[remark.field()] = value;
+        }
     }
     let version = |(at, it): (usize, &v1::KeyVersion)| -> (String, Value) {
         let value = match algorithm.is_key_pair() {

@@ -97,6 +97,7 @@ pub fn log() -> Vec<(Entry, Applied)> {
         policy: Default::default(),
         rules,
         extras: None,
+        name: None,
     };
     s.admin().send(create_key("cards")).unwrap();
     let sync = || Command::SyncKey(SyncKey { key: key_id("cards") });

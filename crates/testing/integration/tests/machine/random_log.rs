@@ -639,6 +639,7 @@ impl RandomLogGenerator {
                 instance: id,
                 policy: self.policy(),
                 extras: None,
+                name: None,
                 rules: None,
             }),
             5 => Command::DeleteInstance(DeleteInstance { instance: id }),

@@ -68,7 +68,10 @@ fn in_mount() -> Vec<Row> {
         Row::new(M::Hash, "", Cipher, "PUT hash", &input),
         Row::new(M::Random, "", Cipher, "PUT random", &none),
         Row::new(M::ReadConfig, "", Cipher, "GET config/keys", &none),
-        // It changes nothing.
+        Row::new(M::ReadCacheConfig, "", Cipher, "GET cache-config", &none),
+        // These two change nothing.
+        Row::new(M::ConfigureCache, "SetInstancePolicy", Cipher, "PUT cache-config", &none)
+            .on(Instance),
         Row::new(
             M::Configure,
             "SetInstancePolicy",
@@ -91,6 +94,13 @@ fn keys() -> Vec<Row> {
         Row::new(K::ExportPublicKey, "Verify", Signing, "GET export/public-key/$ALIAS", none),
         Row::new(K::Export, "ExportKey", Signing, "GET export/signing-key/$ALIAS", none),
         Row::new(K::Export, "ExportKey", Cipher, "GET export/encryption-key/$ALIAS/latest", none),
+        Row::new(
+            K::ExportWrapped,
+            "ExportKey Verify",
+            TransitRsa,
+            "GET byok-export/$ALIAS/$ALIAS",
+            none,
+        ),
         Row::new(K::Backup, "ExportKey", Cipher, "GET backup/$ALIAS", none),
         Row::new(K::Create, "CreateKey", Cipher, "PUT keys/$NEW", none).on(Instance),
         Row::new(K::Rotate, "RotateKey", Signing, "PUT keys/$ALIAS/rotate", none)

@@ -31,12 +31,26 @@ async fn system(operation: SystemOperation, w: Rc<World>) -> Option<Request> {
     Some(match operation {
         Mount => {
             let path = if w.chance(50) { w.instance() } else { w.name() };
-            Request::new(format!("PUT sys/mounts/{path}"), json!({"type": "transit"}))
+            Request::new(
+                format!("PUT sys/mounts/{path}"),
+                json!({"type": "transit", "description": w.maybe(w.new_name())}),
+            )
         }
         Unmount => Request::new(
             format!("DELETE sys/mounts/{}", w.empty_or_used_instance().await),
             Value::Null,
         ),
+        Tune => Request::new(
+            format!("PUT sys/mounts/{}/tune", w.instance()),
+            json!({"description": w.maybe(w.new_name()), "listing_visibility": w.rarely("public")}),
+        ),
+        Remount => {
+            // The other requests find the world's own instances by their names.
+            let from = w.new_name();
+            w.prepare::<rpc::CreateInstance>(json!({"name": from})).await;
+            let to = if w.chance(20) { w.instance() } else { w.name() };
+            Request::new("PUT sys/remount", json!({"from": from, "to": to}))
+        }
         RenewToken => {
             Request::new("PUT auth/token/renew-self", json!({"increment": w.maybe("24h")}))
         }
@@ -52,7 +66,8 @@ async fn system(operation: SystemOperation, w: Rc<World>) -> Option<Request> {
             "PUT auth/approle/login",
             json!({"role_id": w.caller_name(), "secret_id": w.token()}),
         ),
-        ListMounts | ReadMount | LookUpToken => return None,
+        ListMounts | ReadMount | ReadTuning | ReadRemountStatus | Reload | ListVisibleMounts
+        | FindMount | Hash | Random | LookUpToken => return None,
     })
 }
 
@@ -108,7 +123,8 @@ async fn in_mount(operation: MountOperation, w: Rc<World>) -> Option<Request> {
             (format!("datakey/wrapped/{}", key(KeyKind::Aead).await), json!({"bits": w.maybe(128)}))
         }
         Configure => ("config/keys".to_owned(), json!({"disable_upsert": w.chance(30)})),
-        Hash | Random | ReadConfig => return None,
+        ConfigureCache => ("cache-config".to_owned(), json!({"size": w.pick(&[0, 5, 500])})),
+        Hash | Random | ReadConfig | ReadCacheConfig => return None,
     };
     Some(request(w, "PUT", &path, body))
 }
@@ -211,7 +227,8 @@ async fn keys(operation: KeyOperation, w: Rc<World>) -> Option<Request> {
             let body = json!({"backup": backup(w), "name": name, "force": w.chance(80)});
             return Some(request(w, "PUT", "restore", body).staging_a_key());
         }
-        List => return None,
+        // It needs an RSA key, which takes too long to generate, and changes nothing.
+        List | ExportWrapped => return None,
     };
     Some(request(w, method, &path, body))
 }

@@ -1,8 +1,7 @@
 //! A key that is locked against export gives its material to no protocol.
 
 use super::*;
-use conclave_api::testing::{FakeCluster, fact, reason};
-use conclave_core::machine::command::{Command, RaiseFeatureLevel};
+use conclave_api::testing::{fact, reason};
 
 const LOCKED: &str = "permanently locked against export";
 
@@ -47,7 +46,8 @@ async fn a_locked_key_is_closed_in_every_protocol_also_after_a_restore_with_forc
     assert_eq!(open_paths(&api).await, [true; 10]);
     api.0.admin.lock_key_export(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(open_paths(&api).await, [false; 10]);
-    api.send("GET transit/byok-export/orders/orders", Value::Null).await.is(404);
+    api.data("PUT transit/keys/destination", json!({"type": "rsa-2048"})).await;
+    api.send("GET transit/byok-export/destination/orders", Value::Null).await.is(400).has(LOCKED);
     api.data("PUT transit/keys/orders/rotate", Value::Null).await;
     assert_eq!(open_paths(&api).await, [false; 10]);
 
@@ -69,9 +69,7 @@ async fn a_locked_key_is_closed_in_every_protocol_also_after_a_restore_with_forc
 
 #[tokio::test]
 async fn a_cluster_with_an_older_node_refuses_the_lock_and_still_restores_with_force() {
-    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 13 }));
-    let api = Api(Node::of(cluster, admin, &[]));
+    let api = Api::during_upgrade().await;
     let (backup, old) = (exportable(&api).await, api.0.admin.look("orders").await.unwrap().id);
     let lock = api.0.admin.lock_key_export(TestCaller::of_key("orders")).await;
     assert_eq!(reason(&lock.unwrap_err()), "FEATURE_LEVEL");

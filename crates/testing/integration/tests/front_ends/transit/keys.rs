@@ -5,7 +5,7 @@ use conclave_api::testing::{DAY, FakeCluster};
 use data_encoding::BASE64;
 
 /// A convergent key of OpenBao 2.7.2, with a ciphertext and an HMAC that it made of "hello".
-fn openbao_backup() -> Value {
+pub(super) fn openbao_backup() -> Value {
     let entry = json!({"key": "N9xqLYnR8L6qlrh6xppOYTd9R68zPOsyJOFNZSVKtRE=", "hmac_key": "h3oN+9wB/OwnKiXmy9cCS49ZQbIZ5jpTyKseGUEcvnk=", "convergent_version": 3});
     let policy = json!({
         "name": "users.email", "keys": {"7": entry}, "derived": true, "kdf": 1, "convergent_encryption": true,
@@ -126,7 +126,6 @@ async fn a_native_key_gains_nothing_through_transit() {
     api.data("PUT shop/keys/stock", Value::Null).await;
     api.send("DELETE sys/mounts/shop", Value::Null).await.is(400).has("is no transit key");
     api.send("DELETE sys/mounts/Shop", Value::Null).await.is(400).has("is mounted at shop/");
-    api.send("DELETE sys/mounts/transit", Value::Null).await.is(400);
     assert_eq!(api.data("LIST shop/keys", Value::Null).await["keys"], json!(["stock", "till"]));
 }
 

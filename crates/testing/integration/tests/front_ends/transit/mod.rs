@@ -5,11 +5,15 @@ mod export_locks;
 mod home_rings;
 mod imports;
 mod keys;
+mod mounts;
+mod parameters;
+mod round_trips;
 mod steps;
 mod versions;
 
 use crate::front_ends::fixture::{Node, Reply};
-use conclave_api::testing::TestCaller;
+use conclave_api::testing::{FakeCluster, TestCaller};
+use conclave_core::machine::command::{Command, RaiseFeatureLevel};
 use conclave_proto::v1;
 use http::Request;
 use serde_json::{Value, json};
@@ -22,6 +26,13 @@ struct Api(Node);
 impl Api {
     async fn new() -> Api {
         Api(Node::without(&["json.enabled"]).await)
+    }
+
+    /// Returns a node in a cluster that still has a member of release d65ea7e5.
+    async fn during_upgrade() -> Api {
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+        cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 13 }));
+        Api(Node::of(cluster, admin, &[]))
     }
 
     /// Sends `line`, which is a method and a path below `/v1`.

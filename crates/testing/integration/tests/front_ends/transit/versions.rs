@@ -3,6 +3,7 @@
 use super::*;
 use conclave_api::testing::DAY;
 use conclave_core::ids::KeyId;
+use data_encoding::BASE64;
 
 async fn set_limit(api: &Api, max_versions: u32) {
     let request =
@@ -20,9 +21,8 @@ async fn next_day(api: &Api) {
 
 async fn is_stopped(api: &Api) -> bool {
     let shown = api.data("GET transit/keys/orders", Value::Null).await;
-    let is_stopped = shown["auto_rotate_stopped"].is_string();
-    assert_eq!(shown["auto_rotate_period"], if is_stopped { 0 } else { 86_400 });
-    is_stopped
+    assert_eq!(shown["auto_rotate_period"], 86_400);
+    shown["auto_rotate_stopped"].is_string()
 }
 
 #[tokio::test]
@@ -37,8 +37,11 @@ async fn a_stopped_schedule_shows_and_restarts() {
     let refused = api.send("PUT transit/keys/orders/rotate", Value::Null).await;
     refused.has("limit of 1 version").has("trim").has("--max-versions");
 
-    api.data("PUT transit/keys/orders/config", daily).await;
-    assert!(!is_stopped(&api).await);
+    // Neither the same period nor another one makes room.
+    for period in [daily.clone(), json!({"auto_rotate_period": "48h"}), daily] {
+        let shown = api.data("PUT transit/keys/orders/config", period).await;
+        assert!(shown["auto_rotate_stopped"].is_string());
+    }
     next_day(&api).await;
     assert!(is_stopped(&api).await);
 
@@ -48,6 +51,62 @@ async fn a_stopped_schedule_shows_and_restarts() {
     next_day(&api).await;
     let off = api.data("PUT transit/keys/orders/config", json!({"auto_rotate_period": 0})).await;
     assert_eq!((&off["latest_version"], &off["auto_rotate_stopped"]), (&json!(2), &Value::Null));
+}
+
+#[tokio::test]
+async fn a_period_reads_back_as_written_or_is_refused() {
+    let api = Api::new().await;
+    let settings =
+        json!({"auto_rotate_period": "1h", "exportable": true, "allow_plaintext_backup": true});
+    assert_eq!(api.data("PUT transit/keys/orders", settings).await["auto_rotate_period"], 3_600);
+    let backup = api.data("GET transit/backup/orders", Value::Null).await;
+    let configure = |period: Value| {
+        api.send("PUT transit/keys/orders/config", json!({"auto_rotate_period": period}))
+    };
+    for (period, seconds) in [
+        (json!(3_601), 3_601_u64),
+        (json!("1.5h"), 5_400),
+        (Value::Null, 5_400),
+        (json!("900000h"), 3_240_000_000),
+        (json!(""), 0),
+    ] {
+        assert_eq!(configure(period).await.is(200).json()["data"]["auto_rotate_period"], seconds);
+    }
+    for period in [json!(3_599), json!("3000000h")] {
+        configure(period.clone()).await.is(400).has("from 1 hour");
+        let body = json!({"auto_rotate_period": period});
+        api.send("PUT transit/keys/new", body).await.is(400).has("from 1 hour");
+    }
+    api.0.admin.key("native").await;
+    let hourly = json!({"auto_rotate_period": "1h"});
+    api.send("PUT transit/keys/native/config", hourly.clone()).await.is(400).has("days");
+
+    // An older member would refuse the period. A restore then takes the nearest one, as that release does.
+    let older = Api::during_upgrade().await;
+    older.send("PUT transit/keys/orders", hourly).await.is(400).has("days");
+    for (api, seconds) in [(&api, 3_600), (&older, 86_400)] {
+        api.send("PUT transit/restore/copy", backup.clone()).await.is(204);
+        let shown = api.data("GET transit/keys/copy", Value::Null).await;
+        assert_eq!(shown["auto_rotate_period"], seconds);
+    }
+}
+
+#[tokio::test]
+async fn every_generated_version_of_an_hmac_key_has_its_size() {
+    let api = Api::new().await;
+    for key_size in [31, 513] {
+        let body = json!({"type": "hmac", "key_size": key_size});
+        api.send("PUT transit/keys/orders", body).await.is(400).has("32 to 512");
+    }
+    let body =
+        json!({"type": "hmac", "key_size": 129, "exportable": true, "auto_rotate_period": "1h"});
+    assert_eq!(api.data("PUT transit/keys/orders", body).await["key_size"], 129);
+    api.data("PUT transit/keys/orders/rotate", Value::Null).await;
+    next_day(&api).await;
+    let exported = api.data("GET transit/export/hmac-key/orders", Value::Null).await;
+    let length = |it: &Value| BASE64.decode(it.as_str().unwrap().as_bytes()).unwrap().len();
+    let lengths: Vec<_> = exported["keys"].as_object().unwrap().values().map(length).collect();
+    assert_eq!(lengths, [129; 3]);
 }
 
 #[tokio::test]

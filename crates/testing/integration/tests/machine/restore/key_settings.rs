@@ -4,6 +4,7 @@ use super::*;
 use crate::machine::approvals::raise;
 use crate::machine::export_locks::{can_leave, exportable};
 use conclave_core::approvals::policy::PolicyExtras;
+use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::transit::TransitChange;
@@ -111,7 +112,8 @@ fn the_protections_of_transit_stay() {
     let annotations = [(DISABLE_UPSERT.to_owned(), "true".to_owned())].into();
     let (instance, extras) =
         (instance_id("shop"), Some(PolicyExtras { annotations, dual_delete: None }));
-    let command = SetInstancePolicy { instance, policy: Default::default(), rules: None, extras };
+    let command =
+        SetInstancePolicy { instance, policy: Default::default(), rules: None, extras, name: None };
     lost.admin().send(Command::SetInstancePolicy(command)).unwrap();
     let (s, _) = restored(&backup, Some(&lost));
     assert!(!s.key("stock").transit().deletion_allowed);
@@ -258,4 +260,21 @@ fn a_restore_keeps_a_raised_version_limit_and_skips_all_lost_versions() {
         assert_eq!((s.key("orders").version_limit(), s.key("orders").next_version()), (500, next));
         assert_eq!(s.machine.counters().feature_level(), feature_levels::VERSION_LIMITS);
     }
+}
+
+#[test]
+fn material_that_got_an_expiry_after_the_backup_still_expires() {
+    let mut s = shop(preset(DeletionPreset::Layered));
+    let origin = Some(ImportExportFlags { imported: true, exportable: false });
+    s.admin().send(Command::CreateKey(CreateKey { origin, ..create_of("external") })).unwrap();
+    let (mut ledger, mut backup) = (ledger_of(&s.machine), s.machine.clone());
+    let expires_at_ms = Some(s.now_ms + 300 * DAY);
+    follow(&mut s, &mut ledger, |s| {
+        let terms = Some(ImportTerms { expires_at_ms, is_renewal: true });
+        let command = RotateKey { imported: Some(true), terms, ..rotation("external", 1, 1) };
+        s.admin().send(Command::RotateKey(command)).unwrap();
+    });
+    restore(&mut backup, &read(&[&ledger.1]), LedgerGapPolicy::Unchanged);
+    let key = backup.state().key(s.key("external").id).unwrap();
+    assert_eq!((key.expires_at_ms, key.material_expires), (expires_at_ms, Some(true)));
 }

@@ -71,6 +71,7 @@ impl Workload {
             policy: self.maybe(70, Self::windows).unwrap_or_default(),
             rules: self.maybe(30, Self::instance_rules),
             extras: self.maybe(50, extras),
+            name: self.maybe(10, Self::text),
         };
         self.by_staff(Command::SetInstancePolicy(command))
     }
