@@ -14,7 +14,9 @@ struct OutsideKey {
 
 impl OutsideKey {
     async fn new(admin: &TestCaller, algorithm: &str) -> Self {
-        let key = admin.key_of(algorithm).await.unwrap();
+        let (algorithm, exportable) = (algorithm.to_owned(), true);
+        let create = v1::CreateKeyRequest { algorithm, exportable, ..Default::default() };
+        let key = admin.create_key(create).await.unwrap().key_id;
         let public = v1::GetPublicKeyRequest { key: key.clone(), version: 0 };
         let export = v1::ExportKeyRequest { key: key.clone(), version: 0 };
         Self {
