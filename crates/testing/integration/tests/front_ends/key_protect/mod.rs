@@ -5,6 +5,7 @@ mod elections;
 mod fields_and_codes;
 mod instances;
 mod policies;
+mod round_trips;
 
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::{DAY, HOUR, TestCaller, request_id};
