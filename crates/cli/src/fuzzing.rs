@@ -16,6 +16,6 @@ pub fn erasure_bundle(bundle: &Path, trust: &Path) -> bool {
 pub async fn key_file(file: &Path) -> bool {
     use crate::access::ed25519_key_file::{private_key, public_key};
     public_key(file).is_ok()
-        | private_key(file).await.is_ok()
+        | private_key(crate::io::key_file::KeyFile::new(file, None)).await.is_ok()
         | crate::keys::import_export::read_params(file).is_ok()
 }

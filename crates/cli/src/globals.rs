@@ -2,15 +2,18 @@
 
 use crate::error::CliError;
 use crate::io::choice;
+use crate::io::key_file::KeyFile;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
 use conclave_client::{Client, Error, Reason, RequestId};
-use conclave_formats::text::is_open_to_others;
+use conclave_formats::text::{InputText, is_dash, is_open_to_others};
+use conclave_key_file::KeyPair;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
+use zeroize::Zeroizing;
 
 /// The default API address of a node.
 const DEFAULT_ADDR: &str = "127.0.0.1:7400";
@@ -39,6 +42,10 @@ pub struct GlobalArgs {
     /// Private key of the client certificate
     #[arg(long, env = "CONCLAVE_CLIENT_KEY", value_name = "FILE")]
     pub client_key: Option<PathBuf>,
+
+    /// File with the passphrase of --client-key [default: ask on the terminal]
+    #[arg(long, env = "CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE", value_name = "FILE")]
+    pub client_key_passphrase_file: Option<PathBuf>,
 
     /// Instance in which keys and key rings are looked up, created and listed [default: default]
     #[arg(long, env = "CONCLAVE_INSTANCE", value_name = "ID|NAME")]
@@ -70,6 +77,20 @@ pub struct GlobalArgs {
     /// The client, once a verb has asked for it.
     #[arg(skip)]
     made: OnceLock<Client>,
+
+    /// The client key, once it has been decrypted or converted.
+    #[arg(skip)]
+    converted_key: OnceLock<ConvertedKey>,
+}
+
+/// A private key in DER. Clones share it.
+#[derive(Clone)]
+struct ConvertedKey(Arc<Zeroizing<Vec<u8>>>);
+
+impl std::fmt::Debug for ConvertedKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ConvertedKey").finish_non_exhaustive()
+    }
 }
 
 impl GlobalArgs {
@@ -139,9 +160,11 @@ impl GlobalArgs {
             builder = builder.client_cert(path);
         }
         if let Some(path) = given(&self.client_key) {
-            builder = builder.client_key(path);
+            builder = match self.converted_client_key(path)? {
+                Some(ConvertedKey(der)) => builder.client_key_der(der),
+                None => builder.client_key(path),
+            };
         }
-        // An empty environment variable counts as unset.
         if let Some(instance) = self.instance.as_deref().filter(|instance| !instance.is_empty()) {
             builder = builder.instance(instance);
         }
@@ -162,6 +185,37 @@ impl GlobalArgs {
             Reason::Unauthenticated => CliError::Call(Box::new(error)),
             _ => CliError::Usage(Box::new(error)),
         })
+    }
+
+    /// Asks for the passphrase of the client key, if it has one that is in no file. Creating a client cannot wait for that.
+    pub(crate) async fn ask_for_client_key_passphrase(&self) -> Result<(), CliError> {
+        let Some(path) = given(&self.client_key).filter(|path| !is_dash(path)) else {
+            return Ok(());
+        };
+        let file = self.client_key_file(path);
+        if file.passphrase_file.is_none()
+            && output::can_prompt()
+            && let Ok(KeyPair::Encrypted(key)) = file.find_key_pair()
+        {
+            let der = file.unlock(key).await?.parsed.pkcs8();
+            self.converted_key.get_or_init(|| ConvertedKey(Arc::new(der)));
+        }
+        Ok(())
+    }
+
+    /// Returns `None` for a file that is left to the SDK, which reads plain PEM again whenever the file is replaced.
+    fn converted_client_key(&self, path: &Path) -> Result<Option<&ConvertedKey>, CliError> {
+        let needs_conversion = |text: InputText| text.private_key().is_err();
+        if self.converted_key.get().is_none() && InputText::read(path).is_ok_and(needs_conversion) {
+            let der = self.client_key_file(path).key_pair_without_prompt()?;
+            self.converted_key.get_or_init(|| ConvertedKey(Arc::new(der)));
+        }
+        Ok(self.converted_key.get())
+    }
+
+    fn client_key_file<'a>(&'a self, path: &'a Path) -> KeyFile<'a> {
+        let file = KeyFile::new(path, given(&self.client_key_passphrase_file));
+        KeyFile { passphrase_option: "--client-key-passphrase-file", ..file }
     }
 
     /// Whether a client certificate given on the command line overrides a token file from the environment.

@@ -104,6 +104,9 @@ pub(crate) async fn dispatch(
     offline: OfflineRunner,
     build: Build,
 ) -> CliResult {
+    if !matches!(verb, CliCommand::Pki(_) | CliCommand::Completions(_) | CliCommand::ManPages(_)) {
+        globals.ask_for_client_key_passphrase().await?;
+    }
     match verb {
         CliCommand::Status(args) => status::run(&args, globals).await,
         CliCommand::Operator(verb) => operator::run(verb, globals, offline).await,
@@ -121,7 +124,7 @@ pub(crate) async fn dispatch(
         CliCommand::Role(verb) => role::run(verb, globals).await,
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
-        CliCommand::Pki(verb) => pki::run(verb),
+        CliCommand::Pki(verb) => pki::run(verb).await,
         CliCommand::Bench(args) => bench::run(args, globals, build).await,
         CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
         CliCommand::Completions(args) => Ok(completions::run(&args, command.clone())),

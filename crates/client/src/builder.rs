@@ -1,6 +1,7 @@
 //! The builder that configures and creates a client.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::Client;
@@ -10,6 +11,7 @@ use crate::transport::attempt::AttemptSender;
 use crate::transport::credentials::{CredentialFiles, CredentialStore};
 use crate::transport::instance_header::instance_header;
 use crate::transport::node::NodeEndpoint;
+use crate::transport::tls::ClientKey;
 
 /// The default timeout of a call, covering all of its attempts.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,7 +22,7 @@ pub struct ClientBuilder {
     addrs: Vec<String>,
     ca_cert: Option<PathBuf>,
     client_cert: Option<PathBuf>,
-    client_key: Option<PathBuf>,
+    client_key: Option<ClientKey>,
     token_file: Option<PathBuf>,
     instance: Option<String>,
     timeout: Duration,
@@ -65,9 +67,16 @@ impl ClientBuilder {
         self
     }
 
-    /// The private key (PEM, PKCS #8) of the client certificate.
+    /// Sets the file with the unencrypted private key of the client certificate, as PEM or DER.
     pub fn client_key(mut self, path: impl AsRef<Path>) -> Self {
-        self.client_key = Some(path.as_ref().to_owned());
+        self.client_key = Some(ClientKey::File(path.as_ref().to_owned()));
+        self
+    }
+
+    /// Sets the private key of the client certificate from memory, as DER in PKCS #8, PKCS #1 or SEC 1. Use this for a key that
+    /// you have decrypted or fetched yourself. It replaces [`ClientBuilder::client_key`].
+    pub fn client_key_der(mut self, der: &[u8]) -> Self {
+        self.client_key = Some(ClientKey::Der(Arc::new(der.to_vec().into())));
         self
     }
 

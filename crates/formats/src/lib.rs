@@ -21,6 +21,7 @@ pub mod form;
 pub mod limits;
 pub mod metadata;
 pub mod names;
+pub mod public_value;
 pub mod share_text;
 pub mod signature;
 pub mod stream;

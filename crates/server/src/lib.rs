@@ -50,7 +50,7 @@ enum TopLevelCommand {
     #[command(hide = true)]
     CopyTls(tls_copier::CopyTlsArgs),
     #[command(flatten)]
-    Verb(CliCommand),
+    Verb(Box<CliCommand>),
 }
 
 /// Runs the command line, and ends the process with its exit code.
@@ -87,7 +87,7 @@ fn run(
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
         TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
-            verb,
+            *verb,
             globals,
             command_line(build),
             arguments,

@@ -4,9 +4,11 @@ import copy
 import dataclasses
 import datetime
 import os
+import re
 import time
 import urllib.parse
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from typing import IO, Self
 
 from . import _settings, _streams, services, v1
@@ -16,14 +18,14 @@ from ._settings import StrPath
 from .errors import FeatureLevelError
 
 APPROVAL_POLL_S = 0.5
-SIGNATURE_PREFIX = "conclave:sig:v1:"
 
 
 class Client:
     """A connection to a cluster. Threads can share it.
 
     An argument that is left out is read from the environment, as the command line does: `CONCLAVE_ADDR`,
-    `CONCLAVE_CA_CERT`, `CONCLAVE_TOKEN_FILE`, `CONCLAVE_CLIENT_CERT`, `CONCLAVE_CLIENT_KEY` and `CONCLAVE_INSTANCE`.
+    `CONCLAVE_CA_CERT`, `CONCLAVE_TOKEN_FILE`, `CONCLAVE_CLIENT_CERT`, `CONCLAVE_CLIENT_KEY`,
+    `CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE` and `CONCLAVE_INSTANCE`.
     `timeout` is the time in seconds for one call, including its retries.
 
     The attributes `keys`, `crypto`, `approvals`, `instances`, `access`, `audit`, `events` and `operator` have every
@@ -39,6 +41,7 @@ class Client:
         token_file: StrPath | None = None,
         client_cert: StrPath | None = None,
         client_key: StrPath | None = None,
+        client_key_passphrase_file: StrPath | None = None,
         instance: str | None = None,
         timeout: float = 10.0,
     ) -> None:
@@ -46,7 +49,9 @@ class Client:
         if token is None and not token_file and not client_cert:
             token_file = os.environ.get("CONCLAVE_TOKEN_FILE")
             client_cert, client_key = os.environ.get("CONCLAVE_CLIENT_CERT"), os.environ.get("CONCLAVE_CLIENT_KEY")
-        tls = _settings.TlsFiles(ca_cert or os.environ.get("CONCLAVE_CA_CERT"), client_cert, client_key)
+        ca_cert = ca_cert or os.environ.get("CONCLAVE_CA_CERT")
+        passphrase_file = client_key_passphrase_file or os.environ.get("CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE")
+        tls = _settings.TlsFiles(ca_cert, client_cert, client_key, passphrase_file)
         nodes = [Node(host, port, tls) for host, port in addresses]
         if token is not None:
             cluster = Cluster(nodes, tls, _settings.checked_token(token), None)
@@ -86,9 +91,8 @@ class Client:
         return self.crypto.encrypt(key=key, plaintext=plaintext, associated_data=associated_data).ciphertext
 
     def decrypt(self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "") -> bytes:
-        """Decrypts a ciphertext, also as `conclave:v1:…` text. With `key`, that of another key is refused."""
-        ciphertext = _streams.envelope(ciphertext)
-        return self.crypto.decrypt(ciphertext=ciphertext, associated_data=associated_data, key=key).plaintext
+        """Decrypts a ciphertext, also as `conclave:v1:…`, base64 or hex. With `key`, that of another key is refused."""
+        return _streams.decrypt_envelope(self.crypto, key, ciphertext, associated_data)
 
     def sign(self, key: str, message: bytes, *, hash: str = "", padding: str = "", jws: bool = False) -> v1.SignAnswer:
         """Signs with the primary version. With `jws`, an ECDSA signature is r and s side by side instead of DER."""
@@ -97,19 +101,20 @@ class Client:
     def verify(
         self, key: str, message: bytes, signature: bytes | str, *, version: int = 0, hash: str = "", padding: str = ""
     ) -> bool:
-        """Returns whether a signature or MAC is valid. It may be raw, in the form of JWS, or `conclave:sig:v1:…` text.
+        """Returns whether a signature or MAC is valid. It may be raw, base64, hex or `conclave:sig:v1:…` text.
 
         Without `version`, every usable version is tried. If none matches and the key has other versions, such as a
         disabled one, this raises `VersionStateError`. Without `padding`, an RSA signature may have either.
         """
-        if isinstance(signature, str) and SIGNATURE_PREFIX in signature:
-            signature = signature.encode()
-        if isinstance(signature, str):
-            raise TypeError(f"signature must be bytes, or text that starts with {SIGNATURE_PREFIX}; decode it first")
+        signature = _streams.as_bytes(signature)
         answer = self.crypto.verify(
             key=key, message=message, signature=signature, version=version, hash=hash, padding=padding
         )
-        # A node of an earlier release tries only the primary version.
+        # A node of an earlier release reads only raw signatures, and tries only the primary version.
+        if not (answer.valid or answer.versions_tried) and re.search(rb"([\w+/:-]\0{0,3}){32}", signature):
+            raise FeatureLevelError(
+                "the signature is text, which the node cannot decode", {"next": "pass its bytes, or upgrade all nodes"}
+            )
         if not (answer.valid or version or answer.versions_tried) and answer.version > 1:
             raise FeatureLevelError(
                 f"version {answer.version} does not match, and the node cannot try older ones",
@@ -117,13 +122,14 @@ class Client:
             )
         return answer.valid
 
-    def decapsulate(self, key: str, ciphertext: bytes, *, version: int) -> bytes:
+    def decapsulate(self, key: str, ciphertext: bytes | str, *, version: int) -> bytes:
         """Recovers a secret that was encapsulated for `version`, which `crypto.encapsulate` returns."""
+        ciphertext = _streams.as_bytes(ciphertext)
         return self.crypto.decapsulate(key=key, ciphertext=ciphertext, version=_required(version)).plaintext
 
-    def derive_shared_secret(self, key: str, peer_public_key: bytes, *, version: int) -> bytes:
+    def derive_shared_secret(self, key: str, peer_public_key: bytes | str, *, version: int) -> bytes:
         """Returns the raw secret that a key shares with a peer who has used the public key of `version`."""
-        version = _required(version)
+        version, peer_public_key = _required(version), _streams.as_bytes(peer_public_key)
         return self.crypto.derive_shared_secret(key=key, peer_public_key=peer_public_key, version=version).plaintext
 
     def encrypt_stream(self, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes = b"") -> None:
@@ -138,13 +144,20 @@ class Client:
 
     def encrypt_file(self, key: str, source: StrPath, target: StrPath, associated_data: bytes = b"") -> None:
         """Like `encrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
-        with _streams.replacing(target) as writer, open(source, "rb") as reader:
+        with self._replacing(target) as writer, open(source, "rb") as reader:
             self.encrypt_stream(key, reader, writer, associated_data)
 
     def decrypt_file(self, source: StrPath, target: StrPath, associated_data: bytes = b"", *, key: str = "") -> None:
         """Like `decrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
-        with _streams.replacing(target) as writer, open(source, "rb") as reader:
+        with self._replacing(target) as writer, open(source, "rb") as reader:
             self.decrypt_stream(reader, writer, associated_data, key=key)
+
+    def _replacing(self, target: StrPath) -> AbstractContextManager[IO[bytes]]:
+        cluster = self._caller.cluster
+        for path in (cluster.token_file, *cluster.tls.paths):
+            if path and os.path.isfile(path) and os.path.exists(target) and os.path.samefile(path, target):
+                raise ValueError(f"{target} is one of the client's credential files; choose another target")
+        return _streams.replacing(target)
 
     def list_keys(self, *, ring: str = "", search: str = "", states: Iterable[v1.KeyState] = ()) -> Iterator[v1.Key]:
         """Yields the keys of all pages."""

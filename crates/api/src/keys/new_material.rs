@@ -10,7 +10,8 @@ use conclave_crypto::hierarchy::MAC_KEY_LEN;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::MAX_KEY_FILE;
-use conclave_formats::{Algorithm, ForeignKeyFormat, ImportedLen, KeyKind};
+use conclave_formats::text::{ForeignKeyFormat, InputError, InputText};
+use conclave_formats::{Algorithm, ImportedLen, KeyKind};
 use conclave_key_file::{Key, KeyFileError, PrivateKey, raw_private_key};
 use conclave_service::error::ApiError;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, PrepareContext};
@@ -239,13 +240,19 @@ impl GivenMaterial {
                     ApiError::field("material", "a secret must not be empty")
                 }
                 ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
-                ImportedLen::OneOf(_, rule) if in_file.is_none() && secret.len() > 64 => {
+                ImportedLen::OneOf(_, rule) if in_file.is_none() && !(1..=64).contains(&secret.len()) => {
                     let problem = format!(
                         "this is no key file in a known format, and no raw key: {rule}, not {}",
                         secret.len()
                     );
                     let next = "pass raw key bytes, or a key in PEM, DER, OpenSSH or JWK format. PowerShell's > corrupts binary files";
-                    ApiError::field("material", problem).with_next(next)
+                    match InputText::decode(secret.expose()).missing("key") {
+                        InputError::Missing { .. } | InputError::Binary { .. } | InputError::Der => {
+                            ApiError::field("material", problem).with_next(next)
+                        }
+                        // For example an archive, or a word processor's document.
+                        cause => ApiError::field("material", cause),
+                    }
                 }
                 ImportedLen::OneOf(_, rule) => {
                     let next = "remove a final line break, or set `algorithm` if this is another kind of key";

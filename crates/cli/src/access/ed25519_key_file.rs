@@ -1,18 +1,16 @@
-//! Reads Ed25519 key files in OpenSSH format, or in PEM as written by `openssl genpkey -algorithm ed25519`.
+//! Reads the Ed25519 keys with which approvers sign.
 
 use crate::error::CliError;
-use crate::io::prompt::{self, NoEchoGuard};
-use crate::io::{output, text_file};
-use conclave_client::{Error, Reason};
+use crate::io::key_file::KeyFile;
+use crate::io::text_file;
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
 use conclave_formats::text::{InputError, InputText, find_marker, unwrap_fixed};
-use ssh_key::private::KeypairData;
+use conclave_key_file::KeyFileError;
+use ssh_key::PublicKey;
 use ssh_key::public::Ed25519PublicKey;
-use ssh_key::{PrivateKey, PublicKey};
-use zeroize::Zeroizing;
 
 /// The DER `SubjectPublicKeyInfo` prefix that precedes the 32 bytes of an Ed25519 public key (RFC 8410).
 const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -20,14 +18,15 @@ const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x
 /// The key type in an OpenSSH public key line, and the length of the base64 that follows it.
 pub(crate) const OPENSSH_TYPE: &str = "ssh-ed25519";
 const OPENSSH_CHARS: usize = 68;
-const PRIVATE_LABELS: [&str; 2] = ["PRIVATE KEY", "OPENSSH PRIVATE KEY"];
 const KEY: &str = "Ed25519 key";
-const NOT_ED25519: InputError = InputError::Missing { what: "valid Ed25519 key" };
+const NEXT: &str = "pass an Ed25519 key, or create one: ssh-keygen -t ed25519";
 
-/// Reads an Ed25519 public key from an OpenSSH or PEM file.
+/// Reads an Ed25519 public key from a file that holds no private key.
 pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
-    let text = text_file::read(path)?;
-    if text.pem(&PRIVATE_LABELS, KEY).is_ok() {
+    let file = KeyFile::new(path, None);
+    let bytes = file.read()?;
+    let text = InputText::decode(&bytes);
+    if conclave_key_file::key_pair(&bytes, None).is_ok() {
         return Err(CliError::usage(
             format!("{} holds a private key", path.display()),
             "pass the public key; ssh-keygen writes it to a file that ends in .pub",
@@ -46,11 +45,18 @@ pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
         }
         if keys.len() > 1 { Err(InputError::Several { what: KEY }) } else { Ok(keys.pop_first()) }
     });
-    of_openssh.map_err(|error| no_key(path, error))?.map(Ok).unwrap_or_else(|| {
-        let der = text.pem(&["PUBLIC KEY"], KEY).map_err(|error| no_key(path, error))?;
-        let key = der[0].strip_prefix(&SPKI).and_then(|key| key.try_into().ok());
-        key.ok_or_else(|| no_key(path, NOT_ED25519))
-    })
+    if let Some(key) = of_openssh.map_err(|error| text_file::invalid(path, error, NEXT))? {
+        return Ok(key);
+    }
+    let spki = match (text.pem(&["PUBLIC KEY"], KEY), conclave_key_file::public_key(&bytes, None)) {
+        (Ok(sections), _) => sections[0].to_vec(),
+        (_, Ok(key)) => key.spki,
+        (Err(error), Err(KeyFileError::Unknown)) => {
+            return Err(text_file::invalid(path, error, NEXT));
+        }
+        (_, Err(error)) => return Err(file.invalid(&error)),
+    };
+    spki.strip_prefix(&SPKI).and_then(|key| key.try_into().ok()).ok_or_else(|| not_ed25519(path))
 }
 
 /// Parses the base64 that follows `ssh-ed25519` in an OpenSSH public key line.
@@ -67,49 +73,21 @@ pub(crate) fn to_openssh(key: &[u8; 32]) -> String {
     key.to_openssh().unwrap_or_default()
 }
 
-/// Reads an Ed25519 private key from a file, prompting for the passphrase if the key is encrypted.
-pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, CliError> {
-    let der =
-        text_file::read(path)?.pem(&PRIVATE_LABELS, KEY).map_err(|error| no_key(path, error))?;
-    if let Ok(pair) = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der[0]) {
-        return Ok(pair);
-    }
-    let unusable = || no_key(path, NOT_ED25519);
-    let mut key = PrivateKey::from_bytes(&der[0]).map_err(|_| unusable())?;
-    if key.is_encrypted() {
-        let passphrase = ask_for_passphrase(path).await?;
-        let decrypt = |text: &str| key.decrypt(text.trim_end_matches('\n')).map_err(|_| ());
-        key = passphrase.parse_exact(decrypt).map_err(|()| {
-            let text = format!("wrong passphrase for {}", path.display());
-            Error::new(Reason::LocalFile, text, "try again")
-        })?;
-    }
-    let KeypairData::Ed25519(pair) = key.key_data() else { return Err(unusable()) };
-    let seed = Zeroizing::new(pair.private.to_bytes());
-    Ed25519KeyPair::from_seed_and_public_key(&seed[..], &pair.public.0).map_err(|_| unusable())
+/// Reads an Ed25519 private key, which may have a passphrase.
+pub(crate) async fn private_key(file: KeyFile<'_>) -> Result<Ed25519KeyPair, CliError> {
+    let der = file.key_pair().await?;
+    Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der).map_err(|_| not_ed25519(file.path))
 }
 
-async fn ask_for_passphrase(path: &Path) -> Result<InputText, CliError> {
-    let needed = || {
-        let text =
-            format!("{} has a passphrase, and there is no terminal to ask on", path.display());
-        CliError::usage(text, "run the command on a terminal, or use a key without a passphrase")
-    };
-    if !output::can_prompt() {
-        return Err(needed());
-    }
-    let _hidden = NoEchoGuard::start()?;
-    let question = format!("Passphrase for {}: ", path.display());
-    prompt::line(&question).await?.ok_or_else(needed)
-}
-
-fn no_key(path: &Path, error: InputError) -> CliError {
-    text_file::invalid(path, error, "pass an Ed25519 key, or create one: ssh-keygen -t ed25519")
+fn not_ed25519(path: &Path) -> CliError {
+    CliError::usage(format!("{}: the key is not an Ed25519 key", path.display()), NEXT)
 }
 
 #[cfg(test)]
 mod tests {
     use aws_lc_rs::signature::KeyPair;
+    use ssh_key::PrivateKey;
+    use ssh_key::private::KeypairData;
 
     use super::*;
 
@@ -136,7 +114,11 @@ mod tests {
         let pkcs8 = pem("PRIVATE KEY", pair.to_pkcs8v1().unwrap().as_ref());
         for (name, text) in [("openssh", secret.as_str()), ("pkcs8", &pkcs8)] {
             let path = write(name, text);
-            assert_eq!(private_key(&path).await.unwrap().public_key().as_ref(), public, "{name}");
+            assert_eq!(
+                private_key(KeyFile::new(&path, None)).await.unwrap().public_key().as_ref(),
+                public,
+                "{name}"
+            );
             assert!(public_key(&path).unwrap_err().error().message.contains("private"), "{name}");
         }
         let line = openssh.public_key().to_openssh().unwrap();
@@ -149,7 +131,8 @@ mod tests {
             ["", "text", "ssh-rsa AAAA", &format!("@revoked {one}"), &format!("{one}\n{other}")]
         {
             assert_eq!(public_key(&write("none", text)).unwrap_err().exit_code(), 2);
-            assert_eq!(private_key(&write("none", text)).await.err().unwrap().exit_code(), 2);
+            let path = write("none", text);
+            assert_eq!(private_key(KeyFile::new(&path, None)).await.err().unwrap().exit_code(), 2);
         }
     }
 }

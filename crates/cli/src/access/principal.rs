@@ -100,7 +100,7 @@ pub struct AddCredentialArgs {
     /// Issuer name and the `sub` claim of the principal's JWTs, or a pattern that ends in `:*` or `/*`
     #[arg(long, value_name = "ISSUER:SUB")]
     jwt_sub: Option<String>,
-    /// File with an Ed25519 public key, as OpenSSH (.pub) or PEM
+    /// File with an Ed25519 public key, as OpenSSH (.pub), PEM, DER or JWK
     #[arg(long, value_name = "FILE")]
     signing_key: Option<PathBuf>,
 }

@@ -9,13 +9,14 @@ use crate::access::ed25519_key_file;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::key_file::KeyFile;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use crate::io::{pagination, table};
 use crate::{exit, instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::io::choice;
 use clap::{Args, Subcommand};
@@ -51,10 +52,16 @@ pub enum ApprovalSubcommand {
     Approve {
         /// ID of the approval request
         id: String,
-        /// Sign the approval with this Ed25519 private key (OpenSSH or PEM format); the public key must be one of your
+        /// Sign the approval with this Ed25519 private key (OpenSSH, PEM, DER or JWK); the public key must be one of your
         /// credentials
         #[arg(long, value_name = "FILE")]
         sign_key: Option<PathBuf>,
+        /// File with the passphrase of --sign-key [default: ask on the terminal]
+        #[arg(long, value_name = "FILE", requires = "sign_key")]
+        passphrase_file: Option<PathBuf>,
+        /// Name of the key to use, if the file of --sign-key holds several
+        #[arg(long, value_name = "NAME", requires = "sign_key")]
+        select: Option<String>,
         /// Do not ask for confirmation (implied without a terminal)
         #[arg(long)]
         yes: bool,
@@ -115,7 +122,11 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             }
             answer
         }
-        ApprovalSubcommand::Approve { id, sign_key, yes } => {
+        ApprovalSubcommand::Approve { id, sign_key, passphrase_file, select, yes } => {
+            let sign_key = sign_key.as_deref().map(|path| KeyFile {
+                select: Some(select.as_deref()),
+                ..KeyFile::new(path, passphrase_file.as_deref())
+            });
             approve(id, sign_key, yes, globals).await?
         }
         ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
@@ -146,7 +157,7 @@ async fn outcome(target: &str, client: &Client) -> Value {
 /// Approves a request. On a terminal, first shows the request and asks for confirmation.
 async fn approve(
     id: String,
-    sign_key: Option<PathBuf>,
+    sign_key: Option<KeyFile<'_>>,
     yes: bool,
     globals: &GlobalArgs,
 ) -> Result<v1::ApprovalAnswer, CliError> {
@@ -154,7 +165,7 @@ async fn approve(
     let question =
         ConfirmationPrompt { yes: yes || !output::can_prompt(), command: "approval approve" };
     let signature = match sign_key {
-        Some(path) => Some(sign(&client, &id, &path, &question).await?),
+        Some(file) => Some(sign(&client, &id, file, &question).await?),
         None if question.yes => None,
         None => {
             let approval = client.get_approval(&id).await?.approval.unwrap_or_default();
@@ -175,7 +186,7 @@ async fn approve(
 async fn sign(
     client: &Client,
     id: &str,
-    key: &Path,
+    key: KeyFile<'_>,
     question: &ConfirmationPrompt<'_>,
 ) -> Result<v1::Signature, CliError> {
     let pair = ed25519_key_file::private_key(key).await?;

@@ -3,7 +3,8 @@
 use super::bundle;
 use crate::crypto;
 use crate::error::CliError;
-use crate::io::input::{self, Input, blocking};
+use crate::io::blocking::blocking;
+use crate::io::input::{self, Input};
 use crate::io::output;
 use conclave_client::{Error, Reason, message_digest, v1};
 use conclave_core::codec;

@@ -9,7 +9,8 @@ use conclave_formats::limits::MAX_SIGNED_MESSAGE;
 use conclave_formats::signature::parse_digest;
 
 use crate::error::CliError;
-use crate::io::input::{Input, InputPrefix, blocking};
+use crate::io::blocking::blocking;
+use crate::io::input::{Input, InputPrefix};
 use crate::io::{choice, output};
 
 /// The options that choose a signature scheme, or replace the message with its digest.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_client::{Client, v1};
+use conclave_formats::text::InputText;
 use data_encoding::BASE64;
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -12,6 +13,7 @@ use super::OutputTarget;
 use super::data_key::DataKeyFiles;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::key_file::KeyFile;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::OverwritePolicy;
 use crate::io::{choice, input, table};
@@ -68,7 +70,7 @@ pub(crate) async fn decrypt(args: DecryptAsymmetricArgs, globals: &GlobalArgs) -
 
 pub(crate) async fn shared_secret(args: SecretArgs, globals: &GlobalArgs) -> CliResult {
     let (client, peer_public_key, target) =
-        (globals.client()?, args.input()?, args.binary_target(globals)?);
+        (globals.client()?, args.peer_key()?, args.binary_target(globals)?);
     let version = args.version(&client).await?;
     let answer = client.derive_shared_secret_with_version(&args.key, version, peer_public_key);
     put(answer.await?, target, globals)
@@ -98,6 +100,23 @@ impl SecretArgs {
     fn input(&self) -> Result<Vec<u8>, CliError> {
         input::read_public(self.file.as_deref().unwrap_or(Path::new("-")))
             .map(input::decode_if_text)
+    }
+
+    /// Reads the other party's public key. A private key that is passed by mistake is never sent.
+    fn peer_key(&self) -> Result<Vec<u8>, CliError> {
+        let file = KeyFile::new(self.file.as_deref().unwrap_or(Path::new("-")), None);
+        let bytes = file.read()?;
+        if InputText::decode(&bytes)
+            .pem(&["PUBLIC KEY"], "public key")
+            .is_ok_and(|it| it.len() == 1)
+        {
+            return Ok(bytes.to_vec());
+        }
+        match conclave_key_file::public_key(&bytes, None) {
+            Ok(key) => Ok(key.spki),
+            Err(error) if error.is_certain() => Err(file.invalid(&error).error().clone().into()),
+            Err(_) => Ok(input::decode_if_text(bytes.to_vec())),
+        }
     }
 
     /// A wrong version would give a wrong secret, or an error that cannot name its cause, so none is guessed.

@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_client::{Client, Error, Reason};
 use conclave_formats::limits::MAX_ASSOCIATED_DATA;
+use conclave_formats::public_value;
 use conclave_formats::text::{InputText, is_dash, is_stream};
-use data_encoding::{BASE64_NOPAD, BASE64URL_NOPAD, HEXLOWER_PERMISSIVE};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use zeroize::Zeroizing;
 
+use super::blocking::blocking;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 
@@ -179,36 +180,10 @@ pub(crate) fn read_public(path: &Path) -> Result<Vec<u8>, CliError> {
 
 /// Decodes a signature, a ciphertext or a public key that was saved as hex or base64. Random bytes never look like either.
 pub(crate) fn decode_if_text(bytes: Vec<u8>) -> Vec<u8> {
-    let decoded = InputText::decode(&bytes).parse_exact(|text| {
-        // `openssl dgst -hex` puts the file's name first, and webhooks the name of the hash.
-        let text = ["sha256=", "sha384=", "sha512="]
-            .iter()
-            .find_map(|it| text.trim().strip_prefix(it))
-            .unwrap_or(text);
-        let text: String = text.rsplit(")= ").next().unwrap_or(text).split_whitespace().collect();
-        let text = text.trim_matches('"').trim_end_matches('=').as_bytes();
-        [HEXLOWER_PERMISSIVE, BASE64_NOPAD, BASE64URL_NOPAD]
-            .iter()
-            .find_map(|it| it.decode(text).ok())
-            .ok_or(())
-    });
-    decoded.unwrap_or(bytes)
-}
-
-/// Runs blocking work on its own thread. If the returned future is dropped, the thread is left detached.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, CliError> {
-    let (send, receive) = tokio::sync::oneshot::channel();
-    // The send fails only if the command was cancelled, in which case the result is not needed.
-    std::thread::spawn(move || drop(send.send(work())));
-    match receive.await {
-        Ok(result) => result.map_err(CliError::from),
-        Err(_) => {
-            let reason = Reason::Other("INTERNAL".into());
-            Err(Error::new(reason, "a worker thread crashed", "report this as a bug").into())
-        }
-    }
+    let found = public_value::ciphertext(&bytes).ok().flatten();
+    let text = || public_value::is_text(&bytes).then(|| InputText::decode(&bytes));
+    let found = found.or_else(|| Some(text()?.decode_whole()?.to_vec()));
+    found.unwrap_or(bytes)
 }
 
 /// Returns a progress bar on stderr, hidden unless stderr is a terminal.

@@ -1,8 +1,10 @@
 //! Reading arguments, files and prompts, and writing results.
 
+pub(crate) mod blocking;
 pub(crate) mod choice;
 pub(crate) mod confirm;
 pub(crate) mod input;
+pub(crate) mod key_file;
 pub(crate) mod output;
 pub(crate) mod output_file;
 pub(crate) mod pagination;

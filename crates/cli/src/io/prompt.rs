@@ -9,7 +9,7 @@ use rustix::termios::{
 };
 use zeroize::Zeroizing;
 
-use super::input::blocking;
+use super::blocking::blocking;
 use super::output;
 use crate::error::CliError;
 

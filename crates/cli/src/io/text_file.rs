@@ -21,7 +21,19 @@ pub(crate) fn json<T: serde::de::DeserializeOwned>(
     text: &InputText,
     problem: &'static str,
 ) -> Result<T, InputError> {
-    text.parse_json_document(|json| {
-        serde_json::from_str(json).map_err(|error| InputError::Line { line: error.line(), problem })
+    text.parse_json_document(|json| parse_json(json, problem))
+}
+
+/// Parses cleaned JSON. `problem` describes any error but an early end.
+pub(crate) fn parse_json<T: serde::de::DeserializeOwned>(
+    json: &str,
+    problem: &'static str,
+) -> Result<T, InputError> {
+    serde_json::from_str(json).map_err(|error| {
+        let truncated = "the JSON is truncated; copy the whole file";
+        InputError::Line {
+            line: error.line(),
+            problem: if error.is_eof() { truncated } else { problem },
+        }
     })
 }

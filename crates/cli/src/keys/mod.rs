@@ -9,6 +9,7 @@ mod history;
 mod impact;
 mod impact_summary;
 pub(crate) mod import_export;
+mod import_material;
 mod json;
 mod list;
 mod policy;

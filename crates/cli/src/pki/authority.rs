@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_client::{Error, Reason};
 use conclave_formats::names;
-use conclave_formats::text::{InputError, InputText};
+use conclave_formats::text::InputText;
 use jiff::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
@@ -15,6 +15,8 @@ use x509_parser::extensions::GeneralName;
 use zeroize::Zeroizing;
 
 use super::{CertFiles, internal, write_pair};
+use crate::error::CliError;
+use crate::io::key_file::KeyFile;
 
 /// Validity of a certificate authority, in days.
 const CA_DAYS: u32 = 3650;
@@ -48,8 +50,8 @@ pub(super) struct ClusterCa {
 }
 
 impl ClusterCa {
-    /// Reads `ca.pem` and `ca.key` in `dir`.
-    pub(super) fn read(dir: &Path) -> Result<Self, Error> {
+    /// Reads `ca.pem` and `ca.key` in `dir`. `unlocked` is the result of [`unlock_key`].
+    pub(super) fn read(dir: &Path, unlocked: Option<Zeroizing<Vec<u8>>>) -> Result<Self, Error> {
         let cert_path = dir.join("ca.pem");
         let der = read(&cert_path)?.certificates();
         let der = der.map_err(|error| unusable(&cert_path, &error.to_string()))?.swap_remove(0);
@@ -64,16 +66,36 @@ impl ClusterCa {
             .ok_or_else(unusable)?;
         let ends_s = parsed.validity().not_after.timestamp();
         let key_path = dir.join("ca.key");
-        let key = read(&key_path)?.private_key().and_then(|der| {
-            KeyPair::try_from(&der[..]).map_err(|_| InputError::Damaged { what: "private key" })
-        });
-        let key = key.map_err(|error| self::unusable(&key_path, &error.to_string()))?;
+        let key = match unlocked {
+            Some(der) => der,
+            None => KeyFile::new(&key_path, None)
+                .key_pair_without_prompt()
+                .map_err(|failure| failure.error().clone())?,
+        };
+        let key = KeyPair::try_from(&key[..]).map_err(|_| {
+            self::unusable(&key_path, "the key is damaged, or cannot sign certificates")
+        })?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
             return Err(self::unusable(&key_path, "the key does not match ca.pem"));
         }
         let der = der.clone().into();
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
         Ok(Self { cluster, issuer, ends_s })
+    }
+}
+
+/// Decrypts `ca.key` in `dir`, if it has a passphrase. [`ClusterCa::read`] reports any other problem with the file.
+pub(super) async fn unlock_key(
+    dir: &Path,
+    passphrase_file: Option<&Path>,
+) -> Result<Option<Zeroizing<Vec<u8>>>, CliError> {
+    let path = dir.join("ca.key");
+    let file = KeyFile::new(&path, passphrase_file);
+    match file.find_key_pair() {
+        Ok(conclave_key_file::KeyPair::Encrypted(key)) => {
+            Ok(Some(file.unlock(key).await?.parsed.pkcs8()))
+        }
+        _ => Ok(None),
     }
 }
 

@@ -38,18 +38,18 @@ pub enum CertificateSubject {
 /// `INVALID_ARGUMENT` for an invalid name or host, for a CA that is unusable or would expire first, or if one of the
 /// files exists; `LOCAL_FILE` if a file cannot be read or written.
 pub fn issue(dir: &Path, subject: &CertificateSubject, days: u32) -> Result<CertFiles, Error> {
-    issue_or_renew(dir, subject, days, false)
+    issue_or_renew(&ClusterCa::read(dir, None)?, dir, subject, days, false)
 }
 
 /// Like [`issue`]. With `renews`, existing files of that name are moved to `dir/old` once the new certificate is ready.
 pub(super) fn issue_or_renew(
+    authority: &ClusterCa,
     dir: &Path,
     subject: &CertificateSubject,
     days: u32,
     renews: bool,
 ) -> Result<CertFiles, Error> {
-    let authority = ClusterCa::read(dir)?;
-    check_end(&authority, days)?;
+    check_end(authority, days)?;
     let (stem, name) = subject.names(&authority.cluster)?;
     let mut params = authority::params(&authority.cluster, &stem, days)?;
     params.subject_alt_names.push(authority::uri(&name.to_string())?);

@@ -62,6 +62,9 @@ pub struct IssueArgs {
     /// Move the existing certificate and key to DIR/old, instead of refusing to overwrite them
     #[arg(long)]
     renew: bool,
+    /// File with the passphrase of ca.key, if it has one [default: ask on the terminal]
+    #[arg(long, value_name = "FILE")]
+    passphrase_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -87,7 +90,7 @@ pub struct CertFiles {
     pub key: PathBuf,
 }
 
-pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
+pub(crate) async fn run(verb: PkiSubcommand) -> CliResult {
     match verb {
         PkiSubcommand::Cluster(args) => cluster::run(&args),
         PkiSubcommand::Init { dir, cluster } => {
@@ -101,7 +104,10 @@ pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
         }
         PkiSubcommand::Issue(args) => {
             let subject = subject(args.subject, args.hosts)?;
-            let issued = issue::issue_or_renew(&args.dir, &subject, args.days, args.renew);
+            let key = authority::unlock_key(&args.dir, args.passphrase_file.as_deref()).await?;
+            let issued = authority::ClusterCa::read(&args.dir, key).and_then(|ca| {
+                issue::issue_or_renew(&ca, &args.dir, &subject, args.days, args.renew)
+            });
             let files = issued.map_err(CliError::of_local_work)?;
             let ends_s = certificate::read(&files.cert)?.ends_s;
             let ends = Timestamp { seconds: ends_s, nanos: 0 };

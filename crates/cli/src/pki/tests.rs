@@ -81,7 +81,8 @@ fn a_renewal_keeps_every_earlier_pair_and_a_refused_one_moves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path().join("pki");
     init(&dir, "demo").unwrap();
-    let renew = |days| issue::issue_or_renew(&dir, &node(1), days, true);
+    let ca = authority::ClusterCa::read(&dir, None).unwrap();
+    let renew = |days| issue::issue_or_renew(&ca, &dir, &node(1), days, true);
     let read = |name: &str| {
         ["pem", "key"].map(|it| std::fs::read(dir.join(format!("{name}.{it}"))).unwrap())
     };

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use conclave_formats::text::is_stream;
 use http::HeaderValue;
 
-use super::tls::{self, ClientIdentity, TlsSettings};
+use super::tls::{self, ClientIdentity, ClientKey, TlsSettings};
 use super::token;
 use crate::error::Error;
 
@@ -14,7 +14,7 @@ use crate::error::Error;
 pub(crate) struct CredentialFiles {
     pub(crate) ca: PathBuf,
     /// The client certificate and its key.
-    pub(crate) identity: Option<(PathBuf, PathBuf)>,
+    pub(crate) identity: Option<(PathBuf, ClientKey)>,
     pub(crate) token: Option<PathBuf>,
 }
 
@@ -82,7 +82,10 @@ impl CredentialFiles {
     }
 
     fn can_reread_tls(&self) -> bool {
-        let identity = self.identity.iter().flat_map(|(cert, key)| [cert, key]);
+        let identity = self.identity.iter().flat_map(|(cert, key)| match key {
+            ClientKey::File(key) => vec![cert, key],
+            ClientKey::Der(_) => vec![cert],
+        });
         !identity.chain([&self.ca]).any(|path| is_stream(path))
     }
 }

@@ -8,5 +8,5 @@ pub(crate) mod instance_header;
 pub(crate) mod node;
 mod rerouting;
 pub(crate) mod retry;
-mod tls;
+pub(crate) mod tls;
 mod token;

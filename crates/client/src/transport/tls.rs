@@ -1,11 +1,13 @@
 //! TLS 1.3 configuration for connecting to nodes: the cluster's own CA and an optional client certificate.
 
-use std::path::Path;
+use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use conclave_formats::text::{InputError, InputText};
+use conclave_formats::text::{ForeignKeyFormat, InputError, InputText, read_bytes};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
+use zeroize::Zeroizing;
 
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -13,10 +15,26 @@ use crate::error_reason::Reason;
 /// The ALPN identifier of HTTP/2, which gRPC requires.
 pub(crate) const ALPN_H2: &[u8] = b"h2";
 
-/// Paths of the certificate and private key with which the client authenticates.
+/// Where the private key of the client certificate comes from.
+#[derive(Clone)]
+pub(crate) enum ClientKey {
+    File(PathBuf),
+    Der(Arc<Zeroizing<Vec<u8>>>),
+}
+
+impl fmt::Debug for ClientKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => f.debug_tuple("File").field(path).finish(),
+            Self::Der(_) => f.debug_tuple("Der").finish_non_exhaustive(),
+        }
+    }
+}
+
+/// The certificate and private key with which the client authenticates.
 pub(crate) struct ClientIdentity<'a> {
     pub(crate) cert: &'a Path,
-    pub(crate) key: &'a Path,
+    pub(crate) key: &'a ClientKey,
 }
 
 /// A TLS configuration, and the certificates in it.
@@ -48,7 +66,13 @@ pub(crate) fn client_config(
         None => builder.with_no_client_auth(),
         Some(identity) => {
             chain = certificates(identity.cert, "client certificate")?;
-            let key = private_key(identity.key)?;
+            let key = match identity.key {
+                ClientKey::File(path) => private_key(path)?,
+                ClientKey::Der(der) => of_der(der).ok_or_else(|| {
+                    let text = "the client key is not a private key in PKCS #8, PKCS #1 or SEC 1";
+                    Error::new(Reason::InvalidArgument, text, "pass the unencrypted key in DER")
+                })?,
+            };
             builder
                 .with_client_auth_cert(chain.clone(), key)
                 .map_err(|error| unusable(identity.cert, "client certificate", &error))?
@@ -59,19 +83,36 @@ pub(crate) fn client_config(
 }
 
 fn certificates(path: &Path, what: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let certs = read(path, what)?.certificates().map_err(|error| unusable(path, what, &error))?;
+    let certs = InputText::decode(&read(path, what)?).certificates();
+    let certs = certs.map_err(|error| unusable(path, what, &error))?;
     Ok(certs.into_iter().map(CertificateDer::from).collect())
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
     const WHAT: &str = "client key";
-    let der = read(path, WHAT)?.private_key().map_err(|error| unusable(path, WHAT, &error))?;
-    let key = PrivateKeyDer::try_from(&der[..]).map(|key| key.clone_key());
-    key.map_err(|_| unusable(path, WHAT, &InputError::Damaged { what: "private key" }))
+    let file = read(path, WHAT)?;
+    let error = match InputText::decode(&file).private_key() {
+        Ok(der) => {
+            let damaged = InputError::Damaged { what: "private key" };
+            return of_der(&der).ok_or_else(|| unusable(path, WHAT, &damaged));
+        }
+        Err(error) => error,
+    };
+    match ForeignKeyFormat::detect(&file) {
+        Some(format) => {
+            let text = format!("cannot use the {WHAT} {}: this is {}", path.display(), format.name);
+            Err(Error::new(Reason::InvalidArgument, text, format.advice))
+        }
+        None => of_der(&file).ok_or_else(|| unusable(path, WHAT, &error)),
+    }
 }
 
-fn read(path: &Path, what: &str) -> Result<InputText, Error> {
-    InputText::read(path).map_err(|error| {
+fn of_der(der: &[u8]) -> Option<PrivateKeyDer<'static>> {
+    PrivateKeyDer::try_from(der).ok().map(|key| key.clone_key())
+}
+
+fn read(path: &Path, what: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
+    read_bytes(path).map_err(|error| {
         Error::new(
             Reason::LocalFile,
             format!("cannot read the {what} {}: {error}", path.display()),
@@ -91,6 +132,20 @@ fn unusable(path: &Path, what: &str, why: &dyn std::fmt::Display) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_key_may_be_der_and_another_format_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        let pair = aws_lc_rs::signature::Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
+        let der = pair.to_pkcs8v1().unwrap().as_ref().to_vec();
+        std::fs::write(&path, &der).unwrap();
+        assert_eq!(private_key(&path).unwrap().secret_der(), der);
+        assert_eq!(format!("{:?}", ClientKey::Der(Arc::new(der.into()))), "Der(..)");
+        std::fs::write(&path, b"\xfe\xed\xfe\xed\0\0\0\x02\0\0\0\0").unwrap();
+        let error = private_key(&path).unwrap_err();
+        assert!(error.message.ends_with("this is a Java keystore"), "{}", error.message);
+    }
 
     #[test]
     fn wrong_files_are_named() {

@@ -1,7 +1,7 @@
 //! Reads private keys in PKCS #8, PKCS #1, SEC 1 and OpenSSH format, as PEM or DER, and refuses weak ones.
 
 use super::der::{self, Der};
-use super::openssh;
+use super::{openssh, post_quantum_forms};
 use crate::algorithm::LoadedKey;
 use crate::algorithm::rsa_oaep::OaepHash;
 use crate::algorithm::signing::{self, SignatureRequest};
@@ -11,6 +11,8 @@ use conclave_formats::signature::Hash;
 use conclave_formats::text::{InputError, InputText};
 use conclave_formats::{Algorithm, KeyKind, wiping_deep_stack};
 use num_bigint::BigUint;
+
+pub use super::openssh::MAGIC as OPENSSH_MAGIC;
 
 const LABELS: [&str; 4] =
     ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "OPENSSH PRIVATE KEY"];
@@ -28,7 +30,7 @@ const SMALL_NUMBER: [u8; 8] = [0; 8];
 /// The length of an ML-DSA seed, and of the value that ends both forms of an ML-KEM key.
 const SEED_LEN: usize = 32;
 /// The limits of FIPS 186-5, appendix A.1: on the public exponent, and on how many leading bits the primes may share.
-const MIN_RSA_EXPONENT: u32 = 65_537;
+pub(super) const MIN_RSA_EXPONENT: u32 = 65_537;
 const MAX_SHARED_PRIME_BITS: u64 = 100;
 
 /// Why a private key cannot be imported. No error holds any part of the key.
@@ -116,7 +118,10 @@ impl ParsedPrivateKey {
             return Self::of_binary(&openssh::to_pkcs8(bytes)?);
         }
         if let Some((identifier, inner)) = der::read_private_key(bytes) {
-            return Ok(Self { identifier, inner, public: der::attached_public_key(bytes) });
+            let (inner, public) =
+                post_quantum_forms::standardize(&identifier, &inner).unwrap_or((inner, None));
+            let public = public.or_else(|| der::attached_public_key(bytes));
+            return Ok(Self { identifier, inner, public });
         }
         let bare = |algorithm| {
             Ok(Self {
@@ -150,6 +155,29 @@ impl ParsedPrivateKey {
             _ if der::read_public_key(bytes).is_some() => Err(ImportError::Public),
             _ => Err(ImportError::NotAKey),
         }
+    }
+
+    /// Returns the key in version 1 of PKCS #8, which every library reads.
+    pub fn pkcs8(&self) -> Der {
+        der::identified_private_key(&self.identifier, &self.inner)
+    }
+
+    /// Like [`Self::pkcs8`], but keeps a public key that the file has beside the private one, so that an import checks it.
+    pub fn pkcs8_with_public_key(&self) -> Der {
+        match &self.public {
+            Some(public) => der::private_key_with_public(&self.identifier, &self.inner, public),
+            None => self.pkcs8(),
+        }
+    }
+
+    /// Whether both are the same key, which their formats may write with different optional fields.
+    pub fn is_same_key(&self, other: &Self) -> bool {
+        // The second field is the modulus of an RSA key, and the scalar of an elliptic-curve key.
+        let essence = |key: &Self| {
+            let second = der::fields(&key.inner).and_then(|fields| fields.into_iter().nth(1));
+            second.unwrap_or_else(|| key.inner.clone())
+        };
+        self.identifier == other.identifier && essence(self) == essence(other)
     }
 
     /// Returns `wanted` if the key fits it. Without a wish, returns the key's algorithm, preferring one that signs.

@@ -9,7 +9,7 @@ use ssh_key::{EcdsaCurve, Mpint, PrivateKey};
 use zeroize::Zeroizing;
 
 /// The first bytes of an OpenSSH private key, after base64 decoding.
-pub(super) const MAGIC: &[u8] = b"openssh-key-v1\0";
+pub const MAGIC: &[u8] = b"openssh-key-v1\0";
 
 /// Returns the key in PKCS #8.
 pub(super) fn to_pkcs8(bytes: &[u8]) -> Result<Der, ImportError> {

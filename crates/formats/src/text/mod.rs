@@ -6,9 +6,12 @@
 //! and gives its content only to parsers whose error type is `Copy + 'static`. Such an error cannot own or borrow a
 //! string, so the message of a third-party parser, which may quote its input, cannot reach the user.
 
+mod alteration;
+mod encoded;
 mod encoding;
 mod error;
 mod file;
+mod foreign_key_format;
 mod pasted;
 mod pem;
 #[cfg(feature = "permissions")]
@@ -21,14 +24,18 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
+pub use alteration::{ALTERATION_SAMPLE, LINE_END_HINT, alteration, may_have_line_ends, packaging};
+pub(crate) use encoded::decode_leading;
 pub use error::InputError;
 pub use file::{FileError, is_dash, is_stream, open, read_bytes, read_large, remember_pipes};
+pub use foreign_key_format::ForeignKeyFormat;
 pub use pasted::typed;
+pub use pem::Section as PemSection;
 #[cfg(feature = "permissions")]
 pub use permissions::is_open_to_others;
 pub use redact::redact;
-pub use structured::Syntax;
-pub(crate) use wrapped::unwrap_base64;
+pub use structured::{LINE_BREAK, Syntax};
+pub(crate) use wrapped::{ends_at_a_byte, unwrap_base64};
 pub use wrapped::{find_marker, unwrap_fixed};
 
 /// Decoded text with `\n` line ends, which may be secret. Zeroized on drop.
@@ -36,13 +43,15 @@ pub struct InputText {
     text: Zeroizing<String>,
     /// The first line that was not valid Unicode, and was read as Windows-1252.
     guessed_line: Option<usize>,
+    /// The archive or compression format that the bytes had, which explains any failure to parse them.
+    packaging: Option<InputError>,
 }
 
 impl InputText {
     /// Decodes UTF-8, UTF-16 or UTF-32, with or without a byte order mark, and with any line ends.
     pub fn decode(bytes: &[u8]) -> Self {
         let (text, guessed_line) = encoding::decode(bytes);
-        Self { text, guessed_line }
+        Self { text, guessed_line, packaging: packaging(bytes) }
     }
 
     /// Parses the text with its characters unchanged. For passwords, and for files that programs write.
@@ -74,7 +83,8 @@ impl InputText {
         {
             return Ok(parsed);
         }
-        parser(&structured::repair(&self.text, syntax, self.guessed_line.is_some())?)
+        let repaired = structured::repair(&self.text, syntax, self.guessed_line.is_some());
+        repaired.and_then(|text| parser(&text)).map_err(|error| self.packaging.unwrap_or(error))
     }
 
     /// Parses a JSON object whose meaningful strings are ASCII without spaces, such as a key set. The object may have text
@@ -83,8 +93,31 @@ impl InputText {
         &self,
         parser: impl FnOnce(&str) -> Result<T, InputError>,
     ) -> Result<T, InputError> {
-        let object = structured::json_object(&self.text);
-        parser(&object.ok_or_else(|| self.missing("JSON object"))?)
+        self.parse_json_object(None, parser)
+    }
+
+    /// Like [`Self::parse_json_document`], for an object whose strings may have spaces. Where a string was wrapped, the
+    /// parser sees a [`LINE_BREAK`], which stands for a space or for nothing.
+    pub fn parse_json_with_line_breaks<T>(
+        &self,
+        parser: impl FnOnce(&str) -> Result<T, InputError>,
+    ) -> Result<T, InputError> {
+        self.parse_json_object(Some(LINE_BREAK), parser)
+    }
+
+    fn parse_json_object<T>(
+        &self,
+        line_break: Option<char>,
+        parser: impl FnOnce(&str) -> Result<T, InputError>,
+    ) -> Result<T, InputError> {
+        let Some(object) = structured::json_object(&self.text, line_break) else {
+            let is_base64 = ["ewo", "ew0K", "eyJ"].iter().any(|it| self.text.starts_with(it));
+            return Err(match is_base64 && !self.text.contains('.') {
+                true => InputError::Packed { how: "encoded in base64", command: "base64 -di" },
+                false => self.missing("JSON object"),
+            });
+        };
+        parser(&object).map_err(|error| self.packaging.unwrap_or(error))
     }
 
     /// Returns a password or similar opaque secret: one line, without the whitespace around it.
@@ -101,7 +134,7 @@ impl InputText {
 
     /// Explains why the text has no `what`, such as "token".
     pub fn missing(&self, what: &'static str) -> InputError {
-        InputError::missing(&self.text, what)
+        self.packaging.unwrap_or_else(|| InputError::missing(&self.text, what))
     }
 }
 

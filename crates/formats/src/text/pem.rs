@@ -14,11 +14,56 @@ const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRI
 /// The decoded content of a PEM section.
 type Der = Zeroizing<Vec<u8>>;
 
+/// How far into a section its `DEK-Info` header ends, even if its lines are far apart.
+const MAX_HEADER_LEN: usize = 160;
+
+/// A section of a PEM file.
+#[non_exhaustive]
+pub struct Section {
+    /// In a damaged file, this may be part of a key.
+    label: Zeroizing<String>,
+    /// The cipher and the IV in hex, if OpenSSL's headers say that the content is encrypted. They are empty if damaged.
+    pub encryption: Option<(String, String)>,
+    /// The decoded content; `None` if it is damaged or incomplete.
+    pub content: Option<Der>,
+}
+
+impl Section {
+    /// Whether the section has one of the `labels`.
+    pub fn has_label(&self, labels: &[&str]) -> bool {
+        labels.iter().any(|label| is_label(&self.label, label))
+    }
+
+    /// Reads the section whose label is followed by `rest`.
+    fn read(label: &str, rest: &str) -> Self {
+        let label = Zeroizing::new(label.to_owned());
+        let body = rest.trim_start_matches(['-', ' ', '\n']);
+        if !body.starts_with("Proc-Type") {
+            return Self { label, encryption: None, content: content(body) };
+        }
+        let (cipher, iv, body) = dek_info(body).unwrap_or_default();
+        Self { label, encryption: Some((cipher, iv)), content: content(body) }
+    }
+}
+
 impl InputText {
+    /// Returns all PEM sections that are not disabled, in order.
+    pub fn pem_sections(&self) -> Vec<Section> {
+        let cleaned = clean(&without_disabled(&self.text));
+        let (mut text, mut sections) = (cleaned.as_str(), Vec::new());
+        // Word processors merge dashes, so their number does not matter.
+        while let Some((label, rest)) = after(text, "-BEGIN").and_then(|rest| rest.split_once('-'))
+        {
+            sections.push(Section::read(label, rest));
+            text = rest;
+        }
+        sections
+    }
+
     /// Returns the content of every PEM section that has one of the `labels`. Fails if there is none; `what` names such a
     /// section in errors.
     pub fn pem(&self, labels: &[&str], what: &'static str) -> Result<Vec<Der>, InputError> {
-        let sections = sections(&clean(&without_disabled(&self.text)), labels, what)?;
+        let sections = contents(self.pem_sections(), labels, what)?;
         if sections.is_empty() { Err(self.missing(what)) } else { Ok(sections) }
     }
 
@@ -53,29 +98,46 @@ fn without_disabled(text: &str) -> Zeroizing<String> {
     enabled
 }
 
-fn sections(mut text: &str, labels: &[&str], what: &'static str) -> Result<Vec<Der>, InputError> {
-    let damaged = InputError::Damaged { what };
+fn contents(
+    sections: Vec<Section>,
+    labels: &[&str],
+    what: &'static str,
+) -> Result<Vec<Der>, InputError> {
     let wants_key = labels.contains(&PRIVATE_KEY_LABELS[0]);
     let mut found = Vec::new();
-    // Word processors merge dashes, so their number does not matter.
-    while let Some((label, rest)) = after(text, "-BEGIN").and_then(|rest| rest.split_once('-')) {
-        text = rest;
-        if wants_key && is_label(label, "ENCRYPTED PRIVATE KEY") {
+    for section in sections {
+        let is_wanted = section.has_label(labels);
+        if (wants_key && section.has_label(&["ENCRYPTED PRIVATE KEY"]))
+            || (is_wanted && section.encryption.is_some())
+        {
             return Err(InputError::EncryptedKey);
         }
-        if !labels.iter().any(|wanted| is_label(label, wanted)) {
-            continue;
+        if is_wanted {
+            found.push(section.content.ok_or(InputError::Damaged { what })?);
         }
-        let body = rest.trim_start_matches(['-', ' ', '\n']);
-        if body.starts_with("Proc-Type") {
-            return Err(InputError::EncryptedKey);
-        }
-        let (body, end) = body.split_once('-').ok_or(damaged)?;
-        let end = end.trim_start_matches(['-', ' ', '\n']);
-        find_marker(end, "END").filter(|marker| marker.start == 0).ok_or(damaged)?;
-        found.push(decode(body).ok_or(damaged)?);
     }
     Ok(found)
+}
+
+/// Decodes the base64 with which `body` begins, if the end of the section follows it.
+fn content(body: &str) -> Option<Der> {
+    let (body, end) = body.split_once('-')?;
+    let end = end.trim_start_matches(['-', ' ', '\n']).bytes().filter(|c| !c.is_ascii_whitespace());
+    end.take(3).map(|c| c.to_ascii_uppercase()).eq(*b"END").then(|| decode(body))?
+}
+
+/// Returns the cipher and the IV of the header `DEK-Info: CIPHER,IV`, and the text after it.
+fn dek_info(body: &str) -> Option<(String, String, &str)> {
+    let head = body.get(..body.floor_char_boundary(MAX_HEADER_LEN))?;
+    let start = find_marker(head, "DEK-Info:")?.end;
+    let comma = start + head.get(start..)?.find(',')?;
+    let cipher: String = head.get(start..comma)?.split_whitespace().collect();
+    // Lines may have been joined, so only the cipher's block size tells where the IV ends.
+    let digits = if cipher.starts_with("DES") { 16 } else { 32 };
+    let rest = body.get(comma + 1..)?;
+    let (last, c) = rest.char_indices().filter(|(_, c)| !c.is_whitespace()).nth(digits - 1)?;
+    let (iv, rest) = rest.split_at(last + c.len_utf8());
+    Some((cipher, iv.split_whitespace().collect(), rest))
 }
 
 fn after<'a>(text: &'a str, marker: &str) -> Option<&'a str> {

@@ -3,7 +3,9 @@
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
-use conclave_formats::text::{InputError, InputText, is_open_to_others};
+use conclave_formats::text::{InputError, InputText, is_open_to_others, read_bytes};
+use conclave_formats::values::shell::quoted;
+use conclave_key_file::{KeyFileError, KeyPair};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -32,7 +34,7 @@ pub fn roots(field: &str, path: &Path) -> Result<RootCertStore, ConfigErrors> {
 
 /// Reads a private key. Fails if other users can access the file.
 pub fn private_key(field: &str, path: &Path) -> Result<PrivateKeyDer<'static>, ConfigErrors> {
-    let pem = read(field, path)?;
+    let file = read_bytes(path).map_err(|error| unreadable(field, path, &error))?;
     // A device, such as a terminal, does not keep what was read from it.
     let found = std::fs::metadata(path)
         .ok()
@@ -53,7 +55,18 @@ pub fn private_key(field: &str, path: &Path) -> Result<PrivateKeyDer<'static>, C
         ));
     }
     let not_pem = |problem: &InputError| not_pem(field, path, problem, "one private key");
-    let der = pem.private_key().map_err(|error| not_pem(&error))?;
+    let der = match conclave_key_file::key_pair(&file, None) {
+        Ok(KeyPair::Plain(der)) => Ok(der),
+        Ok(KeyPair::Encrypted(_)) => Err(KeyFileError::Encrypted),
+        Err(error) => Err(error),
+    };
+    let der = der.map_err(|error| match error {
+        KeyFileError::Unknown => not_pem(&InputText::decode(&file).missing("private key")),
+        error => ConfigErrors::one(
+            format!("{field}: {}: {error}; allowed: one private key in PEM", path.display()),
+            error.advice().replace("FILE", &quoted(&path.to_string_lossy())),
+        ),
+    })?;
     let key = PrivateKeyDer::try_from(&der[..]).map(|key| key.clone_key());
     key.map_err(|_| not_pem(&InputError::Damaged { what: "private key" }))
 }

@@ -19,11 +19,11 @@ mod text;
 
 pub use audit::{audit_exports, audit_files};
 pub use backups::{backups, ledgers};
-pub use ciphertexts::{envelopes, streams};
+pub use ciphertexts::{envelopes, saved_values, streams};
 pub use connections::{connection_prefaces, peer_messages, sigv4, vault_responses};
 pub use node_files::{identity_files, log_segments, old_records, records, snapshots};
 pub use requests::{aws_kms, console, grpc, json, key_protect, transit};
-pub use secrets::{key_files, private_keys, shares, tokens};
+pub use secrets::{key_files, key_search, private_keys, shares, tokens};
 pub use text::{bundles, configuration, receipts, text};
 
 /// Defines the `main` of a target's program.

@@ -10,6 +10,7 @@ use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::share_text::ShareText;
 use conclave_formats::text::InputText;
 use conclave_formats::token::{self, Token};
+use conclave_key_file::Key;
 use conclave_service::access::jwt::{self, Jwt};
 
 /// Shares, exact and pasted, and the wrapping keys that an unseal hands over.
@@ -62,4 +63,24 @@ pub fn private_keys(input: &[u8]) -> bool {
 /// The files with an approver's key or with import parameters.
 pub fn key_files(input: &[u8]) -> bool {
     runtime().block_on(conclave_cli::fuzzing::key_file(&Files::new().write("key", input)))
+}
+
+/// The search for a key in any file: JWK, JSON, YAML, base64, keys with a passphrase, and the formats that are only named.
+pub fn key_search(input: &[u8]) -> bool {
+    let _ = conclave_key_file::raw_private_key(input, Some(Algorithm::Ed25519));
+    let public = conclave_key_file::public_key(input, None);
+    let private = conclave_key_file::private_key(input, None).or_else(|error| {
+        let name = error.names().first().ok_or_else(|| error.clone())?;
+        conclave_key_file::private_key(input, Some(name))
+    });
+    let has_secret = match private {
+        Ok(Key::Private(key)) => {
+            let again = ParsedPrivateKey::parse(&key.parsed.pkcs8_with_public_key());
+            again.is_ok_and(|again| again.algorithm(key.algorithm).is_ok())
+        }
+        Ok(Key::Encrypted(key)) => key.decrypt(b"correct horse").is_ok(),
+        Ok(Key::Symmetric { .. } | Key::Raw(_)) => true,
+        Err(_) => false,
+    };
+    has_secret || public.is_ok()
 }

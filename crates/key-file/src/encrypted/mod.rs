@@ -1,0 +1,130 @@
+//! Private keys with a passphrase: PKCS #8 with PBES2, OpenSSL's traditional PEM, and OpenSSH.
+
+mod cipher;
+mod derivation;
+
+use conclave_crypto::key_pair::der;
+use conclave_crypto::key_pair::import::{ImportError, OPENSSH_MAGIC, ParsedPrivateKey};
+use data_encoding::HEXLOWER_PERMISSIVE;
+
+use crate::error::KeyFileError;
+use crate::limits::MAX_BCRYPT_ROUNDS;
+use cipher::Cipher;
+use derivation::{DAMAGED, Derivation, UNSUPPORTED, algorithm};
+
+const PBES2: &str = "1.2.840.113549.1.5.13";
+/// The prefixes of the object identifiers of older schemes: PKCS #5, PKCS #12 and Java's own.
+const OLD_SCHEMES: [&str; 3] = ["1.2.840.113549.1.5.", "1.2.840.113549.1.12.", "1.3.6.1.4.1.42.2."];
+/// How much of the IV is the salt in traditional PEM.
+const PEM_SALT_LEN: usize = 8;
+
+/// An encrypted private key whose scheme is supported, and whose work factor is within the [limits](crate::limits).
+pub struct EncryptedKey {
+    scheme: Scheme,
+    /// The ciphertext, or the whole key in OpenSSH format.
+    data: Vec<u8>,
+}
+
+enum Scheme {
+    Cbc { derivation: Derivation, cipher: Cipher, iv: Vec<u8> },
+    OpenSsh,
+}
+
+impl EncryptedKey {
+    /// Decrypts the key, which can take seconds.
+    pub fn decrypt(&self, passphrase: &[u8]) -> Result<ParsedPrivateKey, KeyFileError> {
+        let plain = match &self.scheme {
+            Scheme::Cbc { derivation, cipher, iv } => derivation
+                .derive(passphrase, cipher.key_len())
+                .and_then(|key| cipher.decrypt(&key, iv, &self.data))
+                // One in 256 wrong passphrases gives valid padding.
+                .filter(|plain| der::fields(plain).is_some_and(|fields| fields.len() > 1)),
+            Scheme::OpenSsh => ssh_key::PrivateKey::from_bytes(&self.data)
+                .and_then(|key| key.decrypt(passphrase)?.to_bytes())
+                .ok(),
+        };
+        match ParsedPrivateKey::parse(&plain.ok_or(KeyFileError::WrongPassphrase)?) {
+            Err(ImportError::NotAKey) => Err(ImportError::Unsupported.into()),
+            key => Ok(key?),
+        }
+    }
+
+    /// Reads a key in DER or in OpenSSH's binary format. Returns `None` if it is not encrypted.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Result<Self, KeyFileError>> {
+        if bytes.starts_with(OPENSSH_MAGIC) {
+            return Self::of_openssh(bytes);
+        }
+        let fields = der::fields(bytes)?;
+        let [identifier, data] = &fields[..] else { return None };
+        let ((name, parameters), data) = (algorithm(identifier)?, der::octets(data)?);
+        if name == PBES2 {
+            return Some(Self::of_pbes2(&parameters, &data));
+        }
+        OLD_SCHEMES.into_iter().any(|it| name.starts_with(it)).then_some(Err(UNSUPPORTED))
+    }
+
+    /// Reads a PEM section from the two values of its `DEK-Info` header, and its content.
+    pub(crate) fn of_pem(
+        cipher: &str,
+        iv: &str,
+        data: Option<&[u8]>,
+    ) -> Result<Self, KeyFileError> {
+        let cipher =
+            Cipher::named(cipher).ok_or(if cipher.is_empty() { DAMAGED } else { UNSUPPORTED })?;
+        let iv = HEXLOWER_PERMISSIVE.decode(iv.as_bytes()).map_err(|_| DAMAGED)?;
+        let derivation = Derivation::of_pem(iv.get(..PEM_SALT_LEN).ok_or(DAMAGED)?);
+        Self::cbc(derivation, cipher, &iv, data.ok_or(DAMAGED)?)
+    }
+
+    pub(crate) fn is_same_file(&self, other: &Self) -> bool {
+        self.data == other.data
+    }
+
+    fn of_pbes2(parameters: &[u8], data: &[u8]) -> Result<Self, KeyFileError> {
+        let fields = der::fields(parameters).unwrap_or_default();
+        let [derivation, encryption] = &fields[..] else { return Err(DAMAGED) };
+        let (name, iv) = algorithm(encryption).ok_or(DAMAGED)?;
+        let cipher = Cipher::named(&name).ok_or(UNSUPPORTED)?;
+        Self::cbc(Derivation::parse(derivation)?, cipher, &der::octets(&iv).ok_or(DAMAGED)?, data)
+    }
+
+    fn cbc(
+        derivation: Derivation,
+        cipher: Cipher,
+        iv: &[u8],
+        data: &[u8],
+    ) -> Result<Self, KeyFileError> {
+        let block = cipher.block_len();
+        if iv.len() != block || data.is_empty() || !data.len().is_multiple_of(block) {
+            return Err(DAMAGED);
+        }
+        Ok(Self {
+            scheme: Scheme::Cbc { derivation, cipher, iv: iv.to_vec() },
+            data: data.to_vec(),
+        })
+    }
+
+    /// Reads the header itself, because the library reports an unknown cipher or a huge work factor as invalid data.
+    fn of_openssh(bytes: &[u8]) -> Option<Result<Self, KeyFileError>> {
+        let (cipher, rest) = ssh_string(&bytes[OPENSSH_MAGIC.len()..])?;
+        let (options, _) = ssh_string(ssh_string(rest)?.1)?;
+        // The options are the salt and the number of rounds, and are empty if the key is not encrypted.
+        let rounds = u32::from_be_bytes(*options.last_chunk::<4>()?) as usize;
+        Some(if rounds > MAX_BCRYPT_ROUNDS {
+            let (limit, unit) = (MAX_BCRYPT_ROUNDS, "bcrypt rounds");
+            Err(KeyFileError::WorkFactor { limit, unit, is_openssh: true })
+        } else if !cipher.starts_with(b"aes") && !cipher.starts_with(b"chacha20") {
+            Err(KeyFileError::Cipher { is_openssh: true })
+        } else if ssh_key::PrivateKey::from_bytes(bytes).is_ok_and(|key| key.is_encrypted()) {
+            Ok(Self { scheme: Scheme::OpenSsh, data: bytes.to_vec() })
+        } else {
+            Err(DAMAGED)
+        })
+    }
+}
+
+/// Splits off a string that is preceded by its length (RFC 4251, section 5).
+fn ssh_string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = bytes.split_first_chunk::<4>()?;
+    rest.split_at_checked(u32::from_be_bytes(*length) as usize)
+}
