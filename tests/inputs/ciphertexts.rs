@@ -137,7 +137,8 @@ fn broken_streams(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
 /// Checks that the error does not reveal whether the tag or the associated data was wrong.
 fn same_answer_for_tag_and_data(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let mut tampered = read(cluster, "bin")?;
-    *tampered.last_mut().unwrap() ^= 1;
+    // Not the last byte: if that is a line feed, the advice mentions line ends.
+    *tampered.iter_mut().nth_back(8).unwrap() ^= 1;
     let by_tag = cli.clone().stdin(&tampered).refused(&["decrypt"], 1, "CIPHERTEXT_INVALID")?;
     let whole = read(cluster, "bin")?;
     let args = ["decrypt", "--aad", "other"];

@@ -105,10 +105,8 @@ def test_a_rotation_changes_neither_verifications_nor_secrets(site):
         client.keys.rotate_key(key=algorithm)
 
     assert len(signatures[1]) == 64
-    for signature in (*signatures, line, line.encode()):
+    for signature in (*signatures, signatures[0].hex(), line, line.encode()):
         assert client.verify("ecdsa-p256", b"v1", signature) and not client.verify("ecdsa-p256", b"v2", signature)
-    with pytest.raises(TypeError, match="decode it first"):
-        client.verify("ecdsa-p256", b"v1", signatures[0].hex())
     client.keys.set_version_enabled(key="ecdsa-p256", version=1, enabled=False)
     with pytest.raises(errors.VersionStateError):
         client.verify("ecdsa-p256", b"v1", signatures[0])
@@ -132,6 +130,8 @@ def test_a_mismatch_from_a_node_that_tries_only_the_primary_version_is_an_error(
     assert not client.verify("releases", b"v1", b"signature", version=2)
     with pytest.raises(errors.FeatureLevelError):
         client.verify("releases", b"v1", b"signature")
+    with pytest.raises(errors.FeatureLevelError, match="cannot decode"):
+        client.verify("releases", b"v1", "5a" * 64, version=2)
 
 
 def test_a_value_that_is_not_bytes_is_not_encrypted_or_signed_as_an_empty_message():

@@ -41,6 +41,7 @@ pub mod stream;
 mod transport;
 
 mod access;
+mod altered_input;
 mod approvals;
 mod audit;
 mod builder;

@@ -76,7 +76,13 @@ fn override_fields(
         let Some(path) = variable.strip_prefix(PREFIX) else { continue };
         let name = path.replace("__", ".").to_lowercase();
         match schema::field(&name) {
-            Some(field) => set(table, field, field.kind.value_of(&text)),
+            Some(field) => {
+                let value = field.kind.value_of(&text);
+                // An empty variable counts as unset, unless the empty string is a value of the field.
+                if !text.is_empty() || field.kind.check(&name, &value).is_empty() {
+                    set(table, field, value);
+                }
+            }
             None => errors.push(schema::unknown(&name, &format!(" (variable {variable})"))),
         }
     }

@@ -84,6 +84,13 @@ fn optional_front_ends_are_on_until_switched_off() {
 }
 
 #[test]
+fn an_empty_variable_counts_as_unset() {
+    let empty = ["CONCLAVE__JSON__ENABLED", "CONCLAVE__NODE__ID", "CONCLAVE__API__LISTEN"];
+    let (config, unset) = (with(&empty.map(|name| (name, ""))).unwrap(), with(&[]).unwrap());
+    assert_eq!(format!("{config:?}"), format!("{unset:?}"));
+}
+
+#[test]
 fn each_field_can_be_overridden_by_its_variable() {
     let config = with(&[
         ("CONCLAVE__CLUSTER__NAME", "test"),

@@ -2,7 +2,8 @@
 //! padding are empty where the algorithm has none, and the signature is in base64url without padding.
 
 use crate::Algorithm;
-use crate::text::{InputError, InputText, find_marker};
+use crate::public_value::{self, is_signature};
+use crate::text::{InputError, InputText, decode_leading, find_marker};
 use crate::values::name::{UnknownName, choose};
 use data_encoding::{BASE64URL_NOPAD, HEXLOWER_PERMISSIVE};
 use std::fmt;
@@ -140,7 +141,7 @@ impl SignatureText {
             if find_marker(rest, TEXT_PREFIX).is_some() {
                 return Err(InputError::Several { what: WHAT });
             }
-            Self::parse(&unwrapped(rest)).ok_or(InputError::Damaged { what: WHAT })
+            Self::parse(rest).ok_or(InputError::Damaged { what: WHAT })
         });
         match found {
             Err(error @ (InputError::Several { .. } | InputError::Damaged { .. })) => Err(error),
@@ -149,41 +150,44 @@ impl SignatureText {
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let [key_id, version, hash, padding, signature] = text.split(':').collect::<Vec<_>>()[..]
-        else {
-            return None;
-        };
+        let mut fields = text.splitn(5, ':');
+        let mut field = || Some(fields.next()?.split_whitespace().collect::<String>());
+        let (key_id, version, hash, padding) = (field()?, field()?, field()?, field()?);
         Some(Self {
             key_id: key_id.parse().ok()?,
             version: version.parse().ok().filter(|version| *version > 0)?,
             hash: (!hash.is_empty()).then(|| hash.parse()).transpose().ok()?,
             padding: (!padding.is_empty()).then(|| padding.parse()).transpose().ok()?,
-            signature: BASE64URL_NOPAD.decode(signature.as_bytes()).ok()?,
+            signature: decode_leading(fields.next()?.trim_start(), &is_signature)?.to_vec(),
         })
+    }
+}
+
+/// A signature or a MAC that was saved in another form than its bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SavedSignature {
+    /// The signature as other programs verify it.
+    pub bytes: Vec<u8>,
+    /// The text form, if the signature was in it.
+    pub text: Option<SignatureText>,
+}
+
+impl SavedSignature {
+    /// Finds the text form, hex or base64 in `saved`. Returns `None` for a raw signature, and for anything unknown.
+    pub fn find(saved: &[u8]) -> Result<Option<Self>, InputError> {
+        // The prefix has three colons in every encoding. Few raw signatures do, so most skip the search.
+        if saved.iter().filter(|it| **it == b':').nth(2).is_some()
+            && let Some(text) = SignatureText::find(&InputText::decode(saved))?
+        {
+            return Ok(Some(Self { bytes: text.signature.clone(), text: Some(text) }));
+        }
+        Ok(public_value::signature(saved)?.map(|bytes| Self { bytes, text: None }))
     }
 }
 
 /// Parses a digest in hex. `sha256sum` prints a file name after it, and container tools print `sha256:` before it.
 pub fn parse_digest(text: &str) -> Option<Vec<u8>> {
     HEXLOWER_PERMISSIVE.decode(text.split_whitespace().next()?.rsplit(':').next()?.as_bytes()).ok()
-}
-
-/// Joins the start of `text` with the following lines that continue it, as after a mail program has wrapped it.
-fn unwrapped(text: &str) -> String {
-    let is_part = |c: char| c.is_ascii_alphanumeric() || "-_:".contains(c);
-    let mut joined = String::new();
-    for (number, line) in text.lines().map(str::trim).enumerate() {
-        let end = line.find(|c| !is_part(c)).unwrap_or(line.len());
-        let is_whole = end == line.len();
-        if number > 0 && (line.is_empty() || !is_whole) {
-            break;
-        }
-        joined.push_str(&line[..end]);
-        if !is_whole {
-            break;
-        }
-    }
-    joined
 }
 
 #[cfg(test)]

@@ -55,7 +55,8 @@ class Cluster:
 
     def reread_credentials(self, token: str | None, context: ssl.SSLContext) -> bool:
         """Returns whether there is a token or a certificate other than those that were refused."""
-        if self.token_file:
+        # A pipe can be read only once.
+        if self.token_file and (os.path.isfile(self.token_file) or not os.path.exists(self.token_file)):
             self.token = _settings.token_in(self.token_file)
         return self.tls.reread() is not context or self.token != token
 

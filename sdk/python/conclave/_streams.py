@@ -1,13 +1,14 @@
 """The stream format of `conclave encrypt`: a header with a wrapped data key, then authenticated chunks."""
 
-import base64
 import contextlib
+import functools
+import io
 import os
 import re
 import struct
 import tempfile
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO
 
@@ -15,18 +16,22 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCMSIV
 
+from ._error import ConclaveError
 from ._settings import StrPath
-from .errors import CiphertextInvalidError
+from .errors import CiphertextInvalidError, CiphertextWrongKeyError, NotFoundError, TooLargeError
 from .services import Crypto
 
-MAGIC, ENVELOPE_MAGIC, TEXT_PREFIX = b"CNCS", b"CNCL", b"conclave:v1:"
+MAGIC, ENVELOPE_MAGIC = b"CNCS", b"CNCL"
 # Magic, format version, algorithm, chunk size, key ID, nonce prefix, length of the wrapped data key.
 HEADER = struct.Struct(">4sBBI16s7sH")
 VERSION, AES_256_GCM_SIV = 1, 1
 CHUNK_BYTES, CHUNK_LIMITS = 65_536, range(1_024, 1_048_576 + 1)
 KEY_BYTES, TAG_BYTES, PREFIX_BYTES = 32, 16, 7
-# The text of the longest single ciphertext, with room for line breaks and UTF-16.
-MAX_ENVELOPE_TEXT_BYTES = 512 * 1_024
+# The longest text in which a node looks for a ciphertext: eight times the longest binary one.
+MAX_SAVED_BYTES = 8 * 65_590
+# How much of a file is enough to see that it was treated as text.
+START_BYTES = 8 * 1_024
+LINE_END_HINT = "an editor or a text-mode transfer may have added a line end, so copy the original in binary mode"
 
 
 def encrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes) -> None:
@@ -36,55 +41,110 @@ def encrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], asso
     header += data_key.wrapped
     cipher, bound = AESGCMSIV(data_key.plaintext), _binding(header, associated_data)
     _write(target, header)
-    for nonce, chunk in _chunks(source, CHUNK_BYTES, prefix):
+    for nonce, chunk in _chunks(functools.partial(_read, source), CHUNK_BYTES, prefix):
         _write(target, cipher.encrypt(nonce, chunk, bound))
 
 
 def decrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes) -> None:
-    header = _read(source, HEADER.size)
-    if not header.startswith(MAGIC):
+    start = _read(source, START_BYTES)
+    if not start.startswith(MAGIC):
         # The command line encrypts a small file as a single ciphertext.
-        ciphertext = envelope(header + _read(source, MAX_ENVELOPE_TEXT_BYTES))
-        _write(target, crypto.decrypt(ciphertext=ciphertext, associated_data=associated_data, key=key).plaintext)
+        _write(target, decrypt_envelope(crypto, key, start + _read(source, MAX_SAVED_BYTES), associated_data))
         return
+    unread = io.BytesIO(start)
+
+    def read(size: int) -> bytes:
+        data = unread.read(size)
+        return data + _read(source, size - len(data))
+
+    with _explained(start, is_whole=len(start) < START_BYTES):
+        for chunk in _decrypted_chunks(crypto, key, read, associated_data):
+            _write(target, chunk)
+
+
+def _decrypted_chunks(
+    crypto: Crypto, key: str, read: Callable[[int], bytes], associated_data: bytes
+) -> Iterator[bytes]:
+    header = read(HEADER.size)
     if len(header) < HEADER.size:
         raise _invalid("the stream is truncated")
     _, version, algorithm, chunk_bytes, _, prefix, wrapped_bytes = HEADER.unpack(header)
     if (version, algorithm) != (VERSION, AES_256_GCM_SIV) or chunk_bytes not in CHUNK_LIMITS:
         raise _invalid("the stream is damaged, or needs a newer release of this package")
-    wrapped = _read(source, wrapped_bytes)
+    wrapped = read(wrapped_bytes)
     data_key = crypto.decrypt(ciphertext=wrapped, associated_data=associated_data, key=key).plaintext
     if len(data_key) != KEY_BYTES:
         raise _invalid("the stream's header holds no data key")
     cipher, bound = AESGCMSIV(data_key), _binding(header + wrapped, associated_data)
-    for nonce, chunk in _chunks(source, chunk_bytes + TAG_BYTES, prefix):
+    for nonce, chunk in _chunks(read, chunk_bytes + TAG_BYTES, prefix):
         try:
-            _write(target, cipher.decrypt(nonce, chunk, bound))
+            yield cipher.decrypt(nonce, chunk, bound)
         except InvalidTag:
-            raise _invalid("the stream was changed or truncated") from None
+            error = _invalid("the stream was changed or truncated")
+            if nonce.endswith(b"\1") and chunk.endswith(b"\n"):
+                _add_line_end_hint(error)
+            raise error from None
 
 
-def envelope(ciphertext: bytes | str) -> bytes:
-    """Returns the binary form of a ciphertext, which may be given as `conclave:v1:…` text."""
-    data = ciphertext.encode() if isinstance(ciphertext, str) else bytes(ciphertext)
-    if data.startswith(ENVELOPE_MAGIC):
-        return data
-    if data.startswith(MAGIC):
+def decrypt_envelope(crypto: Crypto, key: str, ciphertext: bytes | str, associated_data: bytes) -> bytes:
+    """Decrypts a single ciphertext. The node finds it in any text, and explains why there is none."""
+    data = as_bytes(ciphertext)
+    if isinstance(data, bytes) and data.startswith(MAGIC):
         raise CiphertextInvalidError("this is a stream", {"next": "use decrypt_stream or decrypt_file"})
-    # Drops line breaks, a byte order mark, and the zeros of UTF-16.
-    text = re.sub(rb"[^!-~]", b"", data)
-    encoded = text.removeprefix(TEXT_PREFIX)
-    if encoded == text or len(encoded) % 4 == 1 or not re.fullmatch(rb"[\w-]+", encoded):
-        raise _invalid("this is no ciphertext of Conclave")
-    return base64.urlsafe_b64decode(encoded + b"==")
+    if isinstance(data, bytes) and len(data) > MAX_SAVED_BYTES and not data.startswith(ENVELOPE_MAGIC):
+        # Its start is enough for the node to recognize a file that is compressed or in base64.
+        with contextlib.suppress(TooLargeError):
+            crypto.decrypt(ciphertext=data[: MAX_SAVED_BYTES + 1])
+        raise _invalid("this is not a Conclave ciphertext or stream")
+    with _explained(data, is_whole=True):
+        return crypto.decrypt(ciphertext=data, associated_data=associated_data, key=key).plaintext
+
+
+def as_bytes(value: bytes | str) -> bytes:
+    """Encodes text, for the fields in which a node finds a value that was saved as text."""
+    if isinstance(value, str):
+        return value.encode(errors="replace")
+    return bytes(value) if isinstance(value, bytearray | memoryview) else value
+
+
+@contextlib.contextmanager
+def _explained(start: bytes, *, is_whole: bool) -> Iterator[None]:
+    """Names the cause of a failure, if the `start` of a binary file shows that it was treated as text."""
+    try:
+        yield
+    except (CiphertextInvalidError, CiphertextWrongKeyError, NotFoundError) as error:
+        if not start.startswith((MAGIC, ENVELOPE_MAGIC)):
+            raise
+        as_text = start.decode(errors="ignore").encode()
+        if len(start) - len(as_text) < 4 and len(re.findall(b"[\x80-\xff]", as_text)) >= 16:
+            problem = "binary data was saved as text, as PowerShell's `>` does, and cannot be recovered"
+            raise CiphertextInvalidError(problem, {"next": "create the file again, in binary mode"}) from None
+        line_feeds = start.count(b"\n")
+        if line_feeds >= 3 and line_feeds == start.count(b"\r\n"):
+            raise _invalid("binary data was transferred in text mode, which turned each LF into CRLF") from None
+        if is_whole and start.endswith(b"\n") or 0 < line_feeds == start.count(b"\r\n"):
+            _add_line_end_hint(error)
+        raise
+
+
+def _add_line_end_hint(error: ConclaveError) -> None:
+    if LINE_END_HINT not in (advice := error.details.get("next", "check the input")):
+        error.details["next"] = f"{advice}; {LINE_END_HINT}"
 
 
 @contextlib.contextmanager
 def replacing(path: StrPath) -> Iterator[IO[bytes]]:
-    """Yields a file that only its owner can read, and that takes the place of `path` once it is complete."""
+    """Yields a file that only its owner can read, and that takes the place of `path` once it is complete.
+
+    A pipe or a device is written to directly.
+    """
+    if os.path.isdir(path):
+        raise ValueError(f"{path} is a directory; name a file")
+    if os.path.exists(path) and not os.path.isfile(path):
+        with open(path, "wb") as stream:
+            yield stream
+        return
     final = Path(path).resolve()
-    if final.exists() and not final.is_file():
-        raise ValueError(f"{path} is not a regular file; use the methods for streams")
     descriptor, partial = tempfile.mkstemp(dir=final.parent, prefix=".conclave-", suffix=".partial")
     try:
         with os.fdopen(descriptor, "wb") as file:
@@ -104,10 +164,10 @@ def _binding(header: bytes, associated_data: bytes) -> bytes:
     return hasher.digest()
 
 
-def _chunks(source: IO[bytes], size: int, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+def _chunks(read: Callable[[int], bytes], size: int, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yields each chunk with its nonce, which marks the last one."""
-    chunk, number = _read(source, size), 0
-    while following := _read(source, size):
+    chunk, number = read(size), 0
+    while following := read(size):
         yield prefix + number.to_bytes(4) + b"\0", chunk
         chunk, number = following, number + 1
     yield prefix + number.to_bytes(4) + b"\1", chunk

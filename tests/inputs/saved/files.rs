@@ -12,6 +12,7 @@ use data_encoding::BASE64;
 use serde_json::Value;
 
 use super::forms::Effect::{self, Characters, Layout, Reflow, Surroundings};
+use crate::cluster::erasure;
 use crate::cluster::imports::wrap;
 use crate::common::binary;
 
@@ -80,7 +81,7 @@ pub fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn write(cluster: &Cluster, name: &str, content: &[u8]) -> Result<()> {
+pub fn write(cluster: &Cluster, name: &str, content: &[u8]) -> Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options
         .create(true)
@@ -260,6 +261,33 @@ pub fn identities(cluster: &Cluster) -> Result<Vec<Kind>> {
         Kind::new("trust file", trust, "approval verify bundle --trust input", verified)
             .may_refuse(&[Surroundings, Reflow]),
     ])
+}
+
+/// A signature, a public-key ciphertext and a bundle of erasure receipts, with the cluster that has made them.
+pub fn signed() -> Result<(Cluster, Vec<Kind>)> {
+    let (cluster, auditor) = erasure::start(1, "every_s = 1", "--history keep")?;
+    let doomed = json(&cluster, "--instance brief key create doomed")?;
+    let doomed = doomed["key"]["id"].as_str().unwrap();
+    json(&cluster, &format!("key delete {doomed} --yes"))?;
+    json(&cluster, "key create signer --algorithm ecdsa-p384")?;
+    write(&cluster, "message", b"release 1.0")?;
+    let signature = cluster.cli().ok(&words("sign signer message"))?.text();
+    json(&cluster, "key create kem --algorithm ml-kem-768")?;
+    let encapsulated = json(&cluster, "encapsulate kem --wrapped-out encapsulated")?;
+    let encapsulated = encapsulated["ciphertext"].as_str().unwrap().to_owned() + "\n";
+    erasure::wait_open(&auditor, &format!("key erasure {doomed} --bundle receipts"), &[])?;
+    write(&cluster, "node-keys", &auditor.ok(&words("erasure node-keys"))?.stdout)?;
+    let kinds = vec![
+        Kind::new("signature", signature, "verify signer input message", &["/valid"]),
+        Kind::new("ML-KEM ciphertext", encapsulated, "decapsulate kem input", &["/plaintext"]),
+        Kind::new(
+            "receipts",
+            read(&cluster, "receipts")?,
+            "erasure verify input --trust node-keys",
+            &["/complete", "/key_id", "/attested"],
+        ),
+    ];
+    Ok((cluster, kinds))
 }
 
 /// Ciphertexts, import parameters, the ledger and audit records.

@@ -1,10 +1,18 @@
-//! The forms in which editors, shells, mail and chat leave a text.
+//! The forms in which editors, shells, mail and chat leave a file.
+//!
+//! They are listed in `cases.json`, which `tests/programs/test_python_input.py` reads too.
 
+use std::io::Write;
+use std::sync::LazyLock;
+
+use data_encoding::{BASE64, BASE64URL_NOPAD, HEXLOWER, HEXUPPER};
 use rand::RngExt;
 use rand::rngs::StdRng;
+use serde::Deserialize;
+use serde_json::Value;
 
 /// What a form does to a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub enum Effect {
     /// Changes only the bytes that stand for characters and line ends.
     Encoding,
@@ -18,77 +26,89 @@ pub enum Effect {
     Reflow,
 }
 
-use Effect::{Characters, Layout, Reflow, Surroundings};
+pub static CASES: LazyLock<Value> =
+    LazyLock::new(|| serde_json::from_str(include_str!("cases.json")).unwrap());
 
-type Edit = fn(&str) -> String;
-type Encoder = fn(&str) -> Vec<u8>;
+/// Returns the cases of one kind.
+pub fn cases(kind: &str) -> &'static [Value] {
+    CASES[kind].as_array().unwrap()
+}
 
-pub const EDITS: [(&str, Effect, Edit); 27] = [
-    ("no last line end", Layout, |it| it.trim_end().to_owned()),
-    ("blank lines around", Layout, |it| format!("\n \n{it}\n\n")),
-    ("double spacing", Layout, |it| it.replace('\n', "\n\n")),
-    ("trailing spaces", Layout, |it| it.replace('\n', " \t\n")),
-    ("indented", Layout, |it| each_line(it, "    ")),
-    ("no-break spaces", Layout, |it| it.replace(' ', "\u{a0}")),
-    ("ideographic spaces", Layout, |it| it.replace(' ', "\u{3000}")),
-    ("Unicode line separators", Reflow, |it| it.replace('\n', "\u{2028}")),
-    ("quoted reply", Layout, |it| each_line(it, "> ")),
-    ("quoted twice", Layout, |it| each_line(&each_line(it, ">"), "> ")),
-    ("code block", Layout, |it| format!("```text\n{}\n```\n", it.trim_end())),
-    ("direction marks", Layout, |it| each_line(it, "\u{200e}")),
-    ("typographic quotes", Layout, curly_quotes),
-    ("en dashes", Characters, |it| it.replace('-', "–")),
-    ("merged dashes", Characters, |it| it.replace("-----", "——-")),
-    ("zero-width spaces", Characters, |it| every(it, 11, "\u{200b}")),
-    ("soft hyphens", Characters, |it| every(it, 17, "\u{ad}")),
-    ("terminal colours", Characters, |it| format!("\x1b[1;32m{}\x1b[0m\n", it.trim_end())),
-    ("in a mail", Surroundings, |it| format!("Hello Jörg,\n\nhere it is:\n\n{it}\nRegards\nAnn\n")),
-    ("in a sentence", Surroundings, |it| format!("Use this: `{}`, thanks.\n", it.trim_end())),
-    ("in quotes", Surroundings, |it| format!("'{}'\n", it.trim_end())),
-    ("one line", Reflow, |it| it.replace('\n', " ")),
-    ("literal \\n", Reflow, |it| it.replace('\n', "\\n")),
-    ("wrapped at 76", Reflow, |it| fold(it, 76)),
-    ("wrapped at 30", Reflow, |it| fold(it, 30)),
-    ("wrapped and quoted", Reflow, |it| each_line(&fold(it, 48), "> ")),
-    ("wrapped in a mail", Reflow, |it| format!("Hello,\n\n{}\nAnn\n", fold(it, 72))),
-];
+pub fn name(case: &'static Value) -> &'static str {
+    case["name"].as_str().unwrap()
+}
 
-pub const ENCODINGS: [(&str, Encoder); 11] = [
-    ("UTF-8", |it| it.into()),
-    ("byte order mark", |it| format!("\u{feff}{it}").into()),
-    ("CRLF", |it| it.replace('\n', "\r\n").into()),
-    ("CR", |it| it.replace('\n', "\r").into()),
-    ("CRLF converted twice", |it| it.replace('\n', "\r\r\n").into()),
-    ("PowerShell", |it| utf16(&format!("\u{feff}{it}").replace('\n', "\r\n"), u16::to_le_bytes)),
-    ("UTF-16 BE", |it| utf16(&format!("\u{feff}{it}"), u16::to_be_bytes)),
-    ("UTF-16 LE without a mark", |it| utf16(it, u16::to_le_bytes)),
-    ("UTF-16 BE without a mark", |it| utf16(it, u16::to_be_bytes)),
-    ("UTF-32", |it| {
-        format!("\u{feff}{it}").chars().flat_map(|c| u32::from(c).to_le_bytes()).collect()
-    }),
-    ("Windows-1252", |it| it.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect()),
-];
+/// Returns `text` in every encoding, with the encoding's name.
+pub fn encoded(text: &str) -> Vec<(&'static str, Vec<u8>)> {
+    cases("encodings").iter().map(|case| (name(case), encode(text, case))).collect()
+}
 
 /// Returns `text` in every form, with the form's name and effect.
 pub fn all(text: &str) -> Vec<(&'static str, Effect, Vec<u8>)> {
-    let encoded = ENCODINGS.map(|(name, encode)| (name, Effect::Encoding, encode(text)));
-    let edited = EDITS.map(|(name, effect, edit)| (name, effect, edit(text).into_bytes()));
-    let [.., (_, windows_1252)] = ENCODINGS;
-    let notepad =
-        ("no-break spaces in Windows-1252", Layout, windows_1252(&text.replace(' ', "\u{a0}")));
-    encoded.into_iter().chain(edited).chain([notepad]).collect()
+    let encoded = encoded(text).into_iter().map(|(name, bytes)| (name, Effect::Encoding, bytes));
+    let edited = cases("edits").iter().map(|case| {
+        (name(case), Effect::deserialize(&case["effect"]).unwrap(), edit(text, case).into_bytes())
+    });
+    let notepad = latin_1(&text.replace(' ', "\u{a0}"));
+    let notepad = ("no-break spaces in Windows-1252", Effect::Layout, notepad);
+    encoded.chain(edited).chain([notepad]).collect()
+}
+
+/// Returns a binary value in each way in which programs print it.
+pub fn spelled(bytes: &[u8]) -> Vec<(&'static str, String)> {
+    let spell = |case: &'static Value| {
+        let alphabet = match case["alphabet"].as_str().unwrap() {
+            "hex" => HEXLOWER,
+            "HEX" => HEXUPPER,
+            "base64" => BASE64,
+            "base64url" => BASE64URL_NOPAD,
+            other => panic!("unknown alphabet {other}"),
+        };
+        (name(case), edit(&alphabet.encode(bytes), case).trim_end().to_owned() + "\n")
+    };
+    cases("spellings").iter().map(spell).collect()
+}
+
+/// Returns a binary file in each way in which it gets altered. With each comes what the error about this `kind` of file
+/// must say, or `None` if the file must give the same result as the original.
+pub fn altered(kind: &str, bytes: &[u8]) -> Vec<(&'static str, Vec<u8>, Option<&'static str>)> {
+    let alter = |how| match how {
+        "gzip" => {
+            let mut encoder =
+                flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+            encoder.write_all(bytes).unwrap();
+            encoder.finish().unwrap()
+        }
+        "base64" => fold(&BASE64.encode(bytes), 76).into_bytes(),
+        "hex" => fold(&HEXLOWER.encode(bytes), 60).into_bytes(),
+        "redirected in PowerShell 5" => {
+            let text: String = bytes.iter().copied().map(char::from).collect();
+            utf16(&format!("\u{feff}{text}\r\n"), u16::to_le_bytes)
+        }
+        "redirected in PowerShell 7" => format!("{}\r\n", String::from_utf8_lossy(bytes)).into(),
+        "text-mode transfer" => {
+            bytes.split(|it| *it == b'\n').collect::<Vec<_>>().join(&b"\r\n"[..])
+        }
+        "appended LF" => [bytes, b"\n"].concat(),
+        "appended CRLF" => [bytes, b"\r\n"].concat(),
+        "truncated" => bytes[..bytes.len() / 2].to_vec(),
+        other => panic!("unknown alteration {other}"),
+    };
+    let cases = cases("alterations").iter();
+    cases.map(|case| (name(case), alter(name(case)), case[kind].as_str())).collect()
 }
 
 /// Applies up to three random edits, and a random encoding.
 pub fn random(text: &str, rng: &mut StdRng) -> Vec<u8> {
+    let (edits, encodings) = (cases("edits"), cases("encodings"));
     let mut text = text.to_owned();
     for _ in 0..rng.random_range(0..=3) {
-        text = match EDITS.get(rng.random_range(0..EDITS.len() + 4)) {
-            Some((_, _, edit)) => edit(&text),
+        text = match edits.get(rng.random_range(0..edits.len() + 4)) {
+            Some(case) => edit(&text, case),
             None => fold(&text, rng.random_range(20..130)),
         };
     }
-    ENCODINGS[rng.random_range(0..ENCODINGS.len())].1(&text)
+    encode(&text, &encodings[rng.random_range(0..encodings.len())])
 }
 
 /// Damages `text` in one random way.
@@ -106,6 +126,40 @@ pub fn damage(text: &str, rng: &mut StdRng) -> String {
         _ => drop(bytes.splice(at..at, text.bytes().take(end).skip(at))),
     }
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Applies the steps of a case.
+fn edit(text: &str, case: &Value) -> String {
+    case["steps"].as_array().unwrap().iter().fold(text.to_owned(), |text, step| {
+        let word = |at: usize| step[at].as_str().unwrap();
+        let number = || step[1].as_u64().unwrap() as usize;
+        match word(0) {
+            "replace" => text.replace(word(1), word(2)),
+            "trim_end" => text.trim_end().to_owned(),
+            "around" => [word(1), &text, word(2)].concat(),
+            "before_lines" => each_line(&text, word(1)),
+            "insert" => every(&text, number(), word(2)),
+            "wrap" => fold(&text, number()),
+            "curly_quotes" => curly_quotes(&text),
+            other => panic!("unknown step {other}"),
+        }
+    })
+}
+
+fn encode(text: &str, case: &Value) -> Vec<u8> {
+    let text = edit(text, case);
+    match case["encoding"].as_str().unwrap() {
+        "utf-8" => text.into(),
+        "utf-16-le" => utf16(&text, u16::to_le_bytes),
+        "utf-16-be" => utf16(&text, u16::to_be_bytes),
+        "utf-32-le" => text.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect(),
+        "latin-1" => latin_1(&text),
+        other => panic!("unknown encoding {other}"),
+    }
+}
+
+fn latin_1(text: &str) -> Vec<u8> {
+    text.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect()
 }
 
 fn each_line(text: &str, prefix: &str) -> String {

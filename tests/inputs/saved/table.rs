@@ -29,6 +29,33 @@ fn data_files_read_the_same_in_every_form() -> Result<()> {
     check(&cluster, &kinds)
 }
 
+#[test]
+fn signatures_and_receipts_read_the_same_in_every_form() -> Result<()> {
+    let (cluster, kinds) = files::signed()?;
+    check(&cluster, &kinds)?;
+
+    // Mail programs wrap between words. A changed word must still be noticed.
+    let [.., receipts] = &kinds[..] else { panic!("no kinds") };
+    let wrapped = receipts.text.replace("keyspace ", "keyspace\n").replace("node ", "node\n");
+    receipts.read(&cluster, wrapped.as_bytes())?.done()?;
+    // `fold -s` keeps the space, and breaks only the words that are too long.
+    let folded = receipts
+        .text
+        .replace("keyspace ", "keyspace \n")
+        .replace('-', "-\n")
+        .replace("_ms ", "_ms \n");
+    receipts.read(&cluster, folded.as_bytes())?.done()?;
+    let changed = receipts.read(&cluster, wrapped.replace("at_ms ", "at_ms\n1").as_bytes())?;
+    ensure(changed.code != 0 && changed.describe().contains("signature"), || changed.describe())?;
+    for (form, content, says) in forms::altered("stream", receipts.text.as_bytes()) {
+        if ["gzip", "base64", "truncated"].contains(&form) {
+            let out = receipts.read(&cluster, &content)?.describe();
+            ensure(out.contains(says.unwrap()), || format!("{form}: {out}"))?;
+        }
+    }
+    Ok(())
+}
+
 fn check(cluster: &Cluster, kinds: &[Kind]) -> Result<()> {
     let mut wrong = Vec::new();
     for kind in kinds {
@@ -109,8 +136,8 @@ fn a_json_body_reads_the_same_in_every_form() -> Result<()> {
 /// SMTP passwords and the tokens of audit sinks may hold any character, so only the encoding is undone.
 #[test]
 fn a_password_reads_the_same_in_every_encoding() {
-    for (name, encode) in forms::ENCODINGS {
-        let password = InputText::decode(&encode("> p4ss \"word\"\n")).password();
+    for (name, bytes) in forms::encoded("> p4ss \"word\"\n") {
+        let password = InputText::decode(&bytes).password();
         assert_eq!(password.unwrap().as_str(), "> p4ss \"word\"", "{name}");
     }
 }

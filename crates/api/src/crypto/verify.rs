@@ -1,7 +1,7 @@
 //! Verification of signatures and MACs, in all the forms in which callers have them.
 
 use super::signatures::{input, parse};
-use super::{CryptoService, within};
+use super::{CryptoService, decoded, within};
 use conclave_core::ids::KeyId;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
@@ -10,8 +10,7 @@ use conclave_crypto::algorithm::signing::SignatureRequest;
 use conclave_crypto::algorithm::signing::ecdsa_format::from_jws;
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
-use conclave_formats::signature::{Hash, Padding, SignatureText};
-use conclave_formats::text::InputText;
+use conclave_formats::signature::{Hash, Padding, SavedSignature, SignatureText};
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
@@ -40,11 +39,15 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::VerifyAnswer>, ApiError> {
         let key = validate::key(&request.key)?;
-        within("signature", request.signature.len(), MAX_PUBLIC_VALUE)?;
-        let text = if request.raw_only { None } else { text_form(&request.signature)? };
+        let found = match request.raw_only {
+            true => None,
+            false => decoded("signature", &request.signature, SavedSignature::find)?,
+        };
+        let (bytes, text) = found.map_or((request.signature, None), |it| (it.bytes, it.text));
+        within("signature", bytes.len(), MAX_PUBLIC_VALUE)?;
         let given = Arc::new(GivenSignature {
             request: parse(request.message, request.digest, &request.hash, &request.padding)?,
-            bytes: text.as_ref().map_or(request.signature, |it| it.signature.clone()),
+            bytes,
             text,
             raw_only: request.raw_only,
         });
@@ -57,15 +60,6 @@ impl CryptoService {
             versions_tried: it.versions_tried,
         }))
     }
-}
-
-fn text_form(signature: &[u8]) -> Result<Option<SignatureText>, ApiError> {
-    // The prefix has three colons in every encoding. Few raw signatures do, so most skip the search.
-    if signature.iter().filter(|it| **it == b':').nth(2).is_none() {
-        return Ok(None);
-    }
-    SignatureText::find(&InputText::decode(signature))
-        .map_err(|error| ApiError::field("signature", error).with_next("pass one whole signature"))
 }
 
 impl GivenSignature {

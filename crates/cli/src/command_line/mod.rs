@@ -15,7 +15,7 @@ use crate::help_footer::with_help;
 /// # Errors
 /// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::usage_error`].
 pub fn parse<C: FromArgMatches>(command: Command) -> Result<(C, ArgMatches), clap::Error> {
-    let mut command = with_help(command);
+    let mut command = with_help(conclave_bench::without_empty_variables(command));
     let matches = command.try_get_matches_from_mut(std::env::args_os());
     let matches = matches.map_err(|error| hints::add(error, &command, std::env::args_os()))?;
     own_input::check(&command, &matches)

@@ -10,7 +10,8 @@ use conclave_client::{Client, Error, Reason};
 use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::form::Form;
 use conclave_formats::limits::MAX_PLAINTEXT;
-use conclave_formats::stream::StreamHeader;
+use conclave_formats::stream::{self, StreamHeader};
+use conclave_formats::text::alteration;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -78,12 +79,13 @@ impl CiphertextInput {
         let form = match Form::of(&start) {
             Some(Form::Stream) => return Ok(Self::Stream(start, rest)),
             Some(Form::Binary) => Form::Binary,
-            None if start.len() > ciphertext::MAX_SAVED_LEN => {
-                return Err(invalid(&EnvelopeError::NotACiphertext.to_string()));
-            }
             Some(Form::Text) | None => Form::Text,
         };
-        let envelope = ciphertext::find(&start).map_err(|error| invalid(&error.to_string()))?;
+        let envelope = ciphertext::find(&start).map_err(|error| match error {
+            EnvelopeError::TooLong if Form::of(&start).is_none() => EnvelopeError::NotACiphertext,
+            other => other,
+        });
+        let envelope = envelope.map_err(|error| invalid(&error.to_string()))?;
         Envelope::decode(&envelope).map_err(|error| invalid(&error.to_string()))?;
         Ok(Self::Envelope(envelope.into_owned(), form))
     }
@@ -99,7 +101,9 @@ pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, CliError> {
 
 /// Parses the header that precedes the chunks of a streaming ciphertext.
 pub(super) fn header_of(start: &[u8]) -> Result<StreamHeader, CliError> {
-    StreamHeader::read_from(&mut &start[..]).map_err(|error| invalid(&error.to_string()))
+    StreamHeader::read_from(&mut &start[..]).map_err(|error| {
+        invalid(&alteration(start, &stream::MAGIC).map_or(error.to_string(), |it| it.to_string()))
+    })
 }
 
 async fn decrypt_stream(

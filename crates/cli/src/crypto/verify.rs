@@ -6,16 +6,17 @@ use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
-use conclave_formats::signature::{Hash, SignatureText};
-use conclave_formats::text::InputText;
-use serde_json::{Value, json};
+use conclave_formats::public_value::is_signature;
+use conclave_formats::signature::{Hash, SavedSignature, SignatureText};
+use conclave_formats::text::InputError;
+use serde_json::json;
 
 use super::message::{Message, SchemeArgs};
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::{input, text_file};
+use crate::io::input;
+use crate::io::output::{self, CliResult, CommandOutput};
 
 /// Arguments of `verify`.
 #[derive(Debug, Args)]
@@ -125,17 +126,14 @@ fn read_signature(path: &Path) -> Result<(Vec<u8>, Option<SignatureText>), CliEr
         Error::new(Reason::LocalFile, format!("{}: {problem}", path.display()), next)
     };
     let bytes = input::read_public(path)?;
-    let content = InputText::decode(&bytes);
-    if let Some(text) = SignatureText::find(&content)
-        .map_err(|error| invalid(&error, "copy the whole signature again"))?
-    {
-        return Ok((text.signature.clone(), Some(text)));
+    if bytes.trim_ascii().is_empty() {
+        return Err(invalid(&InputError::Empty, "save the signature again").into());
     }
-    // A saved response of the JSON API.
-    let saved = text_file::json::<Value>(&content, "not JSON").ok();
-    let saved = saved
-        .and_then(|it| Some(it.get("signature").or(it.get("mac"))?.as_str()?.as_bytes().to_vec()));
-    let signature = input::decode_if_text(saved.unwrap_or(bytes));
+    let found = SavedSignature::find(&bytes);
+    if let Some(found) = found.map_err(|error| invalid(&error, "copy the whole signature again"))? {
+        return Ok((found.bytes, found.text));
+    }
+    let signature = input::decode_if_text(bytes);
     if signature.is_ascii() && signature.iter().all(|it| *it >= b' ' || it.is_ascii_whitespace())
         || signature.len() > MAX_PUBLIC_VALUE
     {
@@ -145,6 +143,13 @@ fn read_signature(path: &Path) -> Result<(Vec<u8>, Option<SignatureText>), CliEr
             next,
         )
         .into());
+    }
+    if !is_signature(&signature) {
+        output::warn(&format!(
+            "{} holds {} bytes, which is not the length of a signature or MAC; if it is truncated, copy it again",
+            path.display(),
+            signature.len()
+        ));
     }
     Ok((signature, None))
 }

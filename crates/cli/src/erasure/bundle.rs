@@ -10,14 +10,18 @@ use crate::io::{table, text_file};
 use conclave_client::{Error, Reason, v1};
 use conclave_core::erasure::receipt::{RECEIPT_FORMAT, is_signed_text};
 use conclave_core::erasure::statement::STATEMENT_FORMAT;
+use conclave_formats::text::{InputError, InputText, LINE_BREAK};
 use data_encoding::{BASE64, HEXLOWER};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::str::FromStr;
 
 const CREATE_ONE: &str = "create one: conclave key erasure KEY_ID --bundle FILE";
+
+/// How many ways to join the wrapped lines of a bundle are tried. Each takes one signature check.
+const UNWRAPPING_ATTEMPTS: usize = 4096;
 
 /// The file written by `key erasure --bundle`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +38,41 @@ struct SignedLines {
     key: String,
     /// The Ed25519 signature, as Base64.
     signature: String,
+}
+
+impl ErasureBundle {
+    /// Reads a bundle as it was written or, if its signatures do not match that, as mail and editors leave it.
+    fn parse(text: &InputText) -> Result<Self, InputError> {
+        const PROBLEM: &str = "not an erasure bundle";
+        // File names in a receipt may have the very characters that cleaning replaces.
+        if let Ok(exact) = text.parse_exact(|json| text_file::parse_json::<Self>(json, PROBLEM))
+            && exact.receipts.iter().chain([&exact.statement]).all(|it| it.signing_key().is_some())
+        {
+            return Ok(exact);
+        }
+        let json = text.parse_json_with_line_breaks(|json| text_file::parse_json(json, PROBLEM))?;
+        let mut bundle: Self = serde_json::from_value(with_joined_fields(json))
+            .map_err(|_| InputError::Missing { what: "erasure bundle" })?;
+        let mut attempts_left = UNWRAPPING_ATTEMPTS;
+        for signed in [&mut bundle.statement].into_iter().chain(&mut bundle.receipts) {
+            signed.join_lines(&mut attempts_left)?;
+        }
+        Ok(bundle)
+    }
+}
+
+/// Joins the names of fields and their string values, none of which has spaces. Only the signed lines are in an array.
+fn with_joined_fields(value: Value) -> Value {
+    let joined = |text: &str| text.replace([LINE_BREAK, ' '], "");
+    let field = |(name, value): (String, Value)| match value {
+        Value::String(text) => (joined(&name), Value::String(joined(&text))),
+        other => (joined(&name), with_joined_fields(other)),
+    };
+    match value {
+        Value::Object(fields) => Value::Object(fields.into_iter().map(field).collect()),
+        Value::Array(items) => items.into_iter().map(with_joined_fields).collect(),
+        other => other,
+    }
 }
 
 impl SignedLines {
@@ -55,14 +94,51 @@ impl SignedLines {
         self.values(name).next()?.parse().ok()
     }
 
+    /// Returns the key, if it has signed exactly these lines.
+    fn signing_key(&self) -> Option<[u8; 32]> {
+        let text: String = self.lines.iter().flat_map(|line| [line, "\n"]).collect();
+        let key = HEXLOWER.decode(self.key.as_bytes()).ok()?.try_into().ok()?;
+        let signature = BASE64.decode(self.signature.as_bytes()).ok()?.try_into().ok()?;
+        (text.lines().eq(&self.lines) && is_signed_text(&key, &text, &signature)).then_some(key)
+    }
+
+    /// Joins wrapped lines. Each break took the place of a space or of nothing, and only the signature tells which. A
+    /// program wraps either between words or at a column, so nearly all breaks are of one kind.
+    fn join_lines(&mut self, attempts_left: &mut usize) -> Result<(), InputError> {
+        let split = |line: &String| -> Vec<String> {
+            line.split(LINE_BREAK).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+        };
+        if !self.lines.iter().any(|line| line.contains(LINE_BREAK)) {
+            return Ok(());
+        }
+        let parts: Vec<_> = self.lines.iter().map(split).collect();
+        let breaks: usize = parts.iter().map(|line| line.len().saturating_sub(1)).sum();
+        // Breaks are numbered from 1, so 0 is no exception.
+        let exceptions = (0..=breaks).flat_map(|a| (a..=breaks).map(move |b| [a, b]));
+        for (exceptions, is_space) in exceptions.flat_map(|it| [(it, false), (it, true)]) {
+            let mut number = 0;
+            let mut append = |line: String, part: String| {
+                number += 1;
+                line + if is_space != exceptions.contains(&number) { " " } else { "" } + &part
+            };
+            let lines = parts.iter().map(|line| line.iter().cloned().reduce(&mut append));
+            self.lines = lines.map(Option::unwrap_or_default).collect();
+            if self.signing_key().is_some() {
+                return Ok(());
+            }
+            // Long texts count as several attempts.
+            let cost = 1 + self.lines.iter().map(|line| 16 + line.len()).sum::<usize>() / 4096;
+            let Some(left) = attempts_left.checked_sub(cost) else { break };
+            *attempts_left = left;
+        }
+        Err(InputError::Missing { what: "valid signature of the wrapped lines" })
+    }
+
     /// Checks that the text has this format and is signed with the trusted key of the node it names. Returns that node.
     fn signer(&self, format: &str, trusted: &BTreeMap<[u8; 32], String>) -> Result<u32, CliError> {
-        let text: String = self.lines.iter().flat_map(|line| [line, "\n"]).collect();
         let verified = || {
-            let key = HEXLOWER.decode(self.key.as_bytes()).ok()?.try_into().ok()?;
-            let signature = BASE64.decode(self.signature.as_bytes()).ok()?.try_into().ok()?;
-            let is_intact = text.lines().eq(&self.lines) && is_signed_text(&key, &text, &signature);
-            (is_intact && self.lines.first()? == format).then_some((self.value("node")?, key))
+            let key = self.signing_key()?;
+            (self.lines.first()? == format).then_some((self.value("node")?, key))
         };
         let (node, key) = verified().ok_or_else(|| {
             let node = self.value::<u32>("node").map(|node| format!(" (node {node})"));
@@ -98,9 +174,8 @@ pub(super) fn write(answer: &v1::ErasureAnswer, path: &Path) -> Result<(), CliEr
 
 /// Verifies a bundle against the trusted node keys in the file `trust`.
 pub(crate) fn verify(path: &Path, trust: &Path) -> CliResult {
-    let ErasureBundle { statement, receipts } =
-        text_file::json(&text_file::read(path)?, "not an erasure bundle")
-            .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
+    let ErasureBundle { statement, receipts } = ErasureBundle::parse(&text_file::read(path)?)
+        .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
     let trusted = trust_file::read(trust, "create it: conclave erasure node-keys >FILE")?;
     statement.signer(STATEMENT_FORMAT, &trusted)?;
     let field = |name: &str| statement.value::<String>(name);

@@ -3,6 +3,8 @@
 
 use crate::error::Error;
 use crate::error_reason::Reason;
+use conclave_formats::limits::MAX_SAVED_PUBLIC_VALUE;
+use conclave_formats::signature::SavedSignature;
 use conclave_proto::v1;
 
 /// Such a node ignores `jws`.
@@ -19,12 +21,20 @@ pub(super) fn check_sign(
     }
 }
 
-/// Such a node tries only the primary version.
+/// Such a node reads only raw signatures, and tries only the primary version.
 pub(super) fn check_verify(
     request: &v1::VerifyRequest,
 ) -> impl FnOnce(v1::VerifyAnswer) -> Result<v1::VerifyAnswer, Error> + use<> {
     let names_version = request.version != 0;
+    let is_encoded = !request.raw_only
+        && request.signature.len() <= MAX_SAVED_PUBLIC_VALUE
+        && matches!(SavedSignature::find(&request.signature), Ok(Some(_)));
     move |answer: v1::VerifyAnswer| {
+        if is_encoded && !answer.valid && answer.versions_tried == 0 {
+            let problem = "the signature is not raw, and the node cannot decode it";
+            let next = "pass its bytes, or upgrade all nodes";
+            return Err(Error::new(Reason::FeatureLevel, problem, next));
+        }
         if answer.valid || names_version || answer.versions_tried > 0 || answer.version <= 1 {
             return Ok(answer);
         }
@@ -61,6 +71,14 @@ mod tests {
             let answer = v1::VerifyAnswer { valid, version, versions_tried, ..Default::default() };
             assert_eq!(check(answer.clone()).is_err(), is_error, "{named} {answer:?}");
         }
+    }
+
+    #[test]
+    fn a_signature_in_hex_is_not_called_invalid_by_a_node_that_cannot_decode_it() {
+        let request = v1::VerifyRequest { signature: "5a".repeat(64).into(), ..Default::default() };
+        let answer = |versions_tried| v1::VerifyAnswer { versions_tried, ..Default::default() };
+        assert_eq!(check_verify(&request)(answer(0)).unwrap_err().reason, Reason::FeatureLevel);
+        assert!(!check_verify(&request)(answer(1)).unwrap().valid);
     }
 
     #[test]

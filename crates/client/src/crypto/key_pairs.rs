@@ -17,7 +17,8 @@ impl Client {
         check(self.call::<rpc::Sign>(request).await?)
     }
 
-    /// Verifies a signature or a MAC. **Check `valid`**: one that does not match is no error. Without a `version`, the
+    /// Verifies a signature or a MAC, which may be raw, base64, hex or `conclave:sig:v1:…` text.
+    /// **Check `valid`**: one that does not match is no error. Without a `version`, the
     /// node finds the one that made the signature.
     ///
     /// # Errors

@@ -5,8 +5,10 @@ pub(crate) mod digest;
 mod earlier_releases;
 mod key_pairs;
 
+use conclave_formats::ciphertext::MAGIC;
 use conclave_proto::{rpc, v1};
 
+use crate::altered_input::AlteredInput;
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -53,7 +55,8 @@ impl Client {
         self.check_derived(answer.derived).map(|()| answer)
     }
 
-    /// Decrypts a binary envelope. If `key` is given, a ciphertext of any other key is rejected.
+    /// Decrypts a ciphertext: binary, `conclave:v1:…`, base64 or hex.
+    /// If `key` is given, a ciphertext of any other key is rejected.
     ///
     /// # Errors
     /// `CIPHERTEXT_INVALID` for a modified ciphertext or mismatched associated data, `CIPHERTEXT_WRONG_KEY`,
@@ -65,9 +68,10 @@ impl Client {
         key: Option<&str>,
     ) -> Result<v1::DecryptAnswer, Error> {
         let key = key.unwrap_or_default().to_owned();
+        let altered = AlteredInput::of(&ciphertext, &MAGIC, true);
         let request =
             v1::DecryptRequest { ciphertext, associated_data, key, context: self.context.clone() };
-        self.call::<rpc::Decrypt>(request).await
+        self.call::<rpc::Decrypt>(request).await.map_err(|error| altered.explain(error))
     }
 
     /// Re-encrypts a ciphertext under the newest version of its key.
@@ -81,9 +85,10 @@ impl Client {
         key: Option<&str>,
     ) -> Result<v1::RewrapAnswer, Error> {
         let key = key.unwrap_or_default().to_owned();
+        let altered = AlteredInput::of(&ciphertext, &MAGIC, true);
         let request =
             v1::RewrapRequest { ciphertext, associated_data, key, context: self.context.clone() };
-        self.call::<rpc::Rewrap>(request).await
+        self.call::<rpc::Rewrap>(request).await.map_err(|error| altered.explain(error))
     }
 
     /// Returns the material of an exportable key. The caller must zeroize it.

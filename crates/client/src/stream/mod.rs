@@ -7,16 +7,19 @@
 
 mod pipeline;
 
-use std::io::{Read, Write};
+use std::io::{Cursor, Read, Write};
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_formats::Algorithm;
+use conclave_formats::ciphertext::{self, EnvelopeError};
 use conclave_formats::limits::STREAM_CHUNK;
-use conclave_formats::stream::{NONCE_PREFIX_LEN, StreamError, StreamHeader};
+use conclave_formats::stream::{MAGIC, NONCE_PREFIX_LEN, StreamError, StreamHeader};
 use conclave_formats::stream_chunks::{Chunk, Chunks};
+use conclave_formats::text::ALTERATION_SAMPLE;
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
+use crate::altered_input::AlteredInput;
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -79,6 +82,7 @@ impl Client {
     }
 
     /// Decrypts a whole stream from `reader` to `writer`. If `key` is given, a stream of any other key is rejected.
+    /// The input may also be a single ciphertext, as `conclave encrypt` writes for a small file.
     /// **Discard all output if this fails**: each chunk is written as soon as it is authenticated, and only the last
     /// chunk proves that the stream is complete.
     ///
@@ -86,6 +90,41 @@ impl Client {
     /// `CIPHERTEXT_INVALID` for a modified, truncated or extended stream or mismatched associated data; the errors of
     /// [`Client::decrypt`]; `LOCAL_FILE` if `reader` or `writer` fails.
     pub async fn decrypt_stream<R, W>(
+        &self,
+        key: Option<&str>,
+        associated_data: Vec<u8>,
+        mut reader: R,
+        mut writer: W,
+    ) -> Result<(Summary, W), Error>
+    where
+        R: Read + Send + 'static,
+        W: Write + Send + 'static,
+    {
+        let (start, reader) = blocking(move || Ok((read_start(&mut reader)?, reader))).await?;
+        if start.starts_with(&MAGIC) {
+            let altered = AlteredInput::of(&start, &MAGIC, start.len() < ALTERATION_SAMPLE);
+            let reader = Cursor::new(start).chain(reader);
+            let result = self.decrypt_chunks(key, associated_data, reader, writer).await;
+            return result.map_err(|error| altered.explain(error));
+        }
+        let envelope = ciphertext::find(&start).map_err(|error| match error {
+            EnvelopeError::TooLong | EnvelopeError::NotACiphertext => {
+                stream_error(StreamError::NotAStream)
+            }
+            other => invalid(&other.to_string()),
+        })?;
+        let answer = self.decrypt(envelope.into_owned(), associated_data, key).await?;
+        let (plain, version) = (Zeroizing::new(answer.plaintext), answer.version);
+        let summary =
+            Summary { key_id: key_id(&answer.key_id)?, version, plain_bytes: plain.len() as u64 };
+        blocking(move || {
+            writer.write_all(&plain).and_then(|()| writer.flush()).map_err(write_error)?;
+            Ok((summary, writer))
+        })
+        .await
+    }
+
+    async fn decrypt_chunks<R, W>(
         &self,
         key: Option<&str>,
         associated_data: Vec<u8>,
@@ -244,15 +283,29 @@ impl ChunkCipher {
                 sealed.map(|()| length).map_err(|_| internal("a chunk could not be encrypted"))
             }
             Direction::Decrypt => {
+                let altered =
+                    if chunk.last { AlteredInput::of_end(bytes) } else { AlteredInput::default() };
                 let length = self.key.open_in_place(nonce, aad, bytes).map(|plain| plain.len());
                 length.inspect(|length| bytes.truncate(*length)).map_err(|_| {
-                    invalid(
+                    altered.explain(invalid(
                         "the data was modified or truncated, or the associated data does not match",
-                    )
+                    ))
                 })
             }
         }
     }
+}
+
+/// Reads the beginning of a stream, or all of anything else that is small enough to be a single ciphertext.
+fn read_start(reader: &mut impl Read) -> Result<Vec<u8>, Error> {
+    let mut start = Vec::new();
+    for limit in [ALTERATION_SAMPLE, ciphertext::MAX_SAVED_LEN + 1] {
+        if !start.starts_with(&MAGIC) {
+            let mut part = reader.by_ref().take((limit - start.len()) as u64);
+            part.read_to_end(&mut start).map_err(|error| stream_error(error.into()))?;
+        }
+    }
+    Ok(start)
 }
 
 fn key_id(text: &str) -> Result<Uuid, Error> {

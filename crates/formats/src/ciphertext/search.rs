@@ -7,7 +7,7 @@ use data_encoding::BASE64URL_NOPAD;
 use super::{EnvelopeError, MAGIC, TEXT_PREFIX};
 use crate::limits::{HEADER_LEN, MAX_ENVELOPE, TAG_LEN};
 use crate::stream;
-use crate::text::{InputError, InputText, find_marker, unwrap_base64};
+use crate::text::{InputError, InputText, alteration, ends_at_a_byte, find_marker, unwrap_base64};
 
 /// The size limit of a saved ciphertext, in bytes: the longest one in UTF-32, with room for wrapping and quoting.
 pub const MAX_SAVED_LEN: usize = 8 * MAX_ENVELOPE;
@@ -16,7 +16,7 @@ pub const MAX_SAVED_LEN: usize = 8 * MAX_ENVELOPE;
 const ENVELOPE_START: &str = "Q05DT";
 const STREAM_START: &str = "Q05DU";
 
-/// Returns the binary envelope in `input`, which is binary, `conclave:v1:…` or plain base64.
+/// Returns the binary envelope in `input`, which is binary, `conclave:v1:…`, plain base64 or hex.
 ///
 /// A ciphertext has no checksum of its own: if text next to it is taken for a part of it, decryption fails.
 pub fn find(input: &[u8]) -> Result<Cow<'_, [u8]>, EnvelopeError> {
@@ -26,12 +26,21 @@ pub fn find(input: &[u8]) -> Result<Cow<'_, [u8]>, EnvelopeError> {
     if input.starts_with(&stream::MAGIC) {
         return Err(EnvelopeError::Stream);
     }
+    // A stream is never text, but it may have been compressed or encoded.
+    let explain = |error| alteration(input, &stream::MAGIC).map_or(error, EnvelopeError::from);
+    in_saved(input).map(Cow::Owned).map_err(explain)
+}
+
+fn in_saved(input: &[u8]) -> Result<Vec<u8>, EnvelopeError> {
     if input.len() > MAX_SAVED_LEN {
         return Err(EnvelopeError::TooLong);
     }
     let input = InputText::decode(input);
-    let found = input.parse(in_text)?;
-    found.map(Cow::Owned).ok_or_else(|| match input.missing("ciphertext") {
+    if let Some(found) = input.parse(in_text)? {
+        return Ok(found);
+    }
+    let in_hex = input.find_encoded("ciphertext", &[], |bytes| bytes.starts_with(&MAGIC))?;
+    in_hex.map(|it| it.to_vec()).ok_or_else(|| match input.missing("ciphertext") {
         InputError::Missing { .. } | InputError::Binary { .. } | InputError::Der => {
             EnvelopeError::NotACiphertext
         }
@@ -60,14 +69,6 @@ fn in_text(text: &str) -> Result<Option<Vec<u8>>, EnvelopeError> {
 
 /// Whether `base64` is long enough for an envelope, and ends at a whole byte.
 fn is_complete(base64: &str) -> bool {
-    let base64 = base64.trim_end_matches('=').as_bytes();
-    let (_, last_group) = base64.as_chunks::<4>();
-    // Only the last character of an incomplete group has unused bits, which must be zero.
-    let ends_at_a_byte = match last_group {
-        [] => true,
-        [_, last] => b"AQgw".contains(last),
-        [_, _, last] => b"AEIMQUYcgkosw048".contains(last),
-        _ => false,
-    };
-    ends_at_a_byte && base64.len() * 3 / 4 >= HEADER_LEN + TAG_LEN
+    let base64 = base64.trim_end_matches('=');
+    ends_at_a_byte(base64) && base64.len() * 3 / 4 >= HEADER_LEN + TAG_LEN
 }

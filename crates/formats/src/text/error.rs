@@ -23,6 +23,16 @@ pub enum InputError {
     Document,
     #[error("the input is encoded in base64 a second time; decode it with `base64 -d`")]
     Base64,
+    #[error("the input is {how}; restore the original with `{command}`")]
+    Packed { how: &'static str, command: &'static str },
+    #[error(
+        "binary data was saved as text, as PowerShell's `>` does, and cannot be recovered; create the file again with --out"
+    )]
+    SavedAsText,
+    #[error(
+        "binary data was transferred in text mode, which turned each LF into CRLF; copy the original in binary mode"
+    )]
+    TextMode,
     #[error("the input is encrypted with age; decrypt it with `age -d -i KEY`")]
     AgeEncrypted,
     #[error("the private key is protected by a passphrase; decrypt it with `openssl pkey`")]
@@ -48,7 +58,7 @@ impl InputError {
             Self::Empty
         } else if text.starts_with("age-encryption.org/") || text.contains("BEGIN AGE ENCRYPTED") {
             Self::AgeEncrypted
-        } else if text.starts_with("{\\rtf") || text.starts_with("PK\x03\x04") {
+        } else if text.starts_with("{\\rtf") {
             Self::Document
         } else if BASE64_STARTS.iter().any(|start| text.starts_with(start)) {
             Self::Base64

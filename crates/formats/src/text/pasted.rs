@@ -2,6 +2,7 @@
 
 use zeroize::Zeroizing;
 
+use super::wrapped::LONGER_THAN_A_WORD;
 use crate::names::is_hidden;
 
 /// Escape sequences that JSON strings, CI variables and Markdown leave behind, with the text that each stands for.
@@ -64,11 +65,17 @@ pub(super) fn clean(text: &str) -> Zeroizing<String> {
     cleaned
 }
 
-/// Whether line breaks are written as `\n`. A single one is more likely part of a name, such as `CORP\nancy`.
+/// Whether line breaks are written as `\n`. A single one is more likely part of a name, such as `CORP\nancy`, unless it
+/// ends the text or a line of base64.
 fn has_escaped_lines(text: &str) -> bool {
     let escaped = text.matches("\\n").count();
     let is_last = text.trim_end_matches(['\n', ' ', '"', '\'']).ends_with("\\n");
-    is_last || escaped > text.matches('\n').count().max(1)
+    let follows_base64 = text.match_indices("\\n").any(|(at, _)| {
+        let line = text[..at].trim_end_matches("\\r").bytes().rev().take(LONGER_THAN_A_WORD);
+        let is_base64 = |c: &u8| c.is_ascii_alphanumeric() || b"+/-_.=:".contains(c);
+        line.filter(is_base64).count() == LONGER_THAN_A_WORD
+    });
+    is_last || follows_base64 || escaped > text.matches('\n').count().max(1)
 }
 
 /// Replaces escape sequences and the stand-ins for ASCII characters, and removes invisible characters.

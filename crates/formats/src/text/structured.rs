@@ -5,6 +5,9 @@ use zeroize::Zeroizing;
 use super::error::InputError;
 use super::pasted::{is_fence, plain, unquote};
 
+/// The character that marks where a JSON string was wrapped. Unicode reserves it for such internal use.
+pub const LINE_BREAK: char = '\u{fdd0}';
+
 /// The syntax of a structured text, which determines where its strings begin and end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syntax {
@@ -81,11 +84,16 @@ pub(super) fn repair(
 }
 
 /// Returns the first JSON object in `text`, cleaned and with wrapped strings joined. An incomplete object is returned as far
-/// as it goes, so that the parser reports the position.
-pub(super) fn json_object(text: &str) -> Option<Zeroizing<String>> {
+/// as it goes, so that the parser reports the position. `line_break` is put between the parts of a wrapped string.
+pub(super) fn json_object(text: &str, line_break: Option<char>) -> Option<Zeroizing<String>> {
     let mut object = Zeroizing::new(String::with_capacity(text.len() + 1));
     let (mut context, mut depth) = (Context::Outside, 0_usize);
-    let lines = text.lines().map(|line| unquote(line).trim_end());
+    let mut has_escaped_lines = false;
+    let lines = text.lines().map(unquote).map(|line| match line.strip_suffix(' ') {
+        // A program that wraps between words may keep the space.
+        Some(rest) if line_break.is_some() && rest == rest.trim_end() => line,
+        _ => line.trim_end(),
+    });
     for c in lines.flat_map(|line| line.chars().chain(['\n'])) {
         let Some(meant) = plain(c) else { continue };
         if depth == 0 && meant != '{' {
@@ -93,13 +101,21 @@ pub(super) fn json_object(text: &str) -> Option<Zeroizing<String>> {
             object.extend((meant == '\n').then_some('\n'));
             continue;
         }
+        let is_escaped = matches!(context, Context::String { is_escaped: true, .. });
         let is_content;
         (context, is_content) = context.after(c, Syntax::Json);
         match (is_content, meant) {
-            (true, '\n') => {}
+            (true, '\n') => object.extend(line_break),
             // A number may be wrapped too.
             (false, '\n') if object.ends_with(char::is_alphanumeric) => {}
-            (false, 'n' | 'r') if object.ends_with('\\') => drop(object.pop()),
+            (false, 'n' | 'r') if object.ends_with('\\') => {
+                object.pop();
+                has_escaped_lines = true;
+            }
+            (true, 'n' | 'r') if is_escaped && has_escaped_lines => {
+                object.pop();
+                object.extend(line_break);
+            }
             (true, '"') => object.push(c),
             _ => object.push(meant),
         }

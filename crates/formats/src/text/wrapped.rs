@@ -5,7 +5,7 @@ use std::ops::Range;
 use zeroize::Zeroizing;
 
 /// A piece of this length is never taken for a word of the text around the payload.
-const LONGER_THAN_A_WORD: usize = 16;
+pub(super) const LONGER_THAN_A_WORD: usize = 16;
 
 /// How many pieces of a payload may be shorter than that.
 const MAX_SHORT_PIECES: usize = 8;
@@ -74,7 +74,8 @@ pub(crate) fn unwrap_base64(
         let is_padded = payload.ends_with("==") || payload.ends_with('=') && !next.starts_with('=');
         // Wrapped lines are long. This also bounds the work for input that consists of single characters.
         let is_scattered = pieces > MAX_SHORT_PIECES + payload.len() / LONGER_THAN_A_WORD;
-        if next.is_empty() || is_padded || is_scattered {
+        let is_assignment = next.trim_end_matches('=').contains('=');
+        if next.is_empty() || is_assignment || is_padded || is_scattered {
             break;
         }
         let spacing =
@@ -100,8 +101,18 @@ pub(crate) fn unwrap_base64(
     Unwrapped { payload, end: text.len() - rest.len(), is_ambiguous }
 }
 
+/// Whether `base64` without padding ends at a whole byte: the unused bits of its last character are zero.
+pub(crate) fn ends_at_a_byte(base64: &str) -> bool {
+    match base64.as_bytes().as_chunks::<4>().1 {
+        [] => true,
+        [_, last] => b"AQgw".contains(last),
+        [_, _, last] => b"AEIMQUYcgkosw048".contains(last),
+        _ => false,
+    }
+}
+
 /// Whether `piece` reads like an ordinary word, a number, or the dashes before a mail signature.
-fn is_word(piece: &str) -> bool {
+pub(super) fn is_word(piece: &str) -> bool {
     let letters = || piece.chars().filter(char::is_ascii_alphanumeric);
     let is_capitalised = || {
         letters().next().is_some_and(char::is_alphabetic)

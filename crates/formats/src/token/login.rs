@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 pub const PREFIX: &str = "cncls_";
 const FORMAT: u8 = 1;
 /// A shorter word is a mention of the prefix, and not a token.
-const MIN_CHARACTERS: usize = 48;
+pub(super) const MIN_CHARACTERS: usize = 48;
 
 /// A login token, which is also the session token of temporary AWS credentials. The ciphertext authenticates the header.
 pub struct LoginToken {
@@ -47,12 +47,6 @@ impl LoginToken {
             ciphertext: Zeroizing::new(ciphertext.to_vec()),
         })
     }
-}
-
-/// Returns the words of a text that look like login tokens.
-pub(super) fn in_text(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
-    words.filter(|word| word.starts_with(PREFIX) && word.len() >= MIN_CHARACTERS)
 }
 
 #[cfg(test)]

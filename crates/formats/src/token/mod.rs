@@ -11,7 +11,9 @@ use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use crate::base32::{self, Base32Error};
-use crate::text::{InputError, InputText, find_marker, unwrap_base64, unwrap_fixed};
+use crate::text::{
+    InputError, InputText, ends_at_a_byte, find_marker, unwrap_base64, unwrap_fixed,
+};
 
 /// First characters of a token.
 pub const PREFIX: &str = "cnclv_";
@@ -142,12 +144,28 @@ pub fn find_bearer(input: &InputText) -> Result<Zeroizing<String>, TokenError> {
 
 /// Finds a login token. The nodes check it.
 fn login_token(text: &str) -> Result<Option<Zeroizing<String>>, InputError> {
-    let mut found = login::in_text(text);
+    let mut found = login_tokens(text);
     let Some(first) = found.next() else { return Ok(None) };
     if found.any(|other| other != first) || matches!(in_text(text), Ok(Some(_))) {
         return Err(InputError::Several { what: "token" });
     }
-    Ok(Some(Zeroizing::new(first.to_owned())))
+    Ok(Some(first))
+}
+
+/// Returns the login tokens in a cleaned text, joined if they were wrapped.
+fn login_tokens(text: &str) -> impl Iterator<Item = Zeroizing<String>> {
+    use login::{MIN_CHARACTERS, PREFIX};
+    text.split(PREFIX).skip(1).filter_map(|rest| {
+        // The name of the next variable or field is no part of the token.
+        let name = rest.find(['=', ':']).and_then(|at| rest[..at].rfind([' ', '\n']));
+        let part = Zeroizing::new([PREFIX, &rest[..name.unwrap_or(rest.len())]].concat());
+        let is_complete =
+            |it: &str| it.len() >= MIN_CHARACTERS && ends_at_a_byte(&it[PREFIX.len()..]);
+        let mut token = unwrap_base64(&part, 0, "", is_complete).payload;
+        let length = token.find(['+', '/', '=']).unwrap_or(token.len());
+        token.truncate(length);
+        (rest.starts_with(char::is_alphanumeric) && length >= MIN_CHARACTERS).then_some(token)
+    })
 }
 
 /// Finds a JWT: three parts, of which the first is JSON in base64. The nodes verify it.

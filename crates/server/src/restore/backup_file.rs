@@ -2,15 +2,15 @@
 
 use super::{damaged, time, unusable};
 use conclave_cli::offline::OfflineResult;
-use conclave_client::Error;
+use conclave_client::{Error, Reason};
 use conclave_core::backup::{
-    self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
+    self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature, MAGIC,
 };
 use conclave_core::feature_levels;
 use conclave_core::state::State;
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::validate::is_well_formed;
-use conclave_formats::text::is_stream;
+use conclave_formats::text::{ALTERATION_SAMPLE, InputError, alteration, is_stream};
 use conclave_formats::values::counted;
 use conclave_raft::restore::force_new_cluster::is_entry;
 use conclave_storage::{SnapshotItem, SnapshotReader};
@@ -35,6 +35,8 @@ pub(super) struct OpenedBackup {
     pub(super) entries: u64,
     /// The number of bytes that an interrupted write left after the last signed increment.
     dropped_bytes: u64,
+    /// What has happened to the file, if its first bytes show it. This explains an error, and never causes one.
+    alteration: Option<InputError>,
 }
 
 /// Reads the signed increments (points) that a node appended to a backup after the full snapshot.
@@ -75,6 +77,14 @@ impl BackupIncrementReader {
         Ok(self.file.metadata()?.len().saturating_sub(self.at))
     }
 
+    /// Counts the bytes after the last increment. A line end that a tool has appended is no incomplete write.
+    fn dropped(&self) -> io::Result<u64> {
+        let left = self.left()?;
+        let mut end = vec![0; if left <= 2 { left as usize } else { 0 }];
+        self.file.read_exact_at(&mut end, self.at)?;
+        Ok(if end == b"\n" || end == b"\r\n" { 0 } else { left })
+    }
+
     fn is_torn(&self, left: u64) -> io::Result<bool> {
         if left > backup::MAX_TAIL_BYTES {
             return Ok(false);
@@ -92,35 +102,59 @@ pub(super) enum BackupReadError {
     Header(#[from] BackupFormatError),
     #[error(transparent)]
     Io(#[from] io::Error),
+    #[error(transparent)]
+    Altered(InputError),
+    #[error("the backup is truncated within its header")]
+    Truncated,
 }
 
 impl BackupReadError {
     pub(super) fn of(self, name: &str) -> Error {
         match self {
             Self::Header(error) => damaged(&name, &error),
+            Self::Altered(cause) => altered(name, cause),
+            Self::Truncated => damaged(&name, &Self::Truncated),
             Self::Io(error) => unusable(&name, &error),
         }
     }
 }
 
-fn read_header_part(source: &mut dyn Read, count: usize) -> Result<Vec<u8>, BackupReadError> {
-    let mut bytes = vec![0; count];
-    source.read_exact(&mut bytes).map_err(|error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => BackupReadError::Header(BackupFormatError::NoBackup),
-        _ => BackupReadError::Io(error),
-    })?;
-    Ok(bytes)
+fn altered(name: &str, cause: InputError) -> Error {
+    let next = "use the backup exactly as it was written";
+    Error::new(Reason::LocalFile, format!("{name}: {cause}"), next)
+}
+
+fn read_start(source: &mut dyn Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    source.take(ALTERATION_SAMPLE as u64).read_to_end(&mut start)?;
+    Ok(start)
+}
+
+/// Reads the header from `source`, a file that begins with `start`.
+fn read_header(
+    start: &[u8],
+    mut source: impl FnMut(&mut [u8]) -> io::Result<()>,
+) -> Result<(BackupHeader, BackupSignature), BackupReadError> {
+    let take = |count| {
+        let mut bytes = vec![0; count];
+        source(&mut bytes).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof if start.starts_with(MAGIC) => BackupReadError::Truncated,
+            io::ErrorKind::UnexpectedEof => BackupFormatError::NoBackup.into(),
+            _ => BackupReadError::Io(error),
+        })?;
+        Ok::<_, BackupReadError>(bytes)
+    };
+    BackupHeader::read(take)
+        .map_err(|error| alteration(start, MAGIC).map_or(error, BackupReadError::Altered))
 }
 
 /// Copies a backup from a pipe into an unnamed temporary file, because it is read more than once. The header is checked
 /// first, so that an endless device does not fill the disk.
 fn copy_of_pipe(path: &Path) -> Result<File, BackupReadError> {
-    let mut source = conclave_formats::text::open(path).map_err(io::Error::other)?;
-    let mut copy = tempfile::tempfile()?;
-    BackupHeader::read(|count| {
-        let bytes = read_header_part(&mut source, count)?;
-        copy.write_all(&bytes).map(|()| bytes).map_err(BackupReadError::Io)
-    })?;
+    let mut pipe = conclave_formats::text::open(path).map_err(io::Error::other)?;
+    let start = read_start(&mut pipe)?;
+    let (mut source, mut copy) = (start.as_slice().chain(pipe), tempfile::tempfile()?);
+    read_header(&start, |bytes| source.read_exact(bytes).and_then(|()| copy.write_all(bytes)))?;
     io::copy(&mut source, &mut copy)?;
     copy.rewind()?;
     Ok(copy)
@@ -132,11 +166,24 @@ impl OpenedBackup {
         let file =
             if is_stream(path) { copy_of_pipe(path) } else { File::open(path).map_err(Into::into) };
         let mut file = file.map_err(|error| error.of(&name))?;
-        let take = |count| read_header_part(&mut file, count);
+        let start = read_start(&mut file).and_then(|start| file.rewind().map(|()| start));
+        let start = start.map_err(|error| unusable(&name, &error))?;
+        let alteration = alteration(&start, MAGIC);
+        let opened = Self::read(file, &start, name.clone());
+        let opened = opened.map_err(|error| alteration.map_or(error, |it| altered(&name, it)))?;
+        Ok(Self { alteration, ..opened })
+    }
+
+    fn read(mut file: File, start: &[u8], name: String) -> Result<Self, Error> {
         let (mut header, before) =
-            BackupHeader::read(take).map_err(|error: BackupReadError| error.of(&name))?;
+            read_header(start, |bytes| file.read_exact(bytes)).map_err(|error| error.of(&name))?;
         let from = file.stream_position().map_err(|error| unusable(&name, &error))?;
         let (file, at) = (Arc::new(file), from.saturating_add(header.state_bytes));
+        let length = file.metadata().map_err(|error| unusable(&name, &error))?.len();
+        if length < at {
+            let why = format!("the backup is truncated: it has {length} of at least {at} bytes");
+            return Err(damaged(&name, &why));
+        }
         let reader = || {
             SnapshotReader::inside(&name, file.clone(), from..at)
                 .map_err(|error| damaged(&name, &error))
@@ -151,8 +198,8 @@ impl OpenedBackup {
             (header.at_ms, header.index) = (point.at_ms, point.last());
             entries += point.entries.len() as u64;
         }
-        let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
-        Ok(Self { header, snapshot, unchecked, points, entries, dropped_bytes })
+        let dropped_bytes = all.dropped().map_err(|error| unusable(&name, &error))?;
+        Ok(Self { header, snapshot, unchecked, points, entries, dropped_bytes, alteration: None })
     }
 
     /// Returns a note for the operator if an incomplete write was dropped from the end of the file.
@@ -171,6 +218,11 @@ impl OpenedBackup {
     /// Reads the whole backup, and checks that it matches its signature and that this release can decode it. Returns the
     /// number of keys. Anybody can sign a backup, because its header names the signing key.
     pub(super) fn check_contents(&mut self, name: &str) -> Result<u64, Error> {
+        let keys = self.count_checked_keys(name);
+        keys.map_err(|error| self.alteration.map_or(error, |cause| altered(name, cause)))
+    }
+
+    fn count_checked_keys(&mut self, name: &str) -> Result<u64, Error> {
         // Only the small `Meta` table is loaded.
         let mut state = MemoryRecords::default();
         let (mut keys, mut is_newer) = (0, false);

@@ -23,7 +23,7 @@ use conclave_core::backup::BackupHeader;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
-use conclave_formats::text::read_large;
+use conclave_formats::text::{packaging, read_large};
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, LOST_AND_FOUND, ThreadSpawner,
@@ -154,7 +154,8 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<Stri
         let file = read_large(path).map_err(|error| unusable(&name, &error))?;
         let dropped = ledgers.read_copy(&file, cluster).map_err(|error| {
             let next = "use the `ledger` file of another node of the old cluster";
-            Error::new(Reason::LocalFile, format!("{name}: {error}"), next)
+            let why = packaging(&file).map_or(error.to_string(), |cause| cause.to_string());
+            Error::new(Reason::LocalFile, format!("{name}: {why}"), next)
         })?;
         if dropped > 0 {
             notes.push(format!(

@@ -2,9 +2,10 @@
 
 use conclave_client::stream::{self, DataKey};
 use conclave_formats::ciphertext::{self, Envelope};
-use conclave_formats::signature::{SignatureText, parse_digest};
+use conclave_formats::public_value;
+use conclave_formats::signature::{SavedSignature, SignatureText, parse_digest};
 use conclave_formats::stream::StreamHeader;
-use conclave_formats::text::InputText;
+use conclave_formats::text::{InputText, alteration, may_have_line_ends};
 
 const DATA_KEY: [u8; 32] = [7; 32];
 
@@ -19,6 +20,16 @@ pub fn envelopes(input: &[u8]) -> bool {
     let signature = SignatureText::find(&InputText::decode(input));
     ciphertext::find(input).is_ok_and(|bytes| Envelope::decode(&bytes).is_ok())
         || matches!(signature, Ok(Some(_)))
+}
+
+/// Signatures, public keys and public-key ciphertexts in hex or base64, and binary files that were treated as text.
+pub fn saved_values(input: &[u8]) -> bool {
+    let _ = (alteration(input, b"CNCLBACK"), may_have_line_ends(input));
+    let _ = InputText::decode(input).decode_whole();
+    let signature = SavedSignature::find(input).ok().flatten().map(|found| found.bytes);
+    assert!(signature.as_deref().is_none_or(public_value::is_signature));
+    let others = [public_value::ciphertext(input), public_value::peer_key(input)];
+    signature.is_some() || others.iter().any(|found| matches!(found, Ok(Some(_))))
 }
 
 /// A stream's header and chunks. The chunks also serve as a plaintext, whose stream must not decrypt once it is cut short.

@@ -15,6 +15,7 @@ use clap::Args;
 use conclave_client::{Error, Reason};
 use conclave_core::backup::MAGIC;
 use conclave_core::restore::ledger::HEADING_START;
+use conclave_formats::text::{InputError, InputText, alteration};
 use serde_json::json;
 
 /// Arguments of `operator snapshot copy`.
@@ -37,11 +38,14 @@ pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
     let copied = tokio::task::spawn_blocking(move || copy(&mut input, target));
     let copied = copied.await.map_err(io::Error::other).flatten();
     let copied = copied.map_err(|error| CliError::file(&path, "copied", &error))?;
-    let Some((kind, bytes)) = copied else {
-        let problem = format!("{} is neither a backup nor a revocation ledger", path.display());
+    let (kind, bytes) = copied.map_err(|cause| {
+        let problem = match cause {
+            Some(cause) => format!("{}: {cause}", path.display()),
+            None => format!("{} is neither a backup nor a revocation ledger", path.display()),
+        };
         let next = "name a backup, or the file `ledger` of a data directory";
-        return Err(Error::new(Reason::LocalFile, problem, next).into());
-    };
+        Error::new(Reason::LocalFile, problem, next)
+    })?;
     if let Some((temporary, _)) = out.paths().filter(|_| kind == BACKUP) {
         offline(OfflineTask::Verify { file: temporary.to_owned() }).await?;
     } else if out.paths().is_some_and(|(temporary, _)| !ends_a_line(temporary, bytes)) {
@@ -56,24 +60,30 @@ pub(super) async fn run(args: CopyArgs, offline: OfflineRunner) -> CliResult {
 }
 
 const BACKUP: &str = "backup";
+/// Enough for a ledger's heading in any encoding, and for the magic bytes of an archive.
+const START_BYTES: u64 = 512;
 
+/// In UTF-16 and UTF-32, up to three zero bytes follow the line end.
 fn ends_a_line(file: &Path, length: u64) -> bool {
-    let mut last = [0];
-    let read = std::fs::File::open(file).and_then(|it| it.read_exact_at(&mut last, length - 1));
-    read.is_ok() && last == *b"\n"
+    let mut last = [0; 4];
+    let read = std::fs::File::open(file).and_then(|it| it.read_exact_at(&mut last, length - 4));
+    read.is_ok() && matches!(last.iter().rfind(|byte| **byte != 0), Some(b'\n' | b'\r'))
 }
 
-/// Returns the kind of file and its length. Writes nothing, and returns `None`, if it has neither kind.
-fn copy(
-    input: &mut dyn Read,
-    mut target: std::fs::File,
-) -> io::Result<Option<(&'static str, u64)>> {
+/// The kind of a copied file and its length, or else what has happened to a file of neither kind, if that is known.
+type Copied = Result<(&'static str, u64), Option<InputError>>;
+
+/// Copies a backup or a ledger. Writes nothing if the input is neither.
+fn copy(input: &mut dyn Read, mut target: std::fs::File) -> io::Result<Copied> {
     let mut start = Vec::new();
-    (&mut *input).take(HEADING_START.len() as u64).read_to_end(&mut start)?;
-    let kind = match &start[..] {
-        start if start.starts_with(MAGIC) => BACKUP,
-        start if start == HEADING_START.as_bytes() => "ledger",
-        _ => return Ok(None),
+    (&mut *input).take(START_BYTES).read_to_end(&mut start)?;
+    let is_ledger = |text: &str| text.starts_with(HEADING_START).then_some(()).ok_or(());
+    let kind = if start.starts_with(MAGIC) {
+        BACKUP
+    } else if InputText::decode(&start).parse_exact(is_ledger).is_ok() {
+        "ledger"
+    } else {
+        return Ok(Err(alteration(&start, MAGIC)));
     };
-    Ok(Some((kind, io::copy(&mut start.as_slice().chain(input), &mut target)?)))
+    Ok(Ok((kind, io::copy(&mut start.as_slice().chain(input), &mut target)?)))
 }

@@ -6,8 +6,7 @@ use crate::layout::{PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_formats::signature::{self, Hash, SignatureText};
-use conclave_formats::text::InputText;
+use conclave_formats::signature::{self, Hash, SavedSignature, SignatureText};
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::{rpc, v1};
 
@@ -95,8 +94,9 @@ async fn verify(
     signed: v1::SignRequest,
     text: &str,
 ) -> Result<bool, ConsoleError> {
-    if !matches!(SignatureText::find(&InputText::decode(text.as_bytes())), Ok(Some(_))) {
-        let problem = "Paste one whole signature, which starts with conclave:sig:v1:";
+    if !matches!(SavedSignature::find(text.as_bytes()), Ok(Some(_))) {
+        let problem =
+            "Paste one whole signature, which starts with conclave:sig:v1: or is in base64 or hex.";
         return Err(PageError::field(problem).into());
     }
     let request = v1::VerifyRequest {
