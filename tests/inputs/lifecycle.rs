@@ -56,7 +56,7 @@ fn states(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
 
 fn names_and_policies(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let past = ["key", "create", "late", "--expires", "2020-01-01T00:00:00Z"];
-    let seldom = ["key", "create", "seldom", "--rotate-every", "731d"];
+    let seldom = ["key", "create", "seldom", "--rotate-every", "2561d"];
     let never = ["instance", "policy", "other", "--restore-window", "91d"];
     let elsewhere = ["--instance", "other", "key", "show", "good"];
     all_refused(
@@ -64,7 +64,7 @@ fn names_and_policies(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
         cli,
         &[
             wrong("expiry in the past", &past, "INVALID_ARGUMENT", "past"),
-            wrong("rotation too seldom", &seldom, "INVALID_ARGUMENT", "730"),
+            wrong("rotation too seldom", &seldom, "INVALID_ARGUMENT", "2560"),
             wrong("restore after purge", &never, "POLICY_INVALID", "purge"),
             wrong(
                 "alias taken",

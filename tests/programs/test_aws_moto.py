@@ -19,11 +19,17 @@ EXPECTED = [
     ),
     ("ListGrants documents no order; moto expects that of creation.", r"assert \[.*\] == \[", "list_grants_pagination"),
     (
-        "Multi-Region keys are absent.",
-        "MultiRegion is not supported",
-        "create_multi_region_configuration_key create_multi_region_key replicate_key "
-        "replicate_key_accepts_key_id_or_arn",
+        "All regions have the same keys, so ReplicateKey is absent.",
+        "needs no replica|DID NOT RAISE NotFoundException",
+        "create_multi_region_configuration_key replicate_key replicate_key_accepts_key_id_or_arn",
     ),
+    ("The ID of a multi-Region key does not start with mrk-.", "assert False", "create_multi_region_key"),
+    (
+        "AliasListEntry has CreationDate and LastUpdatedDate; moto expects entries without them.",
+        r"assert \{'AliasName': .* in \[",
+        "_create_alias__can_create_multiple_aliases_for_same_key_id list_aliases_for_key_arn list_aliases_for_key_id",
+    ),
+    ("RotateKeyOnDemand returns the key's ARN.", "assert 'arn:aws:kms:", "rotate_key_on_demand_with_existing_key"),
     (
         "A key policy is a JSON document; PutKeyPolicy and CreateKey document MalformedPolicyDocumentException.",
         "MalformedPolicyDocument|== 'my policy'",
@@ -102,4 +108,4 @@ def test_the_tests_of_moto_pass(site):
     patterns = {name: pattern for _, pattern, names in EXPECTED for name in names.split()}
     assert {name for name, _ in failures} == patterns.keys(), output
     assert [failure for failure in failures if not re.search(patterns[failure[0]], failure[1])] == []
-    assert re.search(r"^65 failed, 161 passed", output, re.MULTILINE), output
+    assert re.search(r"^69 failed, 157 passed", output, re.MULTILINE), output

@@ -16,7 +16,7 @@ use crate::io::value_formats::{parse_duration, parse_label, parse_time};
 pub struct CreateArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
-    /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"
+    /// Rotate the key automatically at this interval (1d to 2560d), such as 30d or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     rotate_every: Option<Duration>,
     /// How many versions the key may have, up to 10000 [default: 100]

@@ -20,7 +20,7 @@ use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
     key: String,
-    /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"; `off` removes the schedule
+    /// Rotate the key automatically at this interval (1d to 2560d), such as 30d or "90 days"; `off` removes the schedule
     #[arg(long, value_name = "DURATION|off", value_parser = parse_period)]
     rotate_every: Option<u64>,
     /// Maximum number of encryptions, signatures or MACs per key version, or `off` for no limit. Uses from before the key had a

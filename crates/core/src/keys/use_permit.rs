@@ -109,6 +109,9 @@ pub fn check_key(
 ) -> Result<(), Refusal> {
     let spec = operation.key_use().ok_or(Refusal::PermissionDenied { action: Action::Encrypt })?;
     let action = spec.lifecycle;
+    if key.state.is_usable() && key.has_expired_material(now_ms) {
+        return Err(Refusal::KeyKind { problem: KeyKindProblem::MaterialExpired });
+    }
     let at = key.situation(now_ms);
     let state = if Mutant::IgnoreDisabled.active() { KeyState::Enabled } else { at.state };
     if lifecycle::transition(&key.policy, LifecycleStatus { state, ..at }, action).is_err() {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// A sequence of commands that never enter the log. Each sees the effects of the earlier ones. A front end attaches it
 /// to its in-process calls, and the mutations of those calls then run here, with all their checks.
+///
+/// A key use that carries one spends neither an approval nor a use, so the front end must discard its result.
 #[derive(Clone, Default)]
 pub struct DryRun(Arc<Mutex<OverlayChanges>>);
 

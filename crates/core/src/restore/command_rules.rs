@@ -40,6 +40,9 @@ impl Command {
             Self::LockKeyExport(_) => Holds(&[R::ExportLocks]),
             Self::DeleteNow(_) | Self::PurgeKey(_) => Holds(&[R::PurgedKeys]),
             Self::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
+            Self::RotateKey(it) if it.terms.is_some() => {
+                Holds(&[R::SkippedVersions, R::KeyPolicies])
+            }
             Self::RotateKey(_) | Self::ScheduledRotation(_) | Self::RotateAtLimit(_) => {
                 Holds(&[R::SkippedVersions])
             }

@@ -175,6 +175,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) export_locked: Option<bool>,
     #[n(13)]
     pub(super) max_versions: Option<u32>,
+    #[n(16)]
+    pub(super) material_expires: Option<bool>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -391,6 +393,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         expires_at_ms: Some(key.expires_at_ms.unwrap_or(u64::MAX)),
         lost_versions: key.lost_versions.clone(),
         export_locked: key.export_locked,
+        material_expires: key.material_expires,
         max_versions: key.max_versions,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),

@@ -1,10 +1,11 @@
 //! The table that maps AWS's key specs, key usages and algorithm names to Conclave's algorithms.
 
 use crate::failure::{AwsResult, Failure};
-use crate::input::not_one_of;
+use crate::input::{Input, not_one_of};
 use conclave_formats::{Algorithm as A, KeyKind};
 use conclave_proto::v1;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 pub(crate) const SYMMETRIC: &str = "SYMMETRIC_DEFAULT";
 pub(crate) const ENCRYPT: &str = "ENCRYPT_DECRYPT";
@@ -83,7 +84,7 @@ impl KeySpec {
                 "Conclave has no {name} keys; choose another key spec"
             )));
         }
-        let names: std::collections::BTreeSet<&str> = KEY_SPECS.iter().map(|it| it.name).collect();
+        let names: BTreeSet<&str> = KEY_SPECS.iter().map(|it| it.name).collect();
         Err(not_one_of(parameter, name, names.into_iter()))
     }
 
@@ -118,9 +119,23 @@ impl KeySpec {
         Ok(spec)
     }
 
-    /// Whether any key computes this.
-    pub(crate) fn is_scheme(name: &str) -> bool {
-        KEY_SPECS.iter().any(|it| it.schemes.contains(&name))
+    /// Returns what the keys with this usage compute.
+    pub(crate) fn schemes_for(usage: &str) -> BTreeSet<&'static str> {
+        let rows = KEY_SPECS.iter().filter(|it| it.usage() == usage);
+        rows.flat_map(|it| it.schemes).copied().collect()
+    }
+
+    /// Reads a required parameter that names what some key with this usage computes.
+    pub(crate) fn read_scheme<'a>(
+        input: Input<'a>,
+        parameter: &str,
+        usage: &str,
+    ) -> AwsResult<&'a str> {
+        let (given, known) = (input.required(parameter)?, Self::schemes_for(usage));
+        match known.contains(given) {
+            true => Ok(given),
+            false => Err(not_one_of(parameter, given, known.into_iter())),
+        }
     }
 
     pub(crate) fn usage(self) -> &'static str {

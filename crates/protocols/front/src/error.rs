@@ -93,9 +93,10 @@ impl CallError {
         }
     }
 
-    /// Whether the call failed because the key has no material yet.
+    /// Whether the call failed because the key has no material yet, or only material that has expired.
     pub fn awaits_import(&self) -> bool {
-        self.reason == Some(Reason::KeyKind) && self.fact("problem") == Some("AwaitsImport")
+        self.reason == Some(Reason::KeyKind)
+            && matches!(self.fact("problem"), Some("AwaitsImport" | "MaterialExpired"))
     }
 
     /// Whether the call failed because it would exceed a limit on the number of objects.

@@ -89,7 +89,13 @@ fn aws_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
     let address = layout.nodes.first().map(DevNodePorts::api).unwrap_or_default();
     let endpoints =
         ["KMS", "STS"].map(|it| format!("export AWS_ENDPOINT_URL_{it}=https://{address}\n"));
-    format!("{}export AWS_CA_BUNDLE={}\n", endpoints.concat(), quoted(&folder.pki().join("ca.pem")))
+    let ca = quoted(&folder.pki().join("ca.pem"));
+    // Node's SDK does not read AWS_CA_BUNDLE.
+    let trust = ["AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"].map(|it| format!("export {it}={ca}\n"));
+    // Every client needs a region, and any will do. Some read only one of these variables.
+    let region = "export AWS_REGION=\"${AWS_REGION:-${AWS_DEFAULT_REGION:-us-east-1}}\"\n\
+                  export AWS_DEFAULT_REGION=\"${AWS_DEFAULT_REGION:-$AWS_REGION}\"\n";
+    endpoints.concat() + &trust.concat() + region
 }
 
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {

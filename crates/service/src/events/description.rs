@@ -156,6 +156,10 @@ impl KeyDisplayNames {
         };
         Self { present, alias, instance, full, short }
     }
+
+    fn has_expiring_material(&self) -> bool {
+        self.present.as_ref().is_some_and(|key| key.material_expires.is_some())
+    }
 }
 
 fn of_key(
@@ -237,6 +241,11 @@ fn of_key(
         EventKind::RotationStopped => said(format!("scheduled rotation of {full} has stopped"))
             .meaning("The key has reached its version limit. Rotation resumes when you raise the limit, or when trimmed versions are erased.")
             .command(format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}")),
+        EventKind::ExpiresSoon { at_ms } if name.has_expiring_material() => {
+            said(format!("the imported material of {full} will expire on {}", day(*at_ms)))
+                .meaning("After that, the key cannot be used, not even to decrypt. Import the material again with a later date.")
+                .fact("expires_at", time(*at_ms))
+        }
         EventKind::ExpiresSoon { at_ms } => said(format!("{full} will expire on {}", day(*at_ms)))
             .meaning("After that, the key will only decrypt or verify. Create a new key before then.")
             .command("conclave key create")
@@ -290,6 +299,12 @@ fn changed(
             .meaning("The key cannot be used until it is enabled again.")
             .command(format!("conclave key enable {short}"))
             .command(format!("conclave key impact {short}")),
+        (_, Some(Deactivated)) if name.has_expiring_material() => said(format!(
+            "the imported material of {full} has expired"
+        ))
+        .meaning(
+            "The key cannot be used until the material is imported again through the AWS KMS API.",
+        ),
         (_, Some(Deactivated)) => said(format!("{full} has expired"))
             .meaning("The key can still decrypt or verify, but can no longer encrypt or sign."),
         (_, Some(PendingDeletion)) => {

@@ -1,5 +1,6 @@
 //! Manual key rotation, and the import of a key version.
 
+use super::set_key_policy::actions_at_usage_limit;
 use super::{KeyPairPart, RotateKey};
 use crate::access::{self, Resource};
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
@@ -43,18 +44,13 @@ impl CommandRules for RotateKey {
         if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
     }
 
-    /// A key stops signing when a public key becomes its primary version, or when its material expires.
     fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
-        if let Some((key, terms)) = step.key.as_ref().zip(self.terms()) {
-            return ImpliedAction::on(key.id, terms.implied_actions(key));
+        let Some(key) = &step.key else { return Vec::new() };
+        let mut actions = self.terms().map_or_else(Vec::new, |terms| terms.implied_actions(key));
+        if self.stops_key(step, key) && !actions.contains(&Action::DisableKey) {
+            actions.push(Action::DisableKey);
         }
-        let Some(key) = step.key.as_ref().filter(|_| self.supplies_public_key()) else {
-            return Vec::new();
-        };
-        let primary = step.read().version(key.id, key.primary_version);
-        let signs = primary.is_some_and(|it| it.public_only.is_none());
-        let stops_signing = signs && self.version > key.primary_version;
-        ImpliedAction::on(key.id, Vec::from_iter(stops_signing.then_some(Action::DisableKey)))
+        ImpliedAction::on(key.id, actions)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -131,6 +127,19 @@ impl CommandRules for RotateKey {
 impl RotateKey {
     fn is_imported(&self) -> bool {
         self.imported == Some(true)
+    }
+
+    /// Whether the new version can end the key's use for new data. A public key cannot sign, and near its version limit a
+    /// key refuses at its usage limit instead of rotating.
+    fn stops_key(&self, step: &ApplyContext, key: &KeyRecord) -> bool {
+        if self.supplies_public_key() && self.version > key.primary_version {
+            let primary = step.read().version(key.id, key.primary_version);
+            return primary.is_some_and(|it| it.public_only.is_none());
+        }
+        let rotated = KeyRecord { primary_version: key.next_version(), ..key.clone() };
+        !self.is_renewal()
+            && key.awaits_import.is_none()
+            && actions_at_usage_limit(key, &rotated).contains(&Action::DisableKey)
     }
 
     fn terms(&self) -> Option<ImportTerms> {

@@ -50,6 +50,7 @@ impl CommandRules for SetKeyExpiry {
                 return Err(Refusal::ExpiryInThePast);
             }
             key.expires_at_ms = self.expires_at_ms;
+            key.material_expires = key.material_expires.filter(|_| self.expires_at_ms.is_some());
             Ok(next)
         })
     }

@@ -85,7 +85,7 @@ const TABLE: &[(&[&str], Keys, Meaning)] = &[
         All,
         Is(&[A::GetKey]),
     ),
-    (&["ListKeyRotations"], All, Is(&[A::GetHistory])),
+    (&["ListKeyRotations", "GetKeyLastUsage"], All, Is(&[A::GetHistory])),
     (&["GetKeyPolicy", "ListGrants"], All, Is(&[A::ListAccess])),
     (&["EnableKey"], All, Is(&[A::EnableKey])),
     (&["DisableKey"], All, Is(&[A::DisableKey])),
@@ -135,11 +135,7 @@ const TABLE: &[(&[&str], Keys, Meaning)] = &[
         Is(&[]),
     ),
     // Conclave does not have these.
-    (
-        &["DeleteImportedKeyMaterial", "GetKeyLastUsage", "ReplicateKey", "UpdatePrimaryRegion"],
-        All,
-        Is(&[]),
-    ),
+    (&["DeleteImportedKeyMaterial", "ReplicateKey", "UpdatePrimaryRegion"], All, Is(&[])),
 ];
 
 impl Keys {

@@ -5,6 +5,7 @@ use crate::failure::{AwsResult, Failure};
 use crate::key_spec::{AGREE, ENCAPSULATE, KeySpec};
 use crate::keys;
 use crate::limits::MAX_CIPHERTEXT;
+use crate::material_id;
 use crate::request::AwsRequest;
 use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
@@ -44,6 +45,7 @@ pub(crate) async fn data_key_pair(request: &AwsRequest, with_plaintext: bool) ->
         "PublicKey": base64(&made.public_key),
         "KeyId": request.key_arn(&made.key_id),
         "KeyPairSpec": spec.name,
+        "KeyMaterialId": material_id::of(&made.key_id, made.version),
     });
     if with_plaintext {
         answer["PrivateKeyPlaintext"] = base64(&plaintext).into();
@@ -58,7 +60,7 @@ async fn key_for(
     usage: &str,
     parameter: &str,
 ) -> AwsResult<v1::Key> {
-    let scheme = request.input().required(parameter)?;
+    let scheme = KeySpec::read_scheme(request.input(), parameter, usage)?;
     let key = request.key_for(action, &request.key("KeyId")?).await?;
     KeySpec::for_use(&key, usage, scheme).map(|_| key)
 }

@@ -31,7 +31,7 @@ async fn signed_message(
         return Err(Failure::unsupported("Conclave has no prehashed Ed25519; use ED25519_SHA_512"));
     }
     let key = request.key_for(action, &request.key("KeyId")?).await?;
-    if !KeySpec::is_scheme(scheme) {
+    if !KeySpec::schemes_for(SIGN).contains(scheme) {
         return Err(not_one_of(
             "SigningAlgorithm",
             scheme,
@@ -92,7 +92,7 @@ async fn authenticated_message(
     action: Action,
 ) -> AwsResult<(v1::MacRequest, &str)> {
     let message = request.input().blob("Message", MAX_PLAINTEXT)?;
-    let scheme = request.input().required("MacAlgorithm")?;
+    let scheme = KeySpec::read_scheme(request.input(), "MacAlgorithm", MAC)?;
     let key = request.key_for(action, &request.key("KeyId")?).await?;
     KeySpec::for_use(&key, MAC, scheme)?;
     Ok((v1::MacRequest { key: key.id, message }, scheme))

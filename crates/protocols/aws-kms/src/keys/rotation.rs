@@ -1,8 +1,9 @@
 //! Rotation of symmetric keys.
 
-use super::{DAY_S, check_enabled, time};
+use super::{DAY_S, check_enabled, expiration_model, had_material, time};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::key_spec::{KeySpec, SYMMETRIC};
+use crate::material_id;
 use crate::request::AwsRequest;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
@@ -13,10 +14,12 @@ use std::ops::RangeInclusive;
 
 const PERIOD_DAYS: RangeInclusive<u32> = 90..=2560;
 
-/// Returns the key of the request, if it is one that rotates in AWS. Clients cannot name a version, so they could no
+/// Returns the key of the request, if it is enabled and rotates in AWS. Clients cannot name a version, so they could no
 /// longer use what an older version of another kind of key has made.
 async fn symmetric_key(request: &AwsRequest, action: Action) -> AwsResult<v1::Key> {
-    symmetric(request.key_for(action, &request.key_id("KeyId")?).await?)
+    let key = request.key_for(action, &request.key_id("KeyId")?).await?;
+    check_enabled(request, &key)?;
+    symmetric(key)
 }
 
 fn symmetric(key: v1::Key) -> AwsResult<v1::Key> {
@@ -34,7 +37,6 @@ pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
     };
     let (key, every_s) =
         (symmetric_key(request, Action::SetKeyPolicy).await?, u64::from(days) * DAY_S);
-    check_enabled(request, &key)?;
     if key.origin() == v1::KeyOrigin::Imported {
         return Err(Failure::unsupported("an imported key rotates only when it gets new material"));
     }
@@ -50,7 +52,6 @@ pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
 
 pub(crate) async fn rotate(request: &AwsRequest) -> AwsResult {
     let key = symmetric_key(request, Action::RotateKey).await?;
-    check_enabled(request, &key)?;
     match key.origin() {
         // In AWS this call follows the import of new material, which here has done the rotation.
         v1::KeyOrigin::Imported if key.primary_version > 1 => {}
@@ -66,7 +67,7 @@ pub(crate) async fn rotate(request: &AwsRequest) -> AwsResult {
                 .await?,
         ),
     }
-    Ok(json!({"KeyId": key.id}))
+    Ok(json!({"KeyId": request.key_arn(&key.id)}))
 }
 
 pub(crate) async fn status(request: &AwsRequest) -> AwsResult {
@@ -104,9 +105,15 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         .collect();
     let entry = |version: &v1::KeyVersion| {
         let state = if version.version == key.primary_version { "CURRENT" } else { "NON_CURRENT" };
-        let mut entry = json!({"KeyId": key.id, "KeyMaterialState": state});
+        let id = material_id::of(&key.id, version.version);
+        let mut entry = json!({"KeyId": key.id, "KeyMaterialId": id, "KeyMaterialState": state});
         if key.origin() == v1::KeyOrigin::Imported {
-            entry["ImportState"] = "IMPORTED".into();
+            entry["ImportState"] =
+                if key.awaits_import { "PENDING_IMPORT" } else { "IMPORTED" }.into();
+            entry["ExpirationModel"] = expiration_model(&key).into();
+            if key.expires_at.is_some() {
+                entry["ValidTo"] = time(key.expires_at);
+            }
         }
         if version.version > 1 {
             entry["RotationDate"] = time(version.created_at);
@@ -118,6 +125,6 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
         (format!("{:010}", version.version), entry)
     };
     let versions =
-        key.versions.iter().filter(|it| it.version >= first.unwrap_or(2) && !key.awaits_import);
+        key.versions.iter().filter(|it| it.version >= first.unwrap_or(2) && had_material(&key));
     request.input().page("Rotations", versions.map(entry).collect(), 100)
 }

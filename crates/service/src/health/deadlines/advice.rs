@@ -317,6 +317,9 @@ impl<'a> Advisor<'a> {
                 more_versions
             }
             (DeadlineKind::UsageLimit, _) => format!("conclave key rotate {id}"),
+            (_, Some(key)) if key.has_expired_material(self.point.now.at_ms) => {
+                format!("aws kms import-key-material --key-id {id} ...  # with the same material")
+            }
             (_, Some(key)) if key.expires_at_ms.is_some_and(|it| it <= self.point.now.at_ms) => {
                 "conclave key create  # a new key for new data; the expired one still decrypts"
                     .to_owned()

@@ -32,7 +32,9 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
         // A key that was in use up to its expiry has left an application without a key.
         let was_busy = |(used_ms, _): &(u64, u64)| used_ms.saturating_add(DAY_MS) >= at_ms;
         let is_recent = now_ms < at_ms.saturating_add(EXPIRED_SHOWN_MS);
-        let is_shown = is_recent && daily_uses(state, &key, None, now_ms).iter().any(was_busy);
+        let is_shown = is_recent
+            && (key.material_expires.is_some()
+                || daily_uses(state, &key, None, now_ms).iter().any(was_busy));
         return Vec::from_iter(
             is_shown.then(|| entry(DeadlineKind::KeyExpiry, key.created_at_ms, at_ms)),
         );
@@ -49,9 +51,11 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
     let Some(expires_ms) = key.expires_at_ms else { return found };
     found.retain(|it| it.deadline.at_ms < expires_ms);
     let mut expiry = entry(DeadlineKind::KeyExpiry, key.created_at_ms, expires_ms);
-    // A key that no longer protects new data has been replaced, and its expiry stops nothing.
+    // A key that no longer protects new data has been replaced, and its expiry stops nothing. Expired material
+    // stops decryption too.
     let is_near = expiry.warns_at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-    if is_near && daily_uses(state, &key, None, now_ms).is_empty() {
+    if is_near && key.material_expires.is_none() && daily_uses(state, &key, None, now_ms).is_empty()
+    {
         expiry.warns_at_ms = None;
     }
     found.push(expiry);

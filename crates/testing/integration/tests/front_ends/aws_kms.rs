@@ -564,6 +564,6 @@ async fn imported_material_must_fit_the_key_spec_and_a_retry_succeeds() {
         for _ in 0..2 {
             assert_eq!(import(retried.clone()).await, "ok", "{spec}");
         }
-        assert_eq!(import(body(&right)).await, "UnsupportedOperationException", "{spec}");
+        assert_eq!(import(body(&right)).await, "ok", "{spec}");
     }
 }

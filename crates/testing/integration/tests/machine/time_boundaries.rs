@@ -281,7 +281,7 @@ fn a_rotation_by_hand_restarts_the_schedule_by_policy() {
 }
 
 #[test]
-fn a_rotation_period_is_1_to_730_days() {
+fn a_rotation_period_is_1_to_730_days_at_the_first_feature_level() {
     let mut s = of(DeletionPreset::Layered);
     for (every_ms, good) in
         [(0, false), (DAY - 1, false), (DAY, true), (730 * DAY, true), (730 * DAY + 1, false)]

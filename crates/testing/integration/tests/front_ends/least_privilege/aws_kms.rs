@@ -114,6 +114,7 @@ fn keys() -> Vec<Row> {
         plain(GetKeyRotationStatus, "GetKey", Cipher),
         plain(ListResourceTags, "GetKey", Cipher),
         plain(ListKeyRotations, "GetHistory", Rotated),
+        plain(GetKeyLastUsage, "GetHistory", Cipher),
         plain(ListAliases, "ListKeys", Cipher),
         row(ListAliases, "ListKeys", Cipher, &json!({})).on(VisiblePart),
         row(ListKeys, "ListKeys", Cipher, &json!({})).on(VisiblePart),

@@ -96,11 +96,13 @@ async fn generate(operation: Operation, w: Rc<World>) -> Option<Request> {
         }
         ImportKeyMaterial => {
             let ((params, material), key) = (w.wrapped_material(), awaiting_import().await);
+            let valid_to = w.chance(30).then_some(4_000_000_000_u64);
             json!({
                 "KeyId": key,
                 "ImportToken": BASE64.encode(format!("{key} {params} IMPORT_SCHEME_AES_KWP").as_bytes()),
                 "EncryptedKeyMaterial": material,
-                "ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE",
+                "ExpirationModel": if valid_to.is_some() { "KEY_MATERIAL_EXPIRES" } else { "KEY_MATERIAL_DOES_NOT_EXPIRE" },
+                "ValidTo": valid_to,
                 "ImportType": w.maybe("NEW_KEY_MATERIAL"),
             })
         }
@@ -114,7 +116,7 @@ async fn generate(operation: Operation, w: Rc<World>) -> Option<Request> {
         }
         GenerateRandom | DescribeKey | ListKeys | GetKeyRotationStatus | ListKeyRotations
         | ListAliases | ListResourceTags | GetKeyPolicy | ListKeyPolicies | ListGrants
-        | ListRetirableGrants => return None,
+        | ListRetirableGrants | GetKeyLastUsage => return None,
     };
     Some(Request::new(format!("{operation:?}"), body))
 }
