@@ -7,7 +7,6 @@ With `UPDATE_RECORDINGS=1`, the full run writes new recordings, and the default 
 import json
 import os
 import re
-import shlex
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -166,8 +165,8 @@ if FULL:
     @pytest.mark.parametrize("provider", ["aws", "vault"])
     def test_the_configuration_in_the_manual_works(site, provider):
         directory = site.development_cluster()
-        words = shlex.split((directory / f"env.{provider}").read_text(), comments=True)
-        environment = offline(site) | dict(word.split("=", 1) for word in words if "=" in word)
+        sourced = site.execute("sh", "-c", f". {directory}/env.{provider} && env", env=offline(site)).stdout
+        environment = dict(line.split("=", 1) for line in sourced.splitlines())
         site.run("principal", "create", "billing")
         site.principal("terraform", "instance:default", "Manager")
         site.run("access-key", "create", "terraform", "--out", "terraform.credentials")

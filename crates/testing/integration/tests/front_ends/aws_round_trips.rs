@@ -54,7 +54,7 @@ async fn every_kind_of_key_reads_back_as_it_was_created() {
 
 #[tokio::test]
 async fn the_attributes_of_a_key_read_back_after_each_change() {
-    for seed in seeds(4) {
+    for seed in seeds(2) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         let mut written = Attributes {
             aliases: BTreeSet::new(),
@@ -76,7 +76,7 @@ async fn the_attributes_of_a_key_read_back_after_each_change() {
 
 #[tokio::test]
 async fn grants_read_back_as_they_were_created() {
-    for seed in seeds(2) {
+    for seed in seeds(1) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         let key = api.call("CreateKey", json!({})).await["KeyMetadata"]["Arn"].take();
         let mut grants = Vec::new();

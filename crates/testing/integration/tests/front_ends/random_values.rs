@@ -83,14 +83,14 @@ impl RandomValues {
         texts.find(|it| is_valid(it)).unwrap()
     }
 
-    /// Returns `count` different values, about half of them from `old` if it has enough.
+    /// Returns `count` different values, about half of them from `old` if it has enough. Seed 0 gives the largest sets.
     pub fn set<'a>(
         &mut self,
         old: impl IntoIterator<Item = &'a String>,
         count: RangeInclusive<u64>,
         mut draw: impl FnMut(&mut Self) -> String,
     ) -> BTreeSet<String> {
-        let count = self.number(count) as usize;
+        let count = if self.seed == 0 { *count.end() } else { self.number(count) } as usize;
         let kept = old.into_iter().filter(|_| self.flag());
         let mut set: BTreeSet<String> = kept.take(count).cloned().collect();
         while set.len() < count {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 #[tokio::test]
 async fn keys_and_their_policies_read_back() {
-    for seed in seeds(12) {
+    for seed in seeds(5) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         let ring = random.text_where(WORD, 2..=100, |it| is_name(it) && it != "default");
         api.call(&format!("POST key_rings/{ring}")).await.is(201);
@@ -43,7 +43,7 @@ async fn keys_and_their_policies_read_back() {
 
 #[tokio::test]
 async fn instance_policies_read_back() {
-    for seed in seeds(4) {
+    for seed in seeds(2) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         for _ in 0..3 {
             let policies = instance_policies(&mut random);

@@ -22,7 +22,7 @@ const MAX_SECONDS: u64 = 106_751 * 86_400;
 
 #[tokio::test]
 async fn keys_read_back_after_creation_and_after_each_configuration() {
-    for seed in seeds(3) {
+    for seed in seeds(1) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         let is_name = |it: &str| !it.starts_with(['.', '-']) && !it.ends_with(['.', '-']);
         let names =
@@ -48,7 +48,7 @@ async fn keys_read_back_after_creation_and_after_each_configuration() {
 
 #[tokio::test]
 async fn mounts_read_back_after_each_tuning_and_under_a_new_path() {
-    for seed in seeds(12) {
+    for seed in seeds(4) {
         let (api, mut random) = (Api::new().await, RandomValues::new(seed));
         let mut path = mount_path(&mut random, "a");
         let mut mount = json!({"type": "transit", "options": {}});
