@@ -47,8 +47,12 @@ def check_mounts(both):
     assert_same(both, "PUT", "sys/mounts/shop", MOUNT)
     for tuning in [{}, *TUNINGS]:
         assert_same(both, "PUT", "sys/mounts/shop/tune", tuning)
-        for path in ("sys/mounts/shop", "sys/mounts/shop/tune", "sys/internal/ui/mounts/shop/keys/a"):
+        for path in ("sys/mounts/shop", "sys/mounts/shop/tune"):
             assert_same(both, "GET", path)
+    found = "sys/internal/ui/mounts/shop/keys/a"
+    assert_same(both, "GET", found, only={"path", "type", "description", "options"})
+    # Vault reports the lease that applies here, and OpenBao 0.
+    assert both[1].get(found)["config"]["max_lease_ttl"] == 32 * 86400
     for size in (5, 500, 0):
         assert_same(both, "PUT", "transit/cache-config", {"size": size}, only={"status"})
         assert_same(both, "GET", "transit/cache-config")
