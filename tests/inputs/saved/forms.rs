@@ -75,7 +75,7 @@ pub fn altered(kind: &str, bytes: &[u8]) -> Vec<(&'static str, Vec<u8>, Option<&
     let alter = |how| match how {
         "gzip" => {
             let mut encoder =
-                flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+                flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
             encoder.write_all(bytes).unwrap();
             encoder.finish().unwrap()
         }
