@@ -176,6 +176,7 @@ def test_ciphertexts_and_streams_are_read_in_every_form(kms):
         assert client.decrypt(text) == bytes(100)
         for form, saved in forms(text):
             assert client.decrypt(saved) == bytes(100), (text, form)
+    assert client.decrypt("\n".join(text[at : at + 8] for at in range(0, len(text), 8))) == bytes(100)
     small = altered("ciphertext", client.encrypt("orders", bytes(8_000)))
     cases = [(decrypt, *it) for it in small for decrypt in (client.decrypt, decrypt_stream)]
     for size in 70_000, 600_000:

@@ -28,7 +28,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 62] = [
+const CLI_EQUIVALENTS: [(&str, &str); 63] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -64,6 +64,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 62] = [
     ("RotateKey", "conclave key rotate KEY"),
     ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),
     ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
+    ("SetKeyExpiry", "conclave key policy KEY --expires DATE"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("SetVersionLimit", "conclave key policy KEY --max-versions N"),

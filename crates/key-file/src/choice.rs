@@ -104,6 +104,7 @@ fn partition(found: &mut Findings) -> (Named, Named) {
 /// Explains why a file has no key.
 fn nothing_in(found: Findings) -> KeyFileError {
     match (found.foreign, found.document) {
+        (Some(format), _) if found.is_foreign_encoded => KeyFileError::Encoded(format),
         (Some(format), _) => KeyFileError::Foreign(format),
         (None, Some(Ok(()))) => {
             KeyFileError::NoKey { names: found.values.into_iter().map(|it| it.0).collect() }

@@ -22,6 +22,9 @@ pub enum KeyFileError {
     /// The input is in a format that must be converted.
     #[error("this is {}", .0.name)]
     Foreign(ForeignKeyFormat),
+    /// The input has such a format within it, in base64 or hex.
+    #[error("this is {}, encoded as text", .0.name)]
+    Encoded(ForeignKeyFormat),
     /// A private key is needed. The field says what the input is, such as "a certificate".
     #[error("this is {0}, not a private key")]
     Public(&'static str),
@@ -78,6 +81,9 @@ impl KeyFileError {
     pub fn advice(&self) -> &'static str {
         match self {
             Self::Foreign(format) => format.advice,
+            Self::Encoded(_) => {
+                "decode it, for example with `base64 -d FILE >decoded`, and pass that file to get the command that converts it"
+            }
             Self::TooLarge | Self::Several { .. } | Self::NotSelected { .. } => {
                 "pass a file that holds only the key"
             }
@@ -88,7 +94,9 @@ impl KeyFileError {
             Self::Private => {
                 "pass the public key; `openssl pkey -in FILE -pubout` or `ssh-keygen -y -f FILE` prints it"
             }
-            Self::Key(ImportError::Unsupported) => "use a key of a supported algorithm",
+            Self::Key(ImportError::Unsupported) => {
+                "use a key of a supported algorithm; `openssl pkey -in FILE -ec_param_enc named_curve -out key.pem` names a curve"
+            }
             Self::Jwk(_) => {
                 "copy the key again from its source, or use a key of a supported algorithm"
             }

@@ -59,7 +59,8 @@ impl<'a> Jwk<'a> {
                 "HS256" => Some(Algorithm::HmacSha256),
                 "HS384" => Some(Algorithm::HmacSha384),
                 "HS512" => Some(Algorithm::HmacSha512),
-                _ => None,
+                "C20P" => Some(Algorithm::ChaCha20Poly1305),
+                _ => self.is_for_signing().then_some(Algorithm::HmacSha256),
             };
             return Ok(Key::Symmetric { bytes: self.bytes("k")?, algorithm });
         }
@@ -124,15 +125,22 @@ impl<'a> Jwk<'a> {
         Ok(Der::new(der::integers(&[BigUint::ZERO, n, e, d, p, q, dp, dq, inverse])))
     }
 
+    fn has_operation(self, names: &[&str]) -> bool {
+        let operations = self.0["key_ops"].as_array().into_iter().flatten();
+        operations.filter_map(Value::as_str).any(|it| names.contains(&it))
+    }
+
+    fn is_for_signing(self) -> bool {
+        self.text("use") == "sig" || self.has_operation(&["sign", "verify"])
+    }
+
     fn is_for_encryption(self) -> bool {
-        let has_operation = |names: &[&str]| {
-            let operations = self.0["key_ops"].as_array().into_iter().flatten();
-            operations.filter_map(Value::as_str).any(|it| names.contains(&it))
-        };
         let encrypts = ["encrypt", "decrypt", "wrapKey", "unwrapKey", "deriveKey", "deriveBits"];
         self.text("use") == "enc"
-            || ["RSA-OAEP", "ECDH-"].into_iter().any(|it| self.text("alg").starts_with(it))
-            || (has_operation(&encrypts) && !has_operation(&["sign", "verify"]))
+            || ["RSA-OAEP", "RSA1_5", "ECDH-"]
+                .into_iter()
+                .any(|it| self.text("alg").starts_with(it))
+            || (self.has_operation(&encrypts) && !self.is_for_signing())
     }
 
     /// Returns the key type, without the suffix that Azure adds for keys in an HSM.

@@ -22,7 +22,7 @@ pub use conclave_crypto::key_pair::import::ImportError;
 pub use encrypted::EncryptedKey;
 pub use error::KeyFileError;
 pub use key::{Key, PrivateKey, PublicKey};
-pub use raw::raw_private_key;
+pub use raw::{ed25519_public_key, raw_private_key};
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use conclave_formats::{Algorithm, wiping_stack};
 use data_encoding::HEXLOWER_PERMISSIVE;
 use zeroize::Zeroizing;
 
-use crate::key::PrivateKey;
+use crate::key::{PrivateKey, PublicKey};
 
 /// The length of an Ed25519, X25519 or ML-DSA private key without its structure.
 const SEED_LEN: usize = 32;
@@ -20,22 +20,28 @@ const MAX_RAW_FILE_LEN: usize = 1_024;
 /// An Ed25519 seed that is followed by its public key, as Vault and Go store it, identifies itself. A seed alone could be any
 /// key, so it is read only for an `algorithm`: Ed25519, X25519 or ML-DSA.
 pub fn raw_private_key(file: &[u8], algorithm: Option<Algorithm>) -> Option<PrivateKey> {
+    let bytes = raw_bytes(file)?;
+    match bytes.len() {
+        SEED_LEN => PrivateKey::parse(&of_seed(algorithm?, &bytes)?).ok(),
+        _ => ed25519_pair(&bytes),
+    }
+}
+
+/// Reads a raw Ed25519 public key, which may be binary, hex or base64. Only the caller can know that the bytes are one.
+pub fn ed25519_public_key(file: &[u8]) -> Option<PublicKey> {
+    let bytes = raw_bytes(file).filter(|it| it.len() == SEED_LEN)?;
+    Some(PublicKey { spki: der::public_key(Algorithm::Ed25519, &bytes), algorithm: None })
+}
+
+fn raw_bytes(file: &[u8]) -> Option<Der> {
     if file.len() > MAX_RAW_FILE_LEN {
         return None;
     }
     let decoded = InputText::decode(file).parse(|text| {
         decode(text.trim().trim_matches('"')).filter(|it| it.len() >= SEED_LEN).ok_or(())
     });
-    let bytes = match &decoded {
-        Ok(decoded) => decoded.as_slice(),
-        // The text of a shorter key must not pass for a seed.
-        Err(()) if file.is_ascii() => return None,
-        Err(()) => file,
-    };
-    match bytes.len() {
-        SEED_LEN => PrivateKey::parse(&of_seed(algorithm?, bytes)?).ok(),
-        _ => ed25519_pair(bytes),
-    }
+    // The text of a shorter key must not pass for a seed.
+    decoded.ok().or_else(|| (!file.is_ascii()).then(|| Der::new(file.to_vec())))
 }
 
 /// Returns the key if `bytes` are an Ed25519 seed and its public key.

@@ -48,6 +48,8 @@ pub(crate) struct Findings {
     pub(crate) values: Vec<(String, Item)>,
     /// The outermost format that must be converted.
     pub(crate) foreign: Option<ForeignKeyFormat>,
+    /// Whether that format is encoded within the file, so that its converter cannot read the file itself.
+    pub(crate) is_foreign_encoded: bool,
     /// Whether the file itself is JSON or YAML, or why it is invalid JSON.
     pub(crate) document: Option<Result<(), InputError>>,
 }
@@ -85,7 +87,10 @@ impl Search {
         // A private key in another format may have a readable public key beside it, as PuTTY's does.
         if self.found.items[before..].iter().all(|(_, item)| matches!(item, Item::Public(..))) {
             let start = &bytes[..bytes.len().min(MAX_KEY_FILE)];
-            self.found.foreign = ForeignKeyFormat::detect(start).or(self.found.foreign);
+            if let Some(format) = ForeignKeyFormat::detect(start) {
+                self.found.foreign = Some(format);
+                self.found.is_foreign_encoded = self.layers > 0;
+            }
         }
         has_key
     }
@@ -224,10 +229,15 @@ impl Search {
                     self.within(name, position, |search| search.value(item));
                 }
             }
+            // The key of a transit backup is of no use without its settings, so the backup is named as a foreign format.
+            Value::Object(_) if self.layers > 1 && value["policy"]["keys"].is_object() => {}
             Value::Object(members) => {
                 for (position, (name, member)) in (1..).zip(members) {
                     self.within(name, position, |search| match vault_algorithm(&value["type"]) {
                         Some(algorithm) if name == "keys" => search.vault_keys(member, algorithm),
+                        None if name == "keys" && value["type"] == "ed25519" => {
+                            search.vault_ed25519_keys(member);
+                        }
                         _ => search.value(member),
                     });
                 }
@@ -255,6 +265,19 @@ impl Search {
                 let item = Item::Secret(Ok(Key::Symmetric { bytes, algorithm }));
                 self.within(version, position, |search| search.add(item));
             }
+        }
+    }
+
+    /// Adds the versions in Vault's export or description of an Ed25519 key. A value of 32 bytes is public there.
+    fn vault_ed25519_keys(&mut self, versions: &Value) {
+        for (position, (version, key)) in (1..).zip(versions.as_object().into_iter().flatten()) {
+            let text = key.as_str().or(key["public_key"].as_str()).unwrap_or_default();
+            self.within(version, position, |search| {
+                match raw::ed25519_public_key(text.as_bytes()) {
+                    Some(public) => search.add(Item::Public(PUBLIC_KEY, Ok(public))),
+                    None => search.value(key),
+                }
+            });
         }
     }
 

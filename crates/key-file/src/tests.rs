@@ -198,6 +198,11 @@ fn a_symmetric_key_is_taken_only_where_the_file_or_the_user_says_so() {
             json!({"kty": "oct", "alg": "HS384", "k": base64}).to_string(),
             Some(Algorithm::HmacSha384),
         ),
+        (json!({"kty": "oct", "use": "sig", "k": base64}).to_string(), Some(Algorithm::HmacSha256)),
+        (
+            json!({"kty": "oct", "alg": "C20P", "k": base64}).to_string(),
+            Some(Algorithm::ChaCha20Poly1305),
+        ),
         (json!({"data": {"keys": {"1": base64}, "type": "aes256-gcm96"}}).to_string(), None),
         (
             format!("data:\n  keys:\n    \"1\": {base64}\n  type: hmac\n"),
@@ -215,10 +220,40 @@ fn a_symmetric_key_is_taken_only_where_the_file_or_the_user_says_so() {
         };
         assert_eq!((&bytes[..], algorithm), (&key[..], expected));
     }
-    // Vault exports the public key of an Ed25519 key in this form too.
-    let export = json!({"keys": {"1": base64}, "type": "ed25519"}).to_string();
-    assert_eq!(error(export.as_bytes()), KeyFileError::NoKey { names: vec!["keys.1".into()] });
-    assert!(matches!(private_key(export.as_bytes(), Some("1")), Ok(Key::Raw(it)) if *it == key));
+    let unmarked = json!({"keys": {"1": base64}}).to_string();
+    assert_eq!(error(unmarked.as_bytes()), KeyFileError::NoKey { names: vec!["keys.1".into()] });
+    assert!(matches!(private_key(unmarked.as_bytes(), Some("1")), Ok(Key::Raw(it)) if *it == key));
+}
+
+#[test]
+fn a_public_key_from_vault_never_becomes_a_secret_key() {
+    let pair = Ed25519KeyPair::from_seed_unchecked(&bytes(2, 32)).unwrap();
+    let base64 = BASE64.encode(pair.public_key().as_ref());
+    let expected = der::public_key(Algorithm::Ed25519, pair.public_key().as_ref());
+    assert_eq!(ed25519_public_key(base64.as_bytes()).unwrap().spki, expected);
+    for version in [json!(base64), json!({"name": "ed25519", "public_key": base64})] {
+        let file = json!({"data": {"keys": {"1": version}, "type": "ed25519"}}).to_string();
+        assert_eq!(public_key(file.as_bytes(), None).unwrap().spki, expected);
+        for select in [None, Some("1")] {
+            let refused = private_key(file.as_bytes(), select).err();
+            assert_eq!(refused, Some(KeyFileError::Public("a public key")));
+        }
+    }
+}
+
+#[test]
+fn a_transit_backup_and_an_encoded_foreign_file_are_named() {
+    let seed = bytes(2, 32);
+    let pair = Ed25519KeyPair::from_seed_unchecked(&seed).unwrap();
+    let key = BASE64.encode(&[&seed[..], pair.public_key().as_ref()].concat());
+    let backup =
+        BASE64.encode(json!({"policy": {"keys": {"1": {"key": key}}}}).to_string().as_bytes());
+    assert!(error(backup.as_bytes()).advice().contains("transit/restore"));
+    let encrypted = [&b"Salted__"[..], &bytes(3, 40)].concat();
+    assert!(error(&encrypted).advice().contains("openssl enc -d"));
+    assert!(error(BASE64.encode(&encrypted).as_bytes()).advice().contains("base64 -d"));
+    let message = [&b"\x8c\x0d\x04\x09\x03\x0a"[..], &bytes(3, 80)].concat();
+    assert!(error(&message).advice().contains("gpg"));
 }
 
 #[test]

@@ -97,7 +97,16 @@ def decrypt_envelope(crypto: Crypto, key: str, ciphertext: bytes | str, associat
             crypto.decrypt(ciphertext=data[: MAX_SAVED_BYTES + 1])
         raise _invalid("this is not a Conclave ciphertext or stream")
     with _explained(data, is_whole=True):
-        return crypto.decrypt(ciphertext=data, associated_data=associated_data, key=key).plaintext
+        return crypto.decrypt(ciphertext=_joined(data), associated_data=associated_data, key=key).plaintext
+
+
+def _joined(data: bytes) -> bytes:
+    """Joins a `conclave:v1:…` text whose lines are all so short that a node would take them for words."""
+    if not isinstance(data, bytes) or data.startswith(ENVELOPE_MAGIC):
+        return data
+    text = re.sub(rb"[^!-~\s]", b"", data)
+    joined = b"".join(text.split())
+    return joined if re.fullmatch(rb"conclave:v1:[\w-]+", joined) and not re.search(rb"[\w-]{16}", text) else data
 
 
 def as_bytes(value: bytes | str) -> bytes:

@@ -18,6 +18,13 @@ use crate::globals::GlobalArgs;
 use crate::io::input;
 use crate::io::output::{self, CliResult, CommandOutput};
 
+/// The signature formats of other tools: what marks one, its name, and the command that verifies it.
+const FOREIGN_SIGNATURES: [(&str, &str, &str); 3] = [
+    ("BEGIN SSH SIGNATURE", "an SSH signature", "ssh-keygen -Y verify"),
+    ("BEGIN PGP SIGNATURE", "an OpenPGP signature", "gpg --verify"),
+    ("BEGIN CMS", "a CMS signature", "openssl cms -verify"),
+];
+
 /// Arguments of `verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -128,6 +135,13 @@ fn read_signature(path: &Path) -> Result<(Vec<u8>, Option<SignatureText>), CliEr
     let bytes = input::read_public(path)?;
     if bytes.trim_ascii().is_empty() {
         return Err(invalid(&InputError::Empty, "save the signature again").into());
+    }
+    if let Some((_, name, tool)) = FOREIGN_SIGNATURES.into_iter().find(|(marker, ..)| {
+        let text = conclave_formats::text::InputText::decode(&bytes);
+        text.parse_exact(|it| it.contains(*marker).then_some(()).ok_or(())).is_ok()
+    }) {
+        let problem = format!("this is {name}, which signs other bytes than the message itself");
+        return Err(invalid(&problem, &format!("verify it with `{tool}`")).into());
     }
     let found = SavedSignature::find(&bytes);
     if let Some(found) = found.map_err(|error| invalid(&error, "copy the whole signature again"))? {

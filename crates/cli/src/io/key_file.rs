@@ -29,10 +29,26 @@ pub(crate) struct KeyFile<'a> {
     pub(crate) passphrase_option: &'static str,
 }
 
-/// Reads a public key, for a command that has the option `--select`.
-pub(crate) fn public(path: &Path, select: Option<&str>) -> Result<PublicKey, CliError> {
+/// Reads a public key, for a command that has the option `--select`. A raw key is read only if `algorithm` names Ed25519.
+pub(crate) fn public(
+    path: &Path,
+    select: Option<&str>,
+    algorithm: &str,
+) -> Result<PublicKey, CliError> {
     let file = KeyFile { select: Some(select), ..KeyFile::new(path, None) };
-    conclave_key_file::public_key(&file.read()?, select).map_err(|error| file.invalid(&error))
+    let bytes = file.read()?;
+    conclave_key_file::public_key(&bytes, select).or_else(|error| {
+        match conclave_key_file::ed25519_public_key(&bytes)
+            .filter(|_| error == KeyFileError::Unknown)
+        {
+            Some(key) if algorithm.eq_ignore_ascii_case("ed25519") => Ok(key),
+            Some(_) => Err(CliError::usage(
+                format!("{}: 32 raw bytes could be any key, also a private one", path.display()),
+                "if they are an Ed25519 public key, add --algorithm ed25519",
+            )),
+            None => Err(file.invalid(&error)),
+        }
+    })
 }
 
 impl<'a> KeyFile<'a> {

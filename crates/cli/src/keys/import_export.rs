@@ -138,7 +138,7 @@ pub(super) async fn import(
     client: &Client,
 ) -> Result<v1::KeyAnswer, CliError> {
     if let Some(path) = &args.public_key_file {
-        let found = key_file::public(path, args.select.as_deref())?;
+        let found = key_file::public(path, args.select.as_deref(), &args.new.algorithm)?;
         let mut new = args.new;
         if let Some(stated) =
             found.algorithm.filter(|_| new.algorithm.is_empty() && args.into.is_none())

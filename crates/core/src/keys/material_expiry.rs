@@ -1,7 +1,7 @@
 //! Imported material that expires, as in AWS KMS.
 //!
 //! Such a key keeps the date in [`KeyRecord::expires_at_ms`], so it has the timers and warnings of any other expiry. It
-//! differs in two ways: after the date it does not even decrypt, and importing its material again makes it usable again.
+//! differs in two ways: after the date it does not even decrypt, and a later date makes it usable again.
 
 use super::lifecycle::{KeyState, TransitionTarget};
 use super::model::KeyRecord;
@@ -21,7 +21,7 @@ pub struct ImportTerms {
 }
 
 impl KeyRecord {
-    /// Whether the key is unusable at `now_ms` until its material is imported again.
+    /// Whether the key is unusable at `now_ms` until its material is imported again or its expiry is changed.
     pub fn has_expired_material(&self, now_ms: u64) -> bool {
         self.material_expires.is_some()
             && (self.state == KeyState::Deactivated || self.situation(now_ms).expired)

@@ -148,6 +148,14 @@ pub(crate) fn decide(
 ) -> Result<TransitionTarget, Refusal> {
     let at = key.situation(now_ms);
     lifecycle::transition(&key.policy, at, action).or_else(|denied| match denied {
+        TransitionError::State
+            if action == KeyAction::Enable
+                && key.state == lifecycle::KeyState::Deactivated
+                && key.material_expires.is_some() =>
+        {
+            let problem = crate::machine::outcome::KeyKindProblem::MaterialExpired;
+            Err(Refusal::KeyKind { problem })
+        }
         TransitionError::State => {
             Err(Refusal::KeyState { state: key.state, action, allowed: key.allowed(now_ms) })
         }

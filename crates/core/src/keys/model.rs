@@ -265,7 +265,12 @@ impl KeyRecord {
     pub fn allowed(&self, now_ms: u64) -> Allowed {
         let erased = self.is_erased();
         let by_state = lifecycle::allowed(&self.policy, self.situation(now_ms));
-        by_state.actions().filter(|action| !erased || *action != KeyAction::Restore).collect()
+        let is_possible = |action: &KeyAction| match action {
+            KeyAction::Restore => !erased,
+            KeyAction::Decrypt => !self.has_expired_material(now_ms),
+            _ => true,
+        };
+        by_state.actions().filter(is_possible).collect()
     }
 
     /// Returns the inputs to the lifecycle table at `now_ms`, in milliseconds since the Unix epoch.

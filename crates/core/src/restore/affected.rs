@@ -2,12 +2,12 @@
 
 use uuid::Uuid;
 
-/// A key, token, issuer or principal that a restore has left less usable than it was, or has otherwise changed.
+/// A key, instance, token, issuer or principal that a restore has left less usable than it was, or has otherwise changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AffectedObject {
     /// What has happened to the object.
     pub problem: RestoreProblem,
-    /// A key's instance and first alias, a token's principal, or the name of an issuer or principal. For a key that is
+    /// A key's instance and first alias, a token's principal, or the name of another object. For a key that is
     /// purged or has no alias, this is only the instance.
     pub name: String,
     /// The id of the object. An issuer has none.
@@ -23,6 +23,8 @@ super::described_enum! {
     Expired = "expired": "Keys that have expired, or will expire earlier than in the backup",
     ExpiryPostponed = "expiry_postponed": "Keys that will expire later than was last set; set the date again with `conclave key policy --expires`",
     InstanceClosed = "instance_closed": "Keys that cannot be used because their instance was closed",
+    InstanceRenamed = "instance_renamed": "Instances that have their earlier name again; move their mounts again with `vault secrets move` before a client uses either name",
+    PrivateKeyLost = "private_key_lost": "Keys with a version that is a public key again; import its private key with `conclave key import --into KEY --version N`",
     AwaitsImport = "awaits_import": "Keys without material; import it with `conclave key import --into`",
     NeedsRotation = "needs_rotation": "Keys that cannot encrypt or sign until they get a new version with `conclave key rotate` or an import",
     VersionsLost = "versions_lost": "Keys whose newer versions are lost; if you imported them, import them again with `conclave key import --into KEY --version N`",

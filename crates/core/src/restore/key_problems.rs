@@ -48,6 +48,7 @@ impl RestoredKey<'_> {
                 later.and_then(|it| it.expires_at_ms).is_some_and(|ms| ms < end_ms),
             ),
             (P::InstanceClosed, merge.closed_instances.contains(&key.instance)),
+            (P::PrivateKeyLost, self.has_lost_private_key(state, merge)),
             (P::AwaitsImport, key.awaits_import.is_some()),
             (P::NeedsRotation, key.awaits_import.is_none() && self.needs_rotation(state)),
             (P::VersionsLost, later.is_some_and(|it| it.last_version >= before.next_version())),
@@ -56,6 +57,20 @@ impl RestoredKey<'_> {
             (P::NoAlias, key.aliases.is_empty() && self.may_have_had_alias(merge)),
         ];
         problems.into_iter().filter_map(|(problem, applies)| applies.then_some(problem)).collect()
+    }
+
+    /// Whether a version that is a public key alone got its private key later.
+    fn has_lost_private_key(&self, state: &State<'_>, merge: &RestoreContext) -> bool {
+        let key = self.key;
+        let was_completed = |version: u32| {
+            let fact = merge.fact(Table::Versions, &version_key(key.id, version));
+            version >= key.transit().erased_below
+                && !matches!(fact, Some(LedgerFact::Version { public_only: Some(_), .. }))
+        };
+        self.later.is_some()
+            && key.origin().imported
+            && (state.versions(key.id).iter())
+                .any(|it| it.public_only.is_some() && was_completed(it.version))
     }
 
     fn needs_rotation(&self, state: &State<'_>) -> bool {

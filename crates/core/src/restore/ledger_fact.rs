@@ -65,6 +65,9 @@ pub(super) enum LedgerFact {
         enabled: bool,
         #[n(1)]
         reserved: Option<u64>,
+        /// Whether the version is still a public key alone.
+        #[n(2)]
+        public_only: Option<bool>,
     },
     #[n(6)]
     Registration(#[n(0)] RegistrationRecord),
@@ -86,6 +89,9 @@ pub(super) enum LedgerFact {
         /// Whether transit creates no key on its first use. Format 2 does not record it.
         #[n(6)]
         disables_upsert: Option<bool>,
+        /// Format 2 does not record it, because no instance could be renamed.
+        #[n(7)]
+        name: Option<String>,
     },
     /// The number of keys in an instance, used to report how many a backup lacks.
     #[n(8)]
@@ -257,8 +263,9 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         Table::Meta => meta,
         Table::Keys => |_, value| key(&decode_record(value)),
         Table::Versions => |_, value| {
-            let VersionRecord { enabled, reserved, .. } = decode_record(value);
-            (!enabled || reserved.is_some()).then_some(LedgerFact::Version { enabled, reserved })
+            let VersionRecord { enabled, reserved, public_only, .. } = decode_record(value);
+            (!enabled || reserved.is_some() || public_only.is_some())
+                .then_some(LedgerFact::Version { enabled, reserved, public_only })
         },
         Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
         Table::Rings | Table::AccessDocuments => |_, _| Some(LedgerFact::Exists),
@@ -268,7 +275,15 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         },
         Table::Instances => |_, value| {
             let InstanceRecord {
-                closing, policy, approvals, quota, sweep, rules, annotations, ..
+                name,
+                closing,
+                policy,
+                approvals,
+                quota,
+                sweep,
+                rules,
+                annotations,
+                ..
             } = decode_record(value);
             let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
             Some(LedgerFact::Instance {
@@ -279,6 +294,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
                 covers_keys,
                 rules,
                 disables_upsert: Some(disables_upsert(annotations.as_ref())),
+                name: Some(name),
             })
         },
         Table::InstanceCounts => |_, value| {

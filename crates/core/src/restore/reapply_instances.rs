@@ -1,5 +1,6 @@
 //! Reapplies changes from a ledger (revocation log) to instances, key rings and import parameters.
 
+use super::affected::RestoreProblem;
 use super::command_rules::ReappliedChange;
 use super::context::RestoreContext;
 use super::ledger_fact::{self, LedgerFact};
@@ -37,8 +38,13 @@ pub(super) fn instance(
         covers_keys,
         rules,
         disables_upsert,
+        name,
     }) = merge.fact(Table::Instances, key)
     {
+        // A ledger is not signed, so it must not decide to which keys a name leads.
+        if name.is_some_and(|name| name != instance.name) {
+            merge.name(RestoreProblem::InstanceRenamed, instance.name.clone(), Some(instance.id.0));
+        }
         let policy = windows.lengthen(&instance.policy);
         merge.set(ReappliedChange::InstancePolicies, &mut instance.policy, policy);
         let quota = lower_quota(instance.quota.unwrap_or_default(), quota.unwrap_or_default());

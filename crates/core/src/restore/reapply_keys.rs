@@ -119,6 +119,8 @@ fn state(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&KeyLedgerFa
         _ if is_off || !later.is_usable() => (Disabled, Some(ReappliedChange::DisabledKeys)),
         _ if merge.disables_keys => (Disabled, None),
         (Enabled, Deactivated) => (Deactivated, Some(ReappliedChange::ExpiredKeys)),
+        // Its material was renewed, so it is enabled below.
+        (Deactivated, Enabled) if key.material_expires.is_some() => (Disabled, None),
         (usable, _) => (usable, None),
     };
     if let Some(what) = reapplied {
@@ -169,9 +171,8 @@ fn expiry(
     key: &mut KeyRecord,
     later: &KeyLedgerFact,
 ) {
-    let Some(end_ms) = later.expires_at_ms.filter(|_| !key.situation(step.now_ms).expired) else {
-        return;
-    };
+    let is_permanent = key.situation(step.now_ms).expired && key.material_expires.is_none();
+    let Some(end_ms) = later.expires_at_ms.filter(|_| !is_permanent) else { return };
     // A ledger is not signed, so it sets no date that would have needed approval at the time of the backup.
     let earliest_ms =
         key.restorable_until_ms(step.now_ms).min(key.expires_at_ms.unwrap_or(u64::MAX));
@@ -296,7 +297,7 @@ fn make_room(step: &mut ApplyContext, key: &mut KeyRecord, later: &[Registration
 fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord) -> (bool, bool) {
     let (mut is_changed, mut has_disabled) = (false, false);
     for (number, fact) in merge.ledger.into_iter().flat_map(|ledger| ledger.version_facts(key.id)) {
-        let LedgerFact::Version { enabled, reserved } = fact else { continue };
+        let LedgerFact::Version { enabled, reserved, .. } = fact else { continue };
         let Some(before) = step.read().version(key.id, number) else { continue };
         let mut version = before.clone();
         merge.set(

@@ -37,6 +37,12 @@ const KEY_BLOB: ForeignKeyFormat = format(
     "a Microsoft private key blob",
     "convert it: openssl rsa -inform MSBLOB -in FILE -out key.pem",
 );
+const PUBLIC_KEY_BLOB: ForeignKeyFormat = format(
+    "a Microsoft public key blob",
+    "convert it: openssl rsa -pubin -inform MSBLOB -in FILE -out key.pem",
+);
+const PGP_MESSAGE: ForeignKeyFormat =
+    format("an OpenPGP message", "decrypt it: gpg --output key --decrypt FILE");
 // GnuPG has the option `--export-secret-ssh-key`, but in version 2.5 it fails for RSA, ECDSA and Ed25519 keys.
 const PGP_PRIVATE: ForeignKeyFormat = format("an OpenPGP private key", NO_CONVERTER);
 const PGP_PUBLIC: ForeignKeyFormat = format(
@@ -53,19 +59,21 @@ const OPENSSL_ENC: ForeignKeyFormat = format(
 const NO_CONVERTER: &str = "no common tool converts it; create a new key instead";
 
 /// Binary formats by their first bytes. Each prefix has at least eight bytes, so that random bytes never match.
-const PREFIXES: [(&[u8], ForeignKeyFormat); 8] = [
+const PREFIXES: [(&[u8], ForeignKeyFormat); 10] = [
     (b"\xfe\xed\xfe\xed\0\0\0\x01", JAVA),
     (b"\xfe\xed\xfe\xed\0\0\0\x02", JAVA),
     (b"\xce\xce\xce\xce\0\0\0\x02", JAVA),
     (b"\x1e\xf1\xb5\xb0\0\0\0\0", PVK),
     (b"\x07\x02\0\0\0\xa4\0\0RSA2", KEY_BLOB),
     (b"\x07\x02\0\0\0\x24\0\0RSA2", KEY_BLOB),
+    (b"\x06\x02\0\0\0\xa4\0\0RSA1", PUBLIC_KEY_BLOB),
+    (b"\x06\x02\0\0\0\x24\0\0RSA1", PUBLIC_KEY_BLOB),
     (b"age-encryption.org/", AGE),
     (b"Salted__", OPENSSL_ENC),
 ];
 
 /// Text formats by a string that they contain. The first match counts: a SOPS file contains age or OpenPGP messages.
-const MARKERS: [(&str, ForeignKeyFormat); 19] = [
+const MARKERS: [(&str, ForeignKeyFormat); 20] = [
     (
         "ENC[AES256_GCM,",
         format("a file that is encrypted with SOPS", "decrypt it: sops decrypt --output key FILE"),
@@ -94,9 +102,13 @@ const MARKERS: [(&str, ForeignKeyFormat); 19] = [
     ),
     ("BEGIN PGP PRIVATE KEY", PGP_PRIVATE),
     ("BEGIN PGP PUBLIC KEY", PGP_PUBLIC),
+    ("BEGIN PGP MESSAGE", PGP_MESSAGE),
     (
-        "BEGIN PGP MESSAGE",
-        format("an OpenPGP message", "decrypt it: gpg --output key --decrypt FILE"),
+        "BEGIN RSA-PSS PRIVATE KEY",
+        format(
+            "an RSA key that is restricted to PSS",
+            "convert it: sed s/RSA-PSS/RSA/ FILE >key.pem",
+        ),
     ),
     ("BEGIN AGE ENCRYPTED FILE", AGE),
     ("AGE-SECRET-KEY-", format("an age identity", NO_CONVERTER)),
@@ -175,8 +187,15 @@ fn after_sequence_header(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// Recognizes a binary OpenPGP key (RFC 9580, section 10): a key packet and at least two more, which fill the file exactly.
+/// Also recognizes a message that is encrypted with a passphrase.
 fn of_pgp_packets(bytes: &[u8]) -> Option<ForeignKeyFormat> {
     const SIGNATURE: u8 = 2;
+    // The first packet of `gpg --symmetric`: its version, AES, a salted and iterated passphrase, and SHA-1 or SHA-2.
+    if let [0x8c, 0x0d, 4, 7..=9, 3, 2 | 8..=10, ..] | [0x8c, 0x4d, 5, 9, 2, 3, 2 | 8..=10, ..] =
+        bytes
+    {
+        return Some(PGP_MESSAGE);
+    }
     let (first, key, mut rest) = pgp_packet(bytes)?;
     let mut types = Vec::new();
     while !rest.is_empty() {

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// The cost of one request. Buckets count in thousandths, so that each millisecond refills a whole number.
 const UNIT: i64 = 1_000;
+/// The longest time for which one large request keeps others waiting. What it costs beyond that is not counted.
+const LONGEST_DEBT_MS: i64 = 5_000;
 
 /// A rate limiter with one token bucket per key, such as a source address or principal.
 pub struct RateLimiter<K> {
@@ -39,7 +41,7 @@ impl<K: Ord> RateLimiter<K> {
     }
 
     /// Counts a request that costs `cost` units, of which it has `paid` some before. It is admitted if a request of one
-    /// unit would be. The bucket may then be in debt, so a request of any size passes whole, and the rate still holds.
+    /// unit would be. The bucket may then be in debt, so a request of any size passes whole, and later ones wait.
     pub(crate) fn count_units(
         &self,
         who: K,
@@ -63,7 +65,9 @@ impl<K: Ord> RateLimiter<K> {
             *bucket = RateLimitBucket { level, at_ms: now_ms };
             return Err(Duration::from_millis(UNIT.abs_diff(level).div_ceil(self.per_second)));
         }
-        *bucket = RateLimitBucket { level: available - i64::from(cost) * UNIT, at_ms: now_ms };
+        let lowest = -LONGEST_DEBT_MS.saturating_mul(self.per_second.cast_signed());
+        let level = (available - i64::from(cost) * UNIT).max(lowest);
+        *bucket = RateLimitBucket { level, at_ms: now_ms };
         Ok(())
     }
 
@@ -107,6 +111,13 @@ mod tests {
         assert_eq!(limiter.count_units(1, 1, 10, 0), Err(Duration::from_secs(5)));
         assert_eq!(burst(&limiter, 1, 4_999), 0);
         assert_eq!(burst(&limiter, 1, 5_000), 1);
+    }
+
+    #[test]
+    fn one_request_keeps_others_waiting_only_for_seconds() {
+        let limiter = RateLimiter::new(2, 2);
+        assert_eq!(limiter.count_units(1, 0, 1_000, 0), Ok(()));
+        assert_eq!(limiter.count(1, 0), Err(Duration::from_millis(5_500)));
     }
 
     #[test]

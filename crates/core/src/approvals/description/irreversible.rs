@@ -252,7 +252,8 @@ impl EffectDescriber<'_> {
     }
 
     fn set_key_expiry(&self, SetKeyExpiry { key, expires_at_ms }: &SetKeyExpiry) -> Option<String> {
-        let present_ms = self.key(*key)?.expires_at_ms.unwrap_or(u64::MAX);
+        let key = self.key(*key).filter(|key| key.material_expires.is_none())?;
+        let present_ms = key.expires_at_ms.unwrap_or(u64::MAX);
         let at = self.names.time(expires_at_ms.filter(|at_ms| *at_ms < present_ms)?);
         Some(format!(
             "From {at} on, the key can never encrypt or sign again, its expiry cannot be changed, and it cannot be restored \

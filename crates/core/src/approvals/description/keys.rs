@@ -96,15 +96,14 @@ impl CommandDescriber<'_> {
             None => {}
         }
         let material = if *imported == Some(true) { "imported" } else { "generated" };
-        let expiry = match terms.map(|it| it.expires_at_ms) {
-            Some(Some(at_ms)) => format!(" that expires {}", self.0.time(at_ms)),
-            Some(None) => " that does not expire".to_owned(),
-            None => String::new(),
-        };
+        let expiry = terms
+            .and_then(|it| it.expires_at_ms)
+            .map(|at_ms| format!(", and let all its versions stop working {}", self.0.time(at_ms)));
         if terms.is_some_and(|it| it.is_renewal) {
-            let key = self.key(key);
-            return format!("import version {version} of {key} again, as material{expiry}");
+            let expiry = expiry.as_deref().unwrap_or(", as material that does not expire");
+            return format!("import version {version} of {} again{expiry}", self.key(key));
         }
+        let expiry = expiry.map_or_else(String::new, |it| it + " at the latest");
         format!("rotate {} to version {version}, with {material} material{expiry}", self.key(key))
     }
 

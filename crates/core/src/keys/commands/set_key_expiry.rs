@@ -2,7 +2,7 @@
 
 use super::SetKeyExpiry;
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
-use crate::keys::lifecycle::{KeyAction, KeyState};
+use crate::keys::lifecycle::{KeyAction, KeyState, TransitionTarget};
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
@@ -43,7 +43,11 @@ impl CommandRules for SetKeyExpiry {
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
-            if key.state == KeyState::Deactivated || key.situation(step.now_ms).expired {
+            let is_deactivated = key.state == KeyState::Deactivated;
+            // Expired material stops decryption too. If that were permanent, an import could destroy a key at once.
+            if (is_deactivated || key.situation(step.now_ms).expired)
+                && key.material_expires.is_none()
+            {
                 return Err(Refusal::Expired);
             }
             if self.expires_at_ms.is_some_and(|end| end <= step.now_ms) {
@@ -51,7 +55,7 @@ impl CommandRules for SetKeyExpiry {
             }
             key.expires_at_ms = self.expires_at_ms;
             key.material_expires = key.material_expires.filter(|_| self.expires_at_ms.is_some());
-            Ok(next)
+            Ok(if is_deactivated { TransitionTarget::State(KeyState::Enabled) } else { next })
         })
     }
 }

@@ -220,12 +220,17 @@ impl Ledger {
 /// Call this at the end of the fact's batch: once the key is rotated, the two cases look the same.
 fn drop_placeholder(facts: &mut Facts, place: (Table, Vec<u8>)) -> Option<()> {
     let fact = |place: &(Table, Vec<u8>)| codec::decode::<LedgerFact>(facts.get(place)?).ok();
-    let LedgerFact::Version { enabled: false, reserved } = fact(&place)? else { return None };
+    let LedgerFact::Version { enabled: false, reserved, public_only } = fact(&place)? else {
+        return None;
+    };
     let (key, version) = place.1.split_last_chunk()?;
     let is_superseded = matches!(fact(&(Table::Keys, key.to_vec())),
         Some(LedgerFact::Key(key)) if key.last_version > u32::from_be_bytes(*version));
     if !is_superseded {
-        facts.insert(place, codec::encode(&LedgerFact::Version { enabled: true, reserved }));
+        facts.insert(
+            place,
+            codec::encode(&LedgerFact::Version { enabled: true, reserved, public_only }),
+        );
     }
     Some(())
 }

@@ -15,7 +15,7 @@ pub(crate) async fn get(request: &AwsRequest) -> AwsResult {
     if usage.last_used_at.is_some() {
         last["Timestamp"] = time(usage.last_used_at);
     }
-    if let Some(operation) = last_operation(&usage.days) {
+    if let Some(operation) = last_operation(&key, &usage.days) {
         last["Operation"] = operation.into();
     }
     // Callers conclude that the key has had no use since this date, so it is the end of the last gap in the counts.
@@ -30,13 +30,14 @@ pub(crate) async fn get(request: &AwsRequest) -> AwsResult {
 }
 
 /// Returns AWS's name of the last operation. Uses are counted by the day, so it is known only if that day had no other.
-fn last_operation(days: &[v1::DayUsage]) -> Option<&str> {
+fn last_operation<'a>(key: &v1::Key, days: &'a [v1::DayUsage]) -> Option<&'a str> {
     let date = &days.last()?.date;
     let of_date = days.iter().filter(|it| it.date == *date);
     let mut operations: BTreeSet<&str> = of_date.map(|it| it.operation.as_str()).collect();
     match operations.pop_first().filter(|_| operations.is_empty())? {
         "DecryptAsymmetric" => Some("Decrypt"),
         "Mac" => Some("GenerateMac"),
+        "Verify" if key.algorithm.starts_with("hmac-") => Some("VerifyMac"),
         "Rewrap" => Some("ReEncrypt"),
         name @ ("Encrypt"
         | "Decrypt"

@@ -76,7 +76,9 @@ async fn live_keys(
     .await?;
     // Enabling `transit` succeeds although it is in use, so the client that unmounts it may not know all of its keys.
     let obstacle = match instance.name == DEFAULT_INSTANCE {
-        true => keys.first().map(|key| format!("transit/ still has the key {}", key.id)),
+        true => keys.first().map(|key| {
+            format!("transit/ still has the key {}", key.aliases.first().unwrap_or(&key.id))
+        }),
         false => others.first().map(|id| format!("key {id} is no transit key")),
     };
     if let Some(obstacle) = obstacle {

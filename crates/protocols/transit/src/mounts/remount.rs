@@ -36,6 +36,18 @@ pub(crate) async fn start(request: &mut TransitRequest) -> TransitResult {
     if source == target {
         return Err(in_use(""));
     }
+    if matches!(to.split('/').next(), Some("sys" | "auth")) {
+        return Err(Failure::bad(format!(
+            "cannot remount to {to}/, because sys/ and auth/ are reserved"
+        )));
+    }
+    // Requests to one of two nested mounts could reach the other.
+    let is_within = |inner: &str, outer: &str| inner.starts_with(&format!("{outer}/"));
+    let mounts = all(request).await?;
+    let mut others = mounts.iter().filter(|it| it.id != instance.id).map(path_of);
+    if let Some(other) = others.find(|it| is_within(&target, it) || is_within(it, &target)) {
+        return Err(in_use(&format!(", which overlaps {other}/; choose another path")));
+    }
     let change = annotating(&instance.id, [(PATH.to_owned(), target.clone())].into());
     let change = v1::SetInstancePolicyRequest { name, ..change };
     request.change::<rpc::SetInstancePolicy>(change).await.map_err(|failure| {

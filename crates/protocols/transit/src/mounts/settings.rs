@@ -154,7 +154,8 @@ impl MountSettings {
         Ok(())
     }
 
-    /// As in Vault, options are added to the present ones, and an empty value removes one of those.
+    /// As in Vault, options are added to the present ones, and an empty value removes one that had a value. Any other empty
+    /// option is stored, so that it reads back.
     fn options_with(&self, given: &Value) -> TransitResult<Map<String, Value>> {
         let given = given.as_object().ok_or_else(|| Failure::bad("options: expected an object"))?;
         let present = self.0.get("options").and_then(Value::as_object);

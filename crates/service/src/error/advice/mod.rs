@@ -100,7 +100,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
                 "use the key that has the material, or have its owner wrap it under new parameters: `CreateImportParams`"
             }
             KeyKindProblem::MaterialExpired => {
-                "import the same material again with ImportKeyMaterial of the AWS KMS API"
+                "import the same material again with ImportKeyMaterial of the AWS KMS API, or set a later date: `SetKeyExpiry`"
             }
             KeyKindProblem::HoldsCopy => "export the key that first received the material instead",
             KeyKindProblem::ExportLocked => {

@@ -169,6 +169,28 @@ async fn changing_the_expiry_needs_the_right_and_the_approvals_for_that() {
 }
 
 #[tokio::test]
+async fn material_with_an_early_date_cannot_lock_the_older_versions_permanently() {
+    let it = External::new().await;
+    assert_eq!(it.import(0, None).await, "ok");
+    let encrypted = it.call("Encrypt", json!({"Plaintext": "aGk="})).await;
+    let mut request = it.request(1, it.in_hours(1));
+    request["ImportType"] = "NEW_KEY_MATERIAL".into();
+    assert_eq!(outcome(&it.call("ImportKeyMaterial", request).await), "ok");
+    it.pass_hours(2);
+    assert_eq!(outcome(&it.call("Decrypt", encrypted.clone()).await), INVALID_STATE);
+    let key = v1::KeyRequest { key: it.key.clone(), ..Default::default() };
+    assert_eq!(
+        fact(&it.node.admin.enable_key(key).await.unwrap_err(), "problem"),
+        "MaterialExpired"
+    );
+
+    let never = v1::SetKeyExpiryRequest { key: it.key.clone(), ..Default::default() };
+    it.node.admin.set_key_expiry(never).await.unwrap();
+    assert_eq!(it.describe().await, ("Enabled".into(), None));
+    assert_eq!(it.call("Decrypt", encrypted).await["Plaintext"], "aGk=");
+}
+
+#[tokio::test]
 async fn an_import_does_not_undo_an_ordinary_expiry() {
     let it = External::new().await;
     assert_eq!(it.import(0, None).await, "ok");

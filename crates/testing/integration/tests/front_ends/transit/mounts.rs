@@ -173,6 +173,8 @@ async fn a_moved_mount_keeps_its_keys_roles_and_settings_and_frees_its_path() {
         ("shop", "shop/", "already in use"),
         ("shop", "transit", "already in use"),
         ("shop", "s", "2 to 63"),
+        ("shop", "sys/store", "reserved"),
+        ("shop", "transit/decrypt", "overlaps transit/"),
         ("transit", "store", "cannot be moved"),
     ] {
         api.send("PUT sys/remount", paths(from, to)).await.is(400).has(problem);

@@ -278,3 +278,64 @@ fn material_that_got_an_expiry_after_the_backup_still_expires() {
     let key = backup.state().key(s.key("external").id).unwrap();
     assert_eq!((key.expires_at_ms, key.material_expires), (expires_at_ms, Some(true)));
 }
+
+#[test]
+fn expired_material_that_was_renewed_after_the_backup_works_again() {
+    let mut s = shop(preset(DeletionPreset::Layered));
+    let origin = Some(ImportExportFlags { imported: true, exportable: false });
+    s.admin().send(Command::CreateKey(CreateKey { origin, ..create_of("external") })).unwrap();
+    let renew = |s: &mut ScriptedCluster, expires_at_ms| {
+        let terms = Some(ImportTerms { expires_at_ms, is_renewal: true });
+        let command = RotateKey { imported: Some(true), terms, ..rotation("external", 1, 1) };
+        s.admin().send(Command::RotateKey(command)).unwrap();
+    };
+    let end_ms = s.now_ms + DAY;
+    renew(&mut s, Some(end_ms));
+    s.wait_ms(DAY);
+    s.tick();
+    assert_eq!(s.key("external").state, KeyState::Deactivated);
+    let backup = s.clone();
+    renew(&mut s, None);
+    let key = restored(&backup, Some(&s)).0.key("external");
+    assert_eq!(
+        (key.state, key.expires_at_ms, key.material_expires),
+        (KeyState::Enabled, None, None)
+    );
+}
+
+#[test]
+fn an_instance_that_was_renamed_after_the_backup_is_named() {
+    let backup = shop(preset(DeletionPreset::Layered));
+    let mut lost = backup.clone();
+    let rename = SetInstancePolicy {
+        instance: instance_id("shop"),
+        policy: Default::default(),
+        rules: None,
+        extras: None,
+        name: Some("store".into()),
+    };
+    lost.admin().send(Command::SetInstancePolicy(rename)).unwrap();
+    assert_eq!(
+        problems(&restored(&backup, Some(&lost)).1),
+        [(RestoreProblem::InstanceRenamed, "shop")]
+    );
+    assert_eq!(problems(&restored(&lost, Some(&lost)).1), []);
+}
+
+#[test]
+fn a_key_whose_private_key_came_after_the_backup_is_named() {
+    let mut backup = shop(preset(DeletionPreset::Layered));
+    let origin = Some(ImportExportFlags { imported: true, exportable: false });
+    let options = Some(Box::new(KeyOptions { public_only: Some(true), ..Default::default() }));
+    let algorithm = conclave_formats::Algorithm::Ed25519;
+    let command = CreateKey { origin, options, algorithm, ..create_of("vendor") };
+    backup.admin().send(Command::CreateKey(command)).unwrap();
+    let mut lost = backup.clone();
+    lost.admin().update("vendor").unwrap();
+    assert_eq!(problems(&restored(&backup, Some(&lost)).1), []);
+    let part = Some(KeyPairPart::Private);
+    let command = RotateKey { imported: Some(true), part, ..rotation("vendor", 1, 1) };
+    lost.admin().send(Command::RotateKey(command)).unwrap();
+    let report = restored(&backup, Some(&lost)).1;
+    assert_eq!(problems(&report), [(RestoreProblem::PrivateKeyLost, "default/vendor")]);
+}
