@@ -89,10 +89,10 @@ async fn a_request_that_is_refused_on_the_way_is_recorded_as_its_operation() {
     let rita = node.admin.colleague("rita", "Reader").await;
     let hello = json!({"plaintext": HELLO});
     let large = json!({"batch_input": vec![&hello; 100]});
-    let stranger = node.nobody.showing("wrong");
+    let unknown_caller = node.nobody.showing("wrong");
     for (who, body, status, reason) in [
         (&rita, &hello, 403, "PERMISSION_DENIED"),
-        (&stranger, &large, 403, "UNAUTHENTICATED"),
+        (&unknown_caller, &large, 403, "UNAUTHENTICATED"),
         (&node.nobody, &hello, 403, "UNAUTHENTICATED"),
         (&node.admin, &json!([]), 400, "INVALID_ARGUMENT"),
     ] {

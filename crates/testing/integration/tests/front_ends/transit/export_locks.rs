@@ -46,8 +46,6 @@ async fn a_locked_key_is_closed_in_every_protocol_also_after_a_restore_with_forc
     assert_eq!(open_paths(&api).await, [true; 10]);
     api.0.admin.lock_key_export(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(open_paths(&api).await, [false; 10]);
-    api.data("PUT transit/keys/destination", json!({"type": "rsa-2048"})).await;
-    api.send("GET transit/byok-export/destination/orders", Value::Null).await.is(400).has(LOCKED);
     api.data("PUT transit/keys/orders/rotate", Value::Null).await;
     assert_eq!(open_paths(&api).await, [false; 10]);
 
@@ -65,6 +63,8 @@ async fn a_locked_key_is_closed_in_every_protocol_also_after_a_restore_with_forc
     assert!(restored.id != old && restored.export_locked);
     assert_eq!(open_paths(&api).await, [false; 10]);
     assert_eq!(api.data("PUT transit/decrypt/orders", encrypted).await["plaintext"], HELLO);
+    api.data("PUT transit/keys/destination", json!({"type": "rsa-2048"})).await;
+    api.send("GET transit/byok-export/destination/orders", Value::Null).await.is(400).has(LOCKED);
 }
 
 #[tokio::test]
