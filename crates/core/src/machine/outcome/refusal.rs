@@ -99,9 +99,7 @@ pub enum Refusal {
     Restriction(#[n(0)] RestrictionProblem),
     /// The caller has already approved, or is the requester. A request counts as its requester's approval, unless its
     /// credential never votes.
-    #[error(
-        "you made this request or have already approved it, so you cannot add an approval"
-    )]
+    #[error("you made this request or have already approved it, so you cannot add an approval")]
     #[n(36)]
     AgreedBefore,
     /// The caller is not an eligible approver of the request.

@@ -155,12 +155,20 @@ impl KeyPlan {
 /// Refuses a substitute alias that another key of the source has as its name. The copies would race for it.
 async fn check_alias_is_no_name(copier: &KeyCopier<'_>, alias: &str) -> Result<(), CopyError> {
     match copier.source.get::<Description>(&format!("keys/{alias}")).await {
+        // A source that is Conclave also serves the key itself under this alias, but lists it only under its name.
+        Ok(_) if !is_listed(copier, alias).await? => Ok(()),
         Ok(_) => Err(CopyError::Key(format!(
             "its alias in Conclave, {alias}, is the name of another key in the source; restore one of them under another name"
         ))),
         Err(SourceError::Refused(..)) => Ok(()),
         Err(error) => Err(copier.of_source("read it", error)),
     }
+}
+
+/// Whether the source lists `alias`, which is ASCII, as the name of a key.
+async fn is_listed(copier: &KeyCopier<'_>, alias: &str) -> Result<bool, CopyError> {
+    let names = super::list(copier.source, &alias[..alias.len() - 1]).await?;
+    Ok(names.iter().any(|name| name == alias))
 }
 
 /// Checks that the copy can take the versions `added`. Returns a note if it then has no room for another.
