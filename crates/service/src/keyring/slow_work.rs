@@ -6,7 +6,7 @@ use crate::request::fair_queue::FairQueue;
 use conclave_core::ids::InstanceId;
 use conclave_formats::Reason;
 use parking_lot::{Condvar, Mutex};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -136,6 +136,8 @@ impl Drop for SlowWork {
 pub struct GenerationQueue {
     when_idle: SlowWork,
     overdue: SlowWork,
+    /// Can be upgraded until the idle thread has finished or skipped the last job that the second thread took over.
+    taken_over: Mutex<Weak<()>>,
 }
 
 impl GenerationQueue {
@@ -143,7 +145,13 @@ impl GenerationQueue {
         Self {
             when_idle: SlowWork::for_generation(run_only_when_idle),
             overdue: SlowWork::for_generation(be_nice),
+            taken_over: Mutex::default(),
         }
+    }
+
+    /// Whether the idle thread still holds a job that is already done. More jobs would only fill its queue.
+    fn idle_thread_is_starved(&self) -> bool {
+        self.taken_over.lock().strong_count() > 0
     }
 
     /// Runs `work` once or twice, and returns the first result.
@@ -152,7 +160,15 @@ impl GenerationQueue {
         instance: InstanceId,
         work: impl FnOnce() -> R + Clone + Send + 'static,
     ) -> Result<R, ApiError> {
-        let first = self.when_idle.run(instance, work.clone());
+        if self.idle_thread_is_starved() {
+            return self.overdue.run(instance, work).await;
+        }
+        let (held, idle_work) = (Arc::new(()), work.clone());
+        let idle_job = Arc::downgrade(&held);
+        let first = self.when_idle.run(instance, move || {
+            let _held = held;
+            idle_work()
+        });
         let second = async {
             tokio::time::sleep(IDLE_WAIT).await;
             self.overdue.run(instance, work).await
@@ -160,7 +176,10 @@ impl GenerationQueue {
         tokio::select! {
             biased;
             result = first => result,
-            Ok(result) = second => Ok(result),
+            Ok(result) = second => {
+                *self.taken_over.lock() = idle_job;
+                Ok(result)
+            }
         }
     }
 }
@@ -253,5 +272,18 @@ mod tests {
         assert_eq!(queue.run(SHOP, policy).await.unwrap(), 0);
         drop(release);
         assert_eq!(starved.await.unwrap(), 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_starved_idle_thread_does_not_make_the_node_refuse_key_generation() {
+        let (queue, (release, released)) = (GenerationQueue::new(), sync_channel::<()>(0));
+        let mut starved = pin!(queue.when_idle.run(SHOP, move || released.recv()));
+        assert!(poll!(&mut starved).is_pending());
+        for number in 0..2 * queue.when_idle.capacity {
+            assert_eq!(queue.run(SHOP, move || number).await.unwrap(), number);
+        }
+        drop(release);
+        queue.when_idle.run(SHOP, || ()).await.unwrap();
+        assert!(!queue.idle_thread_is_starved());
     }
 }
