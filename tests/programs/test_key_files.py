@@ -77,6 +77,7 @@ def test_imports(kms):
     every_form_of_ml_dsa_is_imported(kms)
     passphrases_come_from_a_file_or_a_prompt(kms)
     other_formats_are_named(kms)
+    a_raw_public_key_verifies_and_foreign_signatures_are_named(kms)
 
 
 def key_pairs_are_imported(kms):
@@ -199,6 +200,23 @@ def other_formats_are_named(kms):
     assert public.public_bytes(PEM, SPKI) == (FIXTURES / "public.spki").read_bytes()
     error = command(kms, (FIXTURES / "public.certificate").read_bytes())["error"]
     assert "this is a certificate" in error["message"] and "--public-key-file" in error["next"]
+    openssl(kms, "genpkey -algorithm RSA -out rsa")
+    blob = openssl(kms, "rsa -in rsa -pubout -outform MSBLOB")
+    assert "Microsoft" in command(kms, blob)["error"]["message"]
+
+
+def a_raw_public_key_verifies_and_foreign_signatures_are_named(kms):
+    private = ed25519.Ed25519PrivateKey.generate()
+    Path("public").write_text(base64_of(private.public_key().public_bytes_raw()))
+    Path("message").write_bytes(b"hello")
+    Path("signature").write_bytes(private.sign(b"hello"))
+    kms.run("key", "import", "partner", "--public-key-file", "public", "--algorithm", "ed25519")
+    kms.run("verify", "partner", "signature", "message")
+    kms.execute("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "signer")
+    kms.execute("ssh-keygen", "-q", "-Y", "sign", "-f", "signer", "-n", "file", "message")
+    openssl(kms, "cms -sign -in message -signer pki/ca.pem -inkey pki/ca.key -outform PEM -out message.cms")
+    for name, tool in [("message.sig", "ssh-keygen -Y verify"), ("message.cms", "openssl cms -verify")]:
+        assert tool in kms.json("verify", "partner", name, "message", check=False)["error"]["next"]
 
 
 def test_the_keys_of_a_ca_and_a_client_may_have_a_passphrase(kms):
