@@ -2,7 +2,7 @@
 //!
 //! All alarms appear in one list, `cluster.alarms` in the status. Any component can use the node's [`Alarms`] to raise
 //! an alarm and to clear it once the problem is resolved. Node reports carry the alarms to all other nodes, which log
-//! them and show them in their status. A new kind needs a name here and a line in `docs/operations/monitoring.md`.
+//! them and show them in their status. A new kind needs a name here and a row in `docs/operations/alarms.md`.
 
 use super::deadlines::{DeadlineKind, NodeDeadline};
 use minicbor::{Decode, Encode};

@@ -1,4 +1,4 @@
-//! Ties the manual's table of what a restore does to the tables in the code.
+//! Ties the manual's tables of what a restore does to the tables in the code.
 
 use conclave_core::restore::affected::RestoreProblem;
 use conclave_core::restore::command_rules::ReappliedChange;
@@ -6,14 +6,17 @@ use std::collections::BTreeSet;
 
 const PAGE: &str = include_str!("../../../../../../docs/operations/restore-rules.md");
 
-/// Returns the names in one column of the table.
+/// Returns the names in one column of the tables.
 fn names_in(column: &str) -> BTreeSet<&'static str> {
     let cells = |line: &'static str| line.split('|').map(str::trim);
-    let mut rows = PAGE.lines().skip_while(|line| !line.starts_with("| Later change |"));
-    let at = cells(rows.next().unwrap()).position(|heading| heading == column).unwrap();
-    let cells =
-        rows.take_while(|line| line.starts_with('|')).map(|row| cells(row).nth(at).unwrap());
-    cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+    let mut names = BTreeSet::new();
+    for table in PAGE.split("\n\n").filter(|block| block.starts_with("| Later change |")) {
+        let mut rows = table.lines();
+        let at = cells(rows.next().unwrap()).position(|heading| heading == column).unwrap();
+        let column = rows.map(|row| cells(row).nth(at).unwrap());
+        names.extend(column.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+    }
+    names
 }
 
 #[test]
