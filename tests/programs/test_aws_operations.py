@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from aws_support import ACCOUNT, Aws
+from botocore import xform_name
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives import hashes, keywrap
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
@@ -223,11 +224,25 @@ def test_dry_runs_follow_the_model_and_are_no_use_of_a_key(site):
     kms.generate_data_key(KeyId=key, KeySpec="AES_256")
     used = wait("the use is counted", lambda: kms.get_key_last_usage(KeyId=key)["KeyLastUsage"])
     assert used["Operation"] == "GenerateDataKey" and used["Timestamp"] >= unused["KeyCreationDate"]
+    hmac = kms.create_key(KeySpec="HMAC_256", KeyUsage="GENERATE_VERIFY_MAC")["KeyMetadata"]["KeyId"]
+    mac = {"KeyId": hmac, "Message": MESSAGE, "Mac": bytes(32), "MacAlgorithm": "HMAC_SHA_256"}
+    assert error(kms.verify_mac, **mac) == "KMSInvalidMac"
+    used = wait("the use is counted", lambda: kms.get_key_last_usage(KeyId=hmac)["KeyLastUsage"])
+    assert used["Operation"] == "VerifyMac"
 
 
-def test_the_guide_lists_every_operation(kms):
-    guide = (Path(__file__).parents[2] / "docs/clients/aws.md").read_text()
-    assert [name for name in kms.meta.service_model.operation_names if f"`{name}`" not in guide] == []
+def test_the_manual_lists_every_operation_and_the_unsupported_ones_fail(kms):
+    """The Rust tests compare the supported operations with the router."""
+    page = (Path(__file__).parents[2] / "docs/clients/aws-endpoints.md").read_text()
+    supported, unsupported = (
+        {name for cell in re.findall(r"^\| (`.*?) \|", part, re.MULTILINE) for name in re.findall(r"\w+", cell)}
+        for part in page.split("## Not supported")
+    )
+    assert unsupported == set(kms.meta.service_model.operation_names) - supported
+    for name in unsupported:
+        shape = kms.meta.service_model.operation_model(name).input_shape
+        required = dict.fromkeys(shape.required_members, "any")
+        assert error(getattr(kms, xform_name(name)), **required) == "UnsupportedOperation", name
 
 
 def test_revocation_audit_and_quota_hold_on_every_node(site):
