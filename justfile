@@ -20,6 +20,10 @@ fmt:
 ci *SECTIONS:
     .ci/run {{ SECTIONS }}
 
+# Preview the manual as a book (needs mdBook)
+book:
+    mdbook serve book
+
 # Start a development cluster of three nodes in ./conclave-dev
 dev *OPTIONS:
     cargo run -- dev {{ OPTIONS }}

@@ -63,6 +63,7 @@ jobs:
           chown -R root: .
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates python3-pip rpm
+          cargo install --locked mdbook --version 0.5.2
       - name: Check the tag and build the artifacts
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Builds the release artifacts on Debian 12 or later. It needs Rust, a C compiler, pip, dpkg and rpm."""
+"""Builds the release artifacts on Debian 12 or later. It needs Rust, a C compiler, pip, mdBook, dpkg and rpm."""
 
 import argparse
 import importlib.util
@@ -14,6 +14,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 
+import book  # noqa: E402
 import chart  # noqa: E402
 import checksums  # noqa: E402
 import deb  # noqa: E402
@@ -72,6 +73,8 @@ def parse_arguments() -> argparse.Namespace:
     for tool, package in (TOOLS[kind] for kind in options.only if kind in TOOLS):
         if not shutil.which(tool):
             parser.error(f"{tool} is missing; run `apt-get install {package}`, or choose artifacts with --only")
+    if {"tarball", "deb", "rpm"} & set(options.only) and not shutil.which("mdbook"):
+        parser.error(f"mdbook is missing; run `{book.INSTALL_MDBOOK}`, or choose artifacts with --only")
     if "wheel" in options.only and not importlib.util.find_spec("pip"):
         parser.error("pip is missing; run `apt-get install python3-pip`, or choose artifacts with --only")
     if options.out and options.out.exists() and (options.out.is_file() or any(options.out.iterdir())):

@@ -5,6 +5,7 @@ import os
 import re
 from pathlib import Path
 
+import book
 from dependencies import license_text
 from release import ROOT, Release, run, set_version, write
 
@@ -14,8 +15,8 @@ COMPLETIONS = {
     "zsh": "share/zsh/vendor-completions/_conclave",
     "fish": "share/fish/vendor_completions.d/conclave.fish",
 }
-# What share/conclave takes from the checkout. Each entry keeps its last name, so the paths `docs/...` in units, alerts
-# and messages are relative to that directory.
+# What share/conclave takes from the checkout. Each entry keeps its last name, so the paths `docs/...` in the alerts'
+# runbooks are relative to that directory.
 SHARED = [
     "docs",
     "README.md",
@@ -29,6 +30,8 @@ SHARED = [
 ]
 # The path of a relative link in Markdown, without its anchor.
 LINK = re.compile(r"(?<=\]\()[\w./@-]+(?=[#)])")
+# The page that a comment refers to.
+MANUAL_PAGE = re.compile(r"`conclave manual ([\w/-]+)`")
 
 
 def install(release: Release, directory: Path, prefix: str) -> None:
@@ -37,7 +40,7 @@ def install(release: Release, directory: Path, prefix: str) -> None:
     write(directory / "bin/conclave", program.read_bytes(), 0o755)
     for unit in UNITS:
         text = (ROOT / "deploy/systemd" / unit).read_text().replace("/usr/local/bin/", f"{prefix}/bin/")
-        write(directory / "lib/systemd/system" / unit, text)
+        write(directory / "lib/systemd/system" / unit, with_documentation(text, prefix))
     write(directory / "lib/sysusers.d/conclave.conf", (ROOT / "deploy/systemd/conclave.sysusers").read_text())
     for shell, path in COMPLETIONS.items():
         write(directory / path, run(program, "completions", shell))
@@ -52,8 +55,14 @@ def install(release: Release, directory: Path, prefix: str) -> None:
     write(directory / "share/doc/conclave/copyright", license_text())
 
 
+def with_documentation(unit: str, prefix: str) -> str:
+    """Returns a unit for which `systemctl status` shows the installed page that the unit's comment names."""
+    lines = [f"Documentation=file:{prefix}/share/conclave/book/{page}.html\n" for page in MANUAL_PAGE.findall(unit)]
+    return unit.replace("[Unit]\n", "[Unit]\n" + "".join(lines))
+
+
 def install_shared(release: Release, directory: Path) -> None:
-    """Writes the manual, the examples and the manifests."""
+    """Writes the manual as Markdown and as a book, the examples and the manifests."""
     installed = {
         path: directory / path.relative_to(entry.parent)
         for entry in (ROOT / name for name in SHARED)
@@ -64,6 +73,8 @@ def install_shared(release: Release, directory: Path) -> None:
             write(target, with_installed_links(release, source, installed))
         elif not source.is_dir():
             write(target, source.read_bytes())
+    for path, contents in book.files().items():
+        write(directory / "book" / path, contents)
     set_version(directory / "kubernetes/kms-plugin.yaml", release.image_tag)
 
 

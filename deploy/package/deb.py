@@ -28,7 +28,8 @@ Conclave is licensed under the Apache License, version 2.0. Its text is in
 /usr/share/common-licenses/Apache-2.0.
 
 The program includes Rust crates by other authors. Their copyright notices and
-licenses are in /usr/share/conclave/licenses.txt.
+licenses are in /usr/share/conclave/licenses.txt. Those of the scripts in the
+manual are in /usr/share/conclave/book/licenses.txt.
 """
 LINTIAN_OVERRIDES = """\
 # The operator enables the units with systemctl, and deb-systemd-helper disables only those that it has enabled itself.

@@ -36,7 +36,7 @@ def image_tag():
     return manifest["annotations"]["org.opencontainers.image.ref.name"]
 
 
-def assert_has_the_manual(shared):
+def assert_has_the_manual(unpacked, shared):
     """Every page is there, and so is each file that a page, a unit or an alert refers to."""
     pages = list(shared.rglob("*.md"))
     assert {it.relative_to(ROOT) for it in ROOT.glob("docs/**/*.md")} < {it.relative_to(shared) for it in pages}
@@ -44,9 +44,12 @@ def assert_has_the_manual(shared):
         prose = "".join(page.read_text().split("```")[::2])
         for link in re.findall(r"\]\(([^):#]+)[)#]", prose):
             assert (page.parent / link).exists(), f"{page}: {link}"
-    referring = [*shared.glob("prometheus/*"), *shared.glob("../../lib/systemd/system/*")]
-    named = {name for file in referring for name in re.findall(r"docs/\S+\.md", file.read_text())}
+    named = {name for file in shared.glob("prometheus/*") for name in re.findall(r"docs/\S+\.md", file.read_text())}
     assert named and all((shared / name).is_file() for name in named)
+    assert (shared / "book/index.html").is_file() and list(shared.glob("book/searchindex*.js"))
+    for unit in "conclave.service", "conclave-unseal.socket", "conclave-kms-plugin.service":
+        [page] = re.findall(r"(?m)^Documentation=file:(.+)", read(shared / "../../lib/systemd/system" / unit))
+        assert (unpacked / page.lstrip("/")).is_file()
 
 
 def test_the_checksums_cover_all_artifacts(site):
@@ -78,7 +81,7 @@ def test_a_package_has_the_program_and_what_belongs_to_it(site, pattern, unpack,
     assert "[auto_unseal]" in read(root / "share/conclave/conclave.example.toml")
     assert f"image: localhost/conclave:{image_tag()}\n" in read(root / "share/conclave/kubernetes/kms-plugin.yaml")
     assert "EncryptionConfiguration" in read(root / "share/conclave/kubernetes/encryption.yaml")
-    assert_has_the_manual(root / "share/conclave")
+    assert_has_the_manual(site.directory, root / "share/conclave")
     page = site.execute("man", "--local-file", root / "share/man/man1/conclave-key-create.1.gz", env=UTF_8)
     assert "--algorithm" in page.stdout and not page.stderr
     script = f". {root}/share/bash-completion/completions/conclave; complete -p conclave"

@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import re
 import shutil
 import sys
 import tarfile
@@ -71,6 +72,13 @@ class Checkout:
 @pytest.fixture
 def checkout(site):
     return Checkout(site)
+
+
+def test_ci_and_the_release_use_the_same_mdbook():
+    [version] = re.findall(r"readonly MDBOOK=(.+)", read(ROOT / ".ci/install"))
+    assert f'MDBOOK_VERSION = "{version}"' in read(ROOT / "deploy/package/book.py")
+    for file in ".github/workflows/ci.yml", "CONTRIBUTING.md", "docs/operations/install.md":
+        assert f"cargo install --locked mdbook --version {version}" in read(ROOT / file), file
 
 
 def test_different_builds_never_share_an_image_tag(checkout):
