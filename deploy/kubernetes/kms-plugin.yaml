@@ -1,5 +1,5 @@
 # The KMS plugin as a static pod: /etc/kubernetes/manifests/conclave-kms-plugin.yaml on each control plane host.
-# Set the image, the addresses and the key. See docs/clients/kubernetes.md.
+# Set the image, the addresses and the key. See `conclave manual clients/kubernetes`.
 apiVersion: v1
 kind: Pod
 metadata:

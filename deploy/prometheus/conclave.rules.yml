@@ -1,5 +1,6 @@
-# Alerts of a Conclave cluster, for Prometheus. `runbook` is the page of this source tree that says what to do;
-# docs/operations/monitoring.md has all of them in a table. The packages install docs/ in /usr/share/conclave.
+# Alerts of a Conclave cluster, for Prometheus. `conclave manual operations/monitoring#alerts` lists them.
+# `description` has the command that prints what to do. `runbook` is the same page as a file, which the packages install
+# below /usr/share/conclave.
 groups:
   - name: conclave
     rules:
@@ -18,6 +19,7 @@ groups:
             {{ if $labels.instance }}{{ $labels.instance }} of cluster {{ $labels.cluster }} is
             unreachable{{ else if $labels.node }}Node {{ $labels.node }} of cluster {{ $labels.cluster }} is
             unreachable{{ else }}Prometheus finds no Conclave node{{ with $labels.cluster }} of cluster {{ . }}{{ end }}{{ end }}
+          description: "For what to do, run: conclave manual operations/monitoring#alerts"
           runbook: docs/operations/monitoring.md#alerts
 
       # The other reasons not to be ready have alerts of their own.
@@ -27,6 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is not ready: {{ $labels.why }}"
+          description: "For what to do, run: conclave manual operations/monitoring#alerts"
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveSealed
@@ -35,6 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is sealed"
+          description: "For what to do, run: conclave manual errors/SEALED#what-to-do"
           runbook: docs/errors/SEALED.md#what-to-do
 
       # While nobody is ready this is no news.
@@ -46,6 +50,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }} is available but cannot tolerate another node failure"
+          description: "For what to do, run: conclave manual operations/monitoring#alerts"
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveJournalBlocked
@@ -54,6 +59,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} cannot write use records to its audit log"
+          description: "For what to do, run: conclave manual errors/AUDIT_BLOCKED#what-to-do"
           runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
 
       - alert: ConclaveDisk
@@ -62,6 +68,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
+          description: "For what to do, run: conclave manual operations/troubleshooting#slow-or-full-disks"
           runbook: docs/operations/troubleshooting.md#slow-or-full-disks
 
       - alert: ConclaveCertificateExpires
@@ -70,6 +77,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
+          description: "For what to do, run: conclave manual operations/certificates#node-certificates"
           runbook: docs/operations/certificates.md#node-certificates
 
       - alert: ConclaveClockDiffers
@@ -78,6 +86,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} differs from the other nodes' clocks"
+          description: "For what to do, run: conclave manual operations/troubleshooting#clocks"
           runbook: docs/operations/troubleshooting.md#clocks
 
       # By cluster time. Each rotation is due for a moment before it runs.
@@ -87,6 +96,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Scheduled key rotations are overdue in cluster {{ $labels.cluster }}"
+          description: "For what to do, run: conclave manual operations/monitoring#alerts"
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveBackupMissing
@@ -95,6 +105,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.cluster }} has keys but no recent backup"
+          description: "For what to do, run: conclave manual operations/backup#the-alarm-for-a-missing-backup"
           runbook: docs/operations/backup.md#the-alarm-for-a-missing-backup
 
       # Once the date has passed, only a recovery by the custodians helps, and that takes a day.
@@ -104,6 +115,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }} is losing its {{ $labels.kind }}; see `conclave operator upcoming`"
+          description: "For what to do, run: conclave manual operations/upcoming#warnings"
           runbook: docs/operations/upcoming.md#warnings
 
       # Node certificates and shares have alarms that other alerts cover. The end of a role binding is deliberate.
@@ -116,6 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.cluster }} has a deadline of the kind {{ $labels.kind }}; see `conclave operator upcoming`"
+          description: "For what to do, run: conclave manual operations/upcoming#warnings"
           runbook: docs/operations/upcoming.md#warnings
 
       # Whatever has no alert above.
@@ -132,4 +145,5 @@ groups:
           summary: >-
             {{ if eq $labels.node "0" }}Cluster{{ else }}Node {{ $labels.node }} of cluster{{ end }}
             {{ $labels.cluster }} has the alarm {{ $labels.kind }}
-          runbook: docs/operations/monitoring.md#alarms
+          description: "For what to do, run: conclave manual operations/alarms#alarms"
+          runbook: docs/operations/alarms.md#alarms

@@ -1,4 +1,5 @@
-# Example: what Prometheus needs to watch the cluster of deploy/three-hosts. docs/operations/monitoring.md has the steps.
+# Example: what Prometheus needs to watch a cluster of three hosts.
+# `conclave manual operations/monitoring` has the steps.
 rule_files: [conclave.rules.yml]
 
 scrape_configs:

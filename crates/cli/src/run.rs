@@ -132,7 +132,8 @@ pub(crate) async fn dispatch(
     }
 }
 
-fn finish(outcome: CliResult, format: OutputFormat) -> u8 {
+/// Prints the result or the error of a command, and returns the exit code.
+pub(crate) fn finish(outcome: CliResult, format: OutputFormat) -> u8 {
     let failure = match outcome {
         // The command is only waiting for approval, so print to stderr, as for an error: stdout is for results.
         Ok(answer) if answer.code() == exit::WAITING && format == OutputFormat::Table => {

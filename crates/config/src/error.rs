@@ -84,7 +84,7 @@ impl ConfigErrors {
 
     /// Creates the error for a TOML table that passed field validation but failed to deserialize.
     pub fn not_a_configuration(error: toml::de::Error) -> Self {
-        Self::one(error.message().to_owned(), "compare with deploy/conclave.example.toml")
+        Self::one(error.message().to_owned(), "see `conclave manual reference/settings`")
     }
 
     /// Attaches the path of the configuration file to the errors.

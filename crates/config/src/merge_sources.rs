@@ -35,7 +35,7 @@ pub fn table(
     let mut table: Table = text.parse_structured(Syntax::Toml, parse).map_err(|error| {
         ConfigErrors::one(
             format!("invalid TOML: {error}"),
-            "correct the line; compare with deploy/conclave.example.toml",
+            "correct the line; see `conclave manual reference/settings`",
         )
     })?;
     let mut errors = override_fields(&mut table, environment);

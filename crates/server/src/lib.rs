@@ -13,8 +13,11 @@ pub mod fuzzing;
 mod kms_plugin;
 mod migrate;
 mod offline;
+#[cfg(test)]
+mod reference;
 mod restore;
 
+use conclave_cli::manual::{self, ManualArgs, ManualFiles};
 use conclave_cli::{CliCommand, GlobalArgs};
 use conclave_node::command::{self, ServerArgs};
 use conclave_node::process::logging;
@@ -40,9 +43,19 @@ enum TopLevelCommand {
     /// Run a node
     Server(ServerArgs),
     /// Run a development cluster on this machine
+    ///
+    /// The cluster is initialized and unsealed for you, and its shares are stored unencrypted, so do not use it for real
+    /// data. Run `. conclave-dev/env` in another shell to connect as the principal `admin`.
+    ///
+    /// The directory also has `manager.token` for a second Manager (`dev-manager`), who can approve your requests, and
+    /// `auditor.token` for an Auditor (`dev-auditor`). Pass either file to --token-file.
     Dev(DevArgs),
-    /// Serve the Kubernetes KMS v2 API on a Unix socket, so that an API server encrypts its Secrets with a key
+    /// Run the KMS plugin with which Kubernetes encrypts its Secrets
+    ///
+    /// The plugin runs beside the Kubernetes API server, and serves the KMS v2 API on a Unix socket.
     KmsPlugin(kms_plugin::KmsPluginArgs),
+    /// Read or search the manual, which is built into this program
+    Manual(ManualArgs),
     /// Use the auto-unseal device on behalf of a node
     #[command(hide = true)]
     UnsealHelper(unseal_helper::HelperArgs),
@@ -54,11 +67,11 @@ enum TopLevelCommand {
 }
 
 /// Runs the command line, and ends the process with its exit code.
-pub fn main(build: Build) -> ! {
+pub fn main(build: Build, pages: ManualFiles) -> ! {
     conclave_formats::text::remember_pipes();
-    let code = match conclave_cli::parse(command_line(build)) {
+    let code = match conclave_cli::parse(|| command_line(build)) {
         Ok((ConclaveArgs { globals, command }, arguments)) => {
-            run(globals, command, arguments, build)
+            run(globals, command, arguments, build, pages)
         }
         Err(error) => conclave_cli::usage_error(&error),
     };
@@ -77,6 +90,7 @@ fn run(
     command: TopLevelCommand,
     arguments: clap::ArgMatches,
     build: Build,
+    pages: ManualFiles,
 ) -> u8 {
     let outcome = match command {
         TopLevelCommand::Server(args) => command::run(&args, build),
@@ -84,6 +98,7 @@ fn run(
         TopLevelCommand::KmsPlugin(args) => {
             block_on(kms_plugin::run(args, &globals)).and_then(|code| code)
         }
+        TopLevelCommand::Manual(args) => Ok(manual::run(&args, pages, globals.output)),
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
         TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
@@ -119,14 +134,6 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, ExitError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_example_of_the_help_is_a_command() {
-        for example in conclave_cli::EXAMPLES {
-            let parsed = ConclaveArgs::try_parse_from(example.split(' '));
-            assert!(parsed.is_ok(), "{example}: {}", parsed.err().unwrap());
-        }
-    }
 
     #[test]
     fn the_version_names_a_known_commit_and_a_debug_build() {

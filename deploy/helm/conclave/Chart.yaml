@@ -1,6 +1,6 @@
 apiVersion: v2
 name: conclave
-description: A distributed key management service. See docs/operations/kubernetes.md.
+description: A distributed key management service. See `conclave manual operations/kubernetes`.
 type: application
 # Both are the version in Cargo.toml. In the packaged chart, they are the tag of the image from the same build.
 version: 0.2.0

@@ -25,6 +25,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, node: 2, kind: disk_full}
             exp_annotations:
               summary: "Node 2 of cluster c has the alarm disk_full"
+              description: "For what to do, run: conclave manual operations/troubleshooting#slow-or-full-disks"
               runbook: docs/operations/troubleshooting.md#slow-or-full-disks
       - alertname: ConclaveNotReady
         eval_time: 9m
@@ -32,6 +33,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: two, why: disk}
             exp_annotations:
               summary: "two of cluster c is not ready: disk"
+              description: "For what to do, run: conclave manual operations/monitoring#alerts"
               runbook: docs/operations/monitoring.md#alerts
       - alertname: ConclaveJournalBlocked
         eval_time: 9m
@@ -39,6 +41,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: three, why: audit_blocked}
             exp_annotations:
               summary: "three of cluster c cannot write use records to its audit log"
+              description: "For what to do, run: conclave manual errors/AUDIT_BLOCKED#what-to-do"
               runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
       - alertname: ConclaveAlarm
         eval_time: 9m
@@ -46,11 +49,13 @@ tests:
           - exp_labels: {severity: warning, cluster: c, node: 0, kind: time_held}
             exp_annotations:
               summary: "Cluster c has the alarm time_held"
-              runbook: docs/operations/monitoring.md#alarms
+              description: "For what to do, run: conclave manual operations/alarms#alarms"
+              runbook: docs/operations/alarms.md#alarms
           - exp_labels: {severity: warning, cluster: c, node: 3, kind: sink_stuck}
             exp_annotations:
               summary: "Node 3 of cluster c has the alarm sink_stuck"
-              runbook: docs/operations/monitoring.md#alarms
+              description: "For what to do, run: conclave manual operations/alarms#alarms"
+              runbook: docs/operations/alarms.md#alarms
 
   - name: a missing backup has an alert of its own
     interval: 1m
@@ -66,6 +71,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: "Cluster c has keys but no recent backup"
+              description: "For what to do, run: conclave manual operations/backup#the-alarm-for-a-missing-backup"
               runbook: docs/operations/backup.md#the-alarm-for-a-missing-backup
       - alertname: ConclaveAlarm
         eval_time: 16m
@@ -95,6 +101,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, kind: last_administrator}
             exp_annotations:
               summary: "Cluster c is losing its last_administrator; see `conclave operator upcoming`"
+              description: "For what to do, run: conclave manual operations/upcoming#warnings"
               runbook: docs/operations/upcoming.md#warnings
       - alertname: ConclaveDeadline
         eval_time: 16m
@@ -102,6 +109,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, kind: disk_space}
             exp_annotations:
               summary: "Cluster c has a deadline of the kind disk_space; see `conclave operator upcoming`"
+              description: "For what to do, run: conclave manual operations/upcoming#warnings"
               runbook: docs/operations/upcoming.md#warnings
       - alertname: ConclaveDisk
         eval_time: 16m
@@ -122,6 +130,7 @@ tests:
           - exp_labels: {severity: critical, job: conclave, cluster: c, instance: one}
             exp_annotations:
               summary: "one of cluster c is unreachable"
+              description: "For what to do, run: conclave manual operations/monitoring#alerts"
               runbook: docs/operations/monitoring.md#alerts
       - alertname: ConclaveNodeDown
         eval_time: 9m
@@ -129,6 +138,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: "Prometheus finds no Conclave node of cluster c"
+              description: "For what to do, run: conclave manual operations/monitoring#alerts"
               runbook: docs/operations/monitoring.md#alerts
 
   - name: only its peers know of a pod that is missing
@@ -145,6 +155,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, node: 5}
             exp_annotations:
               summary: "Node 5 of cluster c is unreachable"
+              description: "For what to do, run: conclave manual operations/monitoring#alerts"
               runbook: docs/operations/monitoring.md#alerts
 
   - name: Prometheus has never found a node
@@ -156,4 +167,5 @@ tests:
           - exp_labels: {severity: critical, job: conclave}
             exp_annotations:
               summary: "Prometheus finds no Conclave node"
+              description: "For what to do, run: conclave manual operations/monitoring#alerts"
               runbook: docs/operations/monitoring.md#alerts

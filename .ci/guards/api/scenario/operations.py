@@ -35,6 +35,9 @@ def first_start(s: Session) -> None:
     """Sets up a cluster of one node by hand."""
     s.ok("completions bash")
     s.ok("man-pages --dir man")
+    s.ok("manual")
+    s.ok("manual errors/SEALED")
+    s.ok("manual --search unseal")
     s.ok("pki cluster --dir example --cluster example --operator alice kms-1 kms-2 kms-3")
     s.ok("pki init --dir pki --cluster example")
     s.ok("pki issue --dir pki --node 1 --host 127.0.0.1 --days 90")

@@ -125,7 +125,7 @@ fn configuration(args: &ClusterArgs, hosts: &[String], id: usize) -> String {
         false => String::new(),
     };
     format!(
-        r#"# /usr/share/conclave/conclave.example.toml describes all settings.
+        r#"# `conclave manual reference/settings` describes all settings.
 
 [cluster]
 name = "{cluster}"

@@ -71,7 +71,7 @@ impl CertAndDiskMonitor<'_> {
                         "issue a new certificate (conclave pki issue), replace the old files"
                     }
                     _ => {
-                        "renew the CA (see docs/operations/certificates.md), replace the old files"
+                        "renew the CA (see `conclave manual operations/certificates`), replace the old files"
                     }
                 };
                 let next =

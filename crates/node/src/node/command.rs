@@ -16,7 +16,7 @@ use conclave_version::Build;
 /// Arguments of `server`.
 #[derive(Debug, Args)]
 pub struct ServerArgs {
-    /// Configuration file (TOML); /usr/share/conclave/conclave.example.toml (in the source: deploy/) describes every field
+    /// Configuration file (TOML); `conclave manual reference/settings` describes every setting
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Check the configuration and the certificates without starting the node

@@ -115,7 +115,7 @@ impl NodeTls {
                     format!("{link} expired at {ends}, so most clients will reject the node");
                 return Err(ConfigErrors::one(
                     problem,
-                    "replace the CA: see docs/operations/certificates.md",
+                    "replace the CA: see `conclave manual operations/certificates`",
                 ));
             }
             if warning_start_ms(None, ends_s.saturating_mul(1_000)) / 1_000 <= now_s {

@@ -200,7 +200,8 @@ impl DeadlineMonitor {
         let trusted = self.client.ca_certificates();
         let lifetime =
             trusted.iter().filter_map(|der| lifetime_ms(der)).max_by_key(|(_, end)| *end)?;
-        let next = "add the cluster's new CA to the file; see docs/operations/certificates.md";
+        let next =
+            "add the cluster's new CA to the file; see `conclave manual operations/certificates`";
         Some(Deadline::own(
             "ca_certificate",
             "the CA certificate in the plugin's CA file",

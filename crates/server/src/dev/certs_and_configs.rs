@@ -132,7 +132,7 @@ fn configuration(
     };
     let id = place.id;
     [
-        "# Written by `conclave dev`. deploy/conclave.example.toml describes every field.\n"
+        "# Written by `conclave dev`. `conclave manual reference/settings` describes all settings.\n"
             .to_owned(),
         format!("[cluster]\nname = \"{CLUSTER}\"\ninitial_members = [\n{}]\n", members.concat()),
         section("node", vec![("id", i64::from(id).into()), ("data_dir", path(&folder.data(id)))]),

@@ -28,7 +28,7 @@
 {{- $annotations := dig "metadata" "annotations" dict $configMap }}
 {{- if $restore.enabled }}
   {{- if $statefulSet }}
-    {{- fail (printf "a restore replaces the cluster, but the StatefulSet %s still exists; follow \"Restore\" in docs/operations/kubernetes.md" $name) }}
+    {{- fail (printf "a restore replaces the cluster, but the StatefulSet %s still exists; follow `conclave manual operations/kubernetes#restore`" $name) }}
   {{- end }}
   {{- if gt (int $restore.pod) (len $ids) }}
     {{- fail (printf "restore.pod is %d; choose a pod from 1 to %d" (int $restore.pod) (len $ids)) }}

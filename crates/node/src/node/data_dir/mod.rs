@@ -298,7 +298,7 @@ pub fn needs_migration(path: &Path) -> Option<(String, String)> {
 fn migration_advice(path: &Path) -> String {
     format!(
         "stop all nodes and convert one of them: conclave migrate data --from {} --data-dir NEW \
-         (see docs/operations/migrate.md)",
+         (see `conclave manual operations/migrate`)",
         path.display()
     )
 }

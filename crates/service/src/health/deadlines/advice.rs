@@ -344,7 +344,7 @@ fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
                 name => format!("the CA certificate {name:?}"),
             },
             "conclave pki init --dir pki-2 --cluster NAME  # then replace the CA as in \
-             docs/operations/certificates.md"
+             `conclave manual operations/certificates`"
                 .to_owned(),
         ),
         DeadlineKind::ClientCertificate => (

@@ -68,6 +68,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "cli",
             "client",
             "git-commit",
+            "manual-pages",
             "version",
             "proto",
         ],
@@ -171,16 +172,17 @@ pub const OUR_CRATES_IN_SOURCES: TidyRule = TidyRule {
     ),
 };
 
-pub const COMMIT_ONLY_IN_BINARIES: TidyRule = TidyRule {
-    name: "commit",
-    why: "every commit would recompile this library and its dependents; pass the `Build` down from `main`",
+pub const EMBEDDING_ONLY_IN_BINARIES: TidyRule = TidyRule {
+    name: "embedding",
+    why: "every commit or edit of the manual would recompile this library and its dependents; pass the value down from `main`",
     applies: |path| {
         let is_binary = path.ends_with("/main.rs") || path.contains("/src/bin/");
         path.ends_with(".rs") && path.contains("/src/") && !is_binary
     },
     broken_lines: |path, text| {
-        let lines = production_lines(path, text);
-        lines.filter(|(_, line)| line.contains("conclave_git_commit")).map(|(n, _)| n).collect()
+        let macros = ["conclave_git_commit", "conclave_manual_pages"];
+        let embeds = |line: &str| macros.iter().any(|name| line.contains(name));
+        production_lines(path, text).filter(|(_, line)| embeds(line)).map(|(n, _)| n).collect()
     },
     planted: ("crates/bench/src/lib.rs", "use conclave_git_commit::commit;\n"),
     clean: ("crates/bench/src/lib.rs", "use conclave_version::Build;\n"),

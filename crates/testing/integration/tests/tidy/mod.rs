@@ -2,6 +2,7 @@
 //! unfinished code. Each rule is a function of a file's path and content, with an example that proves that it can fail.
 
 mod audit_actions;
+mod concepts;
 mod documents;
 mod imports;
 mod layout;
@@ -25,10 +26,10 @@ struct TidyRule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [TidyRule; 12] = [
+const RULES: [TidyRule; 13] = [
     imports::OUR_CRATES_IN_MANIFESTS,
     imports::OUR_CRATES_IN_SOURCES,
-    imports::COMMIT_ONLY_IN_BINARIES,
+    imports::EMBEDDING_ONLY_IN_BINARIES,
     imports::FOREIGN_CRATES,
     imports::OLD_FORMAT,
     sources::UNFINISHED,
@@ -37,6 +38,7 @@ const RULES: [TidyRule; 12] = [
     sources::ENTROPY,
     sources::SYNCING,
     sources::PEM_PARSERS,
+    sources::MANUAL_PATHS,
     wrapped_secrets::SECRETS,
 ];
 

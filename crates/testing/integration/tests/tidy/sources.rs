@@ -82,6 +82,25 @@ pub const ENTROPY: TidyRule = TidyRule {
     ),
 };
 
+pub const MANUAL_PATHS: TidyRule = TidyRule {
+    name: "manual",
+    why: "users have no checkout; refer to a page as `conclave manual operations/backup`",
+    applies: |path| {
+        // Users do not run the test tools, or the tests that generate the reference pages.
+        let is_shipped = !["/testing/", "/tools/", "/reference"].iter().any(|it| path.contains(it));
+        is_shipped && path.starts_with("crates/") && path.contains("/src/") && path.ends_with(".rs")
+    },
+    broken_lines: |path, text| {
+        let names_file = |line: &str| {
+            let is_page = line.contains("docs/") && line.contains(".md");
+            !line.trim_start().starts_with("//") && (is_page || line.contains("example.toml"))
+        };
+        production_lines(path, text).filter(|(_, line)| names_file(line)).map(|(n, _)| n).collect()
+    },
+    planted: ("crates/node/src/x.rs", "let next = \"see docs/operations/backup.md\";"),
+    clean: ("crates/node/src/x.rs", "let next = \"see `conclave manual operations/backup`\";"),
+};
+
 pub const PEM_PARSERS: TidyRule = TidyRule {
     name: "one reader",
     why: "other PEM parsers quote their input in errors; use conclave_formats::text::InputText",
