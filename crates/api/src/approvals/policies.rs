@@ -87,7 +87,7 @@ impl ApprovalsService {
         let (action, on) = match &selector {
             ScopeSelector::Cluster => (Action::Status, AccessTarget::Cluster),
             ScopeSelector::Key(key) => (Action::GetKey, AccessTarget::Key(key)),
-            ScopeSelector::Instance(_) | ScopeSelector::Ring(_) => {
+            ScopeSelector::Instance(_) | ScopeSelector::Ring(_) | ScopeSelector::RingIn(..) => {
                 (Action::GetInstance, AccessTarget::Scope(&selector))
             }
         };

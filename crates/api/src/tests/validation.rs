@@ -372,10 +372,10 @@ async fn wrong_fields_of_access_requests() {
     token | bind_certificate_sha256: expected 32 bytes, got 31
     token id | token_id: expected a token ID (UUID), not the token itself
     role | role: unknown role "Root"; valid values: Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator
-    scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
-    scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
+    scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`
+    scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`
     instance | scope: instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
+    ring | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`
     ring name | scope: ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     key | scope: key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     subject | subject: a principal or a group is required

@@ -7,6 +7,7 @@ use super::visibility::Visibility;
 use crate::access::encryption_context::LazyContext;
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
+use conclave_core::access::caller_roles::CallerRoles;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::restriction::Rights;
 use conclave_core::access::roles::{Action, Role};
@@ -84,6 +85,9 @@ impl AccessTarget<'_> {
             }
             AccessTarget::Scope(ScopeSelector::Ring(selector)) => {
                 AccessTarget::Ring(selector).missing(call)
+            }
+            AccessTarget::Scope(ScopeSelector::RingIn(instance, ring)) => {
+                ApiError::not_found(ObjectKind::Ring, format!("{instance}/{ring}"))
             }
             AccessTarget::Scope(ScopeSelector::Key(selector)) => {
                 AccessTarget::Key(selector).missing(call)
@@ -308,14 +312,21 @@ impl ViewAndTime {
 
     /// Whether an Administrator binding of the caller permits `action`.
     fn administers(&self, call: &CallContext, action: Action) -> bool {
-        let permits = |it: Rights<'_>| it.role == Role::Administrator && it.permits(action);
-        let holds = |who| self.held(&who).on(Resource::Cluster).any(permits);
+        let holds = |who| self.held(&who).administers(action);
         Role::Administrator.permits(action) && self.authenticate(call).is_ok_and(holds)
     }
 
     /// Returns the caller's roles, for filtering list results.
     pub fn held(&self, who: &Authenticated) -> HeldRoles {
         HeldRoles::of(&*self.view, who, self.now.rights_ms())
+    }
+
+    /// Reports the caller's roles to the front end that has made the call, if it asks for them.
+    pub fn report_roles(&self, call: &CallContext, who: &Authenticated, state: &State<'_>) {
+        if let Some(slot) = &call.roles_slot {
+            let (address, now_ms) = (call.peer.address(), self.now.rights_ms());
+            slot.0.get_or_init(|| CallerRoles::of(state, &self.view, who, address, now_ms));
+        }
     }
 
     /// Returns the instance whose contents the call lists. If the caller can see nothing in that instance, fails with a
@@ -410,7 +421,17 @@ impl ViewAndTime {
         state: &State<'_>,
         selector: &RingSelector,
     ) -> Option<(InstanceId, RingId)> {
-        let within = self.instance(call.instance.as_ref())?;
+        self.ring_in(call.instance.as_ref(), call, state, selector)
+    }
+
+    fn ring_in(
+        &self,
+        instance: Option<&InstanceSelector>,
+        call: &CallContext,
+        state: &State<'_>,
+        selector: &RingSelector,
+    ) -> Option<(InstanceId, RingId)> {
+        let within = self.instance(instance)?;
         let ring = match selector {
             RingSelector::Id(id) => state.ring(within, *id)?.id,
             RingSelector::Name(name) => state.ring_named(within, name)?,
@@ -436,6 +457,10 @@ impl ViewAndTime {
             ScopeSelector::Instance(name) => self.instance(Some(name)).map(Scope::Instance),
             ScopeSelector::Ring(ring) => {
                 self.ring(call, state, ring).map(|(instance, ring)| Scope::Ring(instance, ring))
+            }
+            ScopeSelector::RingIn(instance, ring) => {
+                let (instance, ring) = self.ring_in(Some(instance), call, state, ring)?;
+                Some(Scope::Ring(instance, ring))
             }
             ScopeSelector::Key(KeySelector::Id(id)) => Some(Scope::Key(*id)),
             ScopeSelector::Key(key) => self.key(call, state, key).map(|key| Scope::Key(key.id)),

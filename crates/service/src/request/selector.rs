@@ -56,6 +56,8 @@ pub enum ScopeSelector {
     Cluster,
     Instance(InstanceSelector),
     Ring(RingSelector),
+    /// A key ring of this instance, whichever instance the call selects.
+    RingIn(InstanceSelector, RingSelector),
     Key(KeySelector),
 }
 
@@ -66,6 +68,7 @@ impl fmt::Display for ScopeSelector {
             Self::Cluster => f.write_str("cluster"),
             Self::Instance(instance) => write!(f, "instance:{instance}"),
             Self::Ring(ring) => write!(f, "ring:{ring}"),
+            Self::RingIn(instance, ring) => write!(f, "ring:{instance}/{ring}"),
             Self::Key(key) => write!(f, "key:{key}"),
         }
     }
@@ -128,13 +131,22 @@ pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
         Some(("instance", name)) => {
             instance("instance", name).map(ScopeSelector::Instance).map_err(within)
         }
-        Some(("ring", name)) if !name.is_empty() => {
-            ring(name).map(ScopeSelector::Ring).map_err(within)
+        // An empty name would select the ring `default`.
+        Some(("ring", name)) if !name.is_empty() && !name.ends_with('/') => {
+            ring_scope(name).map_err(within)
         }
         Some(("key", name)) => key(name).map(ScopeSelector::Key).map_err(within),
         _ => Err(ApiError::field(
             "scope",
-            "expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`",
+            "expected `cluster` (the default), `instance:NAME`, `ring:NAME`, `ring:INSTANCE/NAME` or `key:KEY`",
         )),
+    }
+}
+
+/// Parses `RING`, or `INSTANCE/RING` as listings show it.
+fn ring_scope(text: &str) -> Result<ScopeSelector, ApiError> {
+    match text.split_once('/') {
+        Some((of, name)) => Ok(ScopeSelector::RingIn(instance("instance", of)?, ring(name)?)),
+        None => ring(text).map(ScopeSelector::Ring),
     }
 }
