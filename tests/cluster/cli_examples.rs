@@ -1,8 +1,9 @@
-//! Runs the example script at the end of the CLI specification, line by line.
+//! Runs the examples of `--help`, and a first session with the command line, against a development cluster.
 
 use std::fs;
 use std::path::Path;
 
+use conclave_cli::help::Example;
 use conclave_harness::cluster::dev::DevClusterProcess;
 use conclave_harness::{CliRunner, Failure, Result, Scale, ensure};
 use serde_json::Value;
@@ -18,6 +19,7 @@ fn the_example_of_the_contract_works() -> Result<()> {
     let file = dev.file()?;
 
     examples_of_the_help(&cli, here)?;
+    listed_ring_scope_is_accepted(&cli)?;
     let made = cli.json(&["key", "create", "orders"])?;
     let new = &made["key"];
     ensure(new["state"] == "Enabled" && new["primary_version"] == 1, || made.to_string())?;
@@ -51,38 +53,114 @@ fn the_example_of_the_contract_works() -> Result<()> {
     ensure(ended.success(), || format!("dev ended with {ended}"))
 }
 
+/// Parts of the examples that cannot run unattended against one development cluster. The commands in the pages of the
+/// manual cover their subjects.
+const NOT_RUN: &[&str] = &[
+    // They start a server.
+    "conclave dev",
+    "conclave server --config /etc",
+    "conclave kms-plugin ",
+    // They need custodians, a sealed cluster or other hosts.
+    "conclave operator ",
+    // They name an ID, a host or a file that only the reader has.
+    "0198c0de-",
+    "https://",
+    "conclave access-key revoke ",
+    "conclave key import ",
+    "conclave decrypt-asymmetric ",
+    "conclave migrate data ",
+    "conclave issuer remove ",
+    "--signing-key ",
+    " verify deletion.json",
+    " verify receipts.json",
+    "conclave erasure wrapping-key ",
+    // They need a second person, a mail server or hours of waiting.
+    "conclave instance close ",
+    "conclave instance reopen ",
+    "conclave policy remove ",
+    "conclave policy accept ",
+    "conclave policy unaccepted ",
+    "conclave notify ",
+    "conclave key purge ",
+    // They would change the rules for the rest of the test.
+    "conclave instance floor 7d",
+    "conclave policy set ",
+    // Runs for several seconds; `.ci/api` covers it.
+    "conclave bench ",
+];
+
+/// The exceptions to [`NOT_RUN`].
+const RUN_ANYWAY: &[&str] = &[
+    "nightly.backup",
+    "operator drill --share-file ",
+    "operator recover status",
+    "operator auto-unseal status",
+    "operator members list",
+    "operator upcoming",
+    "notify list",
+];
+
 /// Checks that the examples in `--help` work when they are pasted in order.
 fn examples_of_the_help(cli: &CliRunner, here: &Path) -> Result<()> {
     // The examples use the default folder of `conclave dev`.
     std::os::unix::fs::symlink("d", here.join("conclave-dev"))?;
     cli.ok(&["instance", "create", "examples"])?;
     let cli = cli.clone().var("CONCLAVE_INSTANCE", "examples");
-    let elsewhere = [
-        // The cluster is already running, initialised and unsealed.
-        "conclave dev",
-        "conclave operator ",
-        // These examples require a role that the first administrator does not have.
-        "conclave key purge ",
-        "conclave erasure ",
-        // This example requires externally wrapped key material; the `imports` tests cover it.
-        "conclave key import ",
-        // This example names a grant that an AWS client has made; the manual page on grants covers it.
-        "conclave role revoke ",
-        // Runs for several seconds; `.ci/api` covers it.
-        "conclave bench ",
-    ];
-    for example in conclave_cli::EXAMPLES {
-        if elsewhere.iter().any(|start| example.starts_with(start)) {
+    let bash = |script: &str| {
+        let token = match script {
+            _ if script.contains(" snapshot ") => "d/operator.token",
+            _ if script.contains(" erasure ") => "d/auditor.token",
+            _ => "d/admin.token",
+        };
+        let cli = cli.clone().token(&here.join(token));
+        let script = format!("set -o pipefail; conclave() {{ \"$0\" \"$@\"; }}\n{script}");
+        cli.prefix(["bash", "-c", &script].map(str::to_owned).into()).run(&[])
+    };
+    for Example { script, .. } in Example::all() {
+        let has_any = |parts: &[&str]| parts.iter().any(|part| script.contains(part));
+        if has_any(NOT_RUN) && !has_any(RUN_ANYWAY) {
             continue;
         }
-        let args: Vec<&str> = example.split(' ').skip(1).collect();
-        let mut out = cli.run(&args)?;
+        let mut out = bash(script)?;
         if out.code == 2 && out.stderr.contains("but no terminal is attached") {
-            out = cli.run(&[&args[..], &["--yes"]].concat())?;
+            out = bash(&format!("{script} --yes"))?;
         }
-        out.done()?;
+        ensure(out.code == 0, || format!("{script}: {}", out.describe()))?;
     }
     Ok(())
+}
+
+/// Checks that a key ring's scope is accepted as `role list` shows it, whichever instance is selected.
+fn listed_ring_scope_is_accepted(cli: &CliRunner) -> Result<()> {
+    cli.ok(&["key-ring", "create", "till", "--instance", "examples"])?;
+    cli.ok(&["key-ring", "create", "till"])?;
+    let role = |verb, scope| ["role", verb, "Viewer", "--group", "clerks", "--scope", scope];
+    let bound = cli.json(&role("bind", "ring:examples/till"))?;
+    ensure(bound["bindings"][0]["scope"] == "ring:examples/till", || bound.to_string())?;
+    cli.refused(&role("unbind", "ring:till"), 1, "NOT_FOUND")?;
+    cli.clone().var("CONCLAVE_INSTANCE", "default").ok(&role("unbind", "ring:examples/till"))?;
+    cli.refused(&role("bind", "ring:nowhere/till"), 1, "NOT_FOUND")?;
+    for scope in ["ring:examples/", "ring:/till", "ring:examples/till/x"] {
+        cli.refused(&role("bind", scope), 1, "INVALID_ARGUMENT")?;
+    }
+    Ok(())
+}
+
+/// Checks the help, the usage errors and the man pages of the built program.
+#[test]
+fn the_program_shows_groups_examples_and_readable_choices() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let cli = CliRunner::new(binary()?, work.path());
+    let shows =
+        |text: String, part: &str| ensure(text.contains(part), || format!("no {part:?} in {text}"));
+    shows(cli.ok(&["--help"])?.text(), "\nKey management commands:\n  key ")?;
+    let example = "conclave operator rekey status --wait";
+    shows(cli.ok(&["help", "operator", "rekey", "status"])?.text(), example)?;
+    let error = cli.run(&["key", "update", "orders"])?.stderr;
+    shows(error, "one of --description, --label, --remove-label, --ring\n")?;
+    cli.ok(&["man-pages", "--dir", "man1"])?;
+    let page = fs::read_to_string(work.path().join("man1/conclave-operator-rekey-status.1"))?;
+    shows(page.replace("\\-", "-"), example)
 }
 
 fn big_file(cli: &CliRunner, here: &Path) -> Result<()> {

@@ -43,7 +43,7 @@ def read_help(facts: Facts, command: str, text: str) -> list[str]:
     facts.add(command)
     verbs, position = [], 0
     for heading, entry in entries(text):
-        if heading == "Commands":
+        if heading.lower().endswith("commands"):
             verbs.append(entry.split()[0])
         elif heading == "Arguments":
             position += 1

@@ -44,6 +44,10 @@ class CommandsTest(unittest.TestCase):
         self.assertIn(old, HELP)
         return differences(lambda facts, text: read_help(facts, "conclave create", text), HELP, HELP.replace(old, new))
 
+    def test_subcommands_are_found_under_every_heading(self):
+        text = "Usage: conclave <COMMAND>\n\nKey commands:\n  key  Keys\n\nCommands:\n  dev  Try\n  help  Help\n"
+        self.assertEqual(read_help(Facts(), "conclave", text + "\nExamples:\n  conclave dev\n"), ["key", "dev"])
+
     def test_additions_and_relaxations_pass(self):
         for old, new in [
             ("Do not ask\n", "Never ask\n      --force          Force\n"),

@@ -10,15 +10,21 @@ use clap::Subcommand;
 /// A verb and its arguments.
 #[derive(Debug, Subcommand)]
 pub enum CliCommand {
-    /// Show how many node failures the cluster can survive, whether it is sealed, and its nodes
+    /// Show the health of the cluster
+    ///
+    /// The output says whether the cluster is sealed and how many node failures it can survive. It also lists the nodes
+    /// and the alarms.
     Status(status::StatusArgs),
-    /// Operate the cluster: initialize, unseal, seal, rekey, manage members and backups
+    /// Initialize and unseal the cluster, and manage its shares, nodes and backups
+    ///
+    /// Backups are under `conclave operator snapshot`. A ceremony is a procedure for which several custodians each use
+    /// their share of the root key.
     #[command(subcommand)]
     Operator(operator::OperatorSubcommand),
-    /// Create instances (tenants) and set their policies
+    /// Manage instances (tenants), each with its own keys, key rings and policies
     #[command(subcommand)]
     Instance(instances::InstanceSubcommand),
-    /// Create, list and delete the key rings of an instance
+    /// Manage key rings, which group keys so that one role binding covers them all
     #[command(subcommand)]
     KeyRing(key_ring::KeyRingSubcommand),
     /// Create keys and manage their lifecycle
@@ -27,7 +33,7 @@ pub enum CliCommand {
     #[command(flatten)]
     #[allow(missing_docs, reason = "its variants are the verbs")]
     Crypto(crypto::CryptoSubcommand),
-    /// Manage principals, their groups and their credentials
+    /// Manage principals (people and applications), their groups and credentials
     #[command(subcommand)]
     Principal(principal::PrincipalSubcommand),
     /// Manage trusted OpenID Connect (OIDC) issuers
@@ -39,25 +45,34 @@ pub enum CliCommand {
     /// Create, list and revoke access keys for the AWS KMS API
     #[command(subcommand)]
     AccessKey(access_key::AccessKeySubcommand),
-    /// Bind roles to principals and groups
+    /// Grant roles to principals and groups, and check what they may do
     #[command(subcommand)]
     Role(role::RoleSubcommand),
-    /// Manage approval policies, which require several people for operations such as key deletion
+    /// Manage approval policies, which require several people for an action
+    ///
+    /// An approval policy makes an action, such as deleting a key, wait until enough people have approved it with
+    /// `conclave approval approve`.
+    ///
+    /// Two other commands have a similar name. `conclave key policy` sets the rotation, limits, expiry and deletion
+    /// periods of one key. `conclave instance policy` sets the deletion periods that the new keys of an instance get.
     #[command(subcommand)]
     Policy(policy::PolicySubcommand),
-    /// Review, approve or reject approval requests
+    /// Review, approve or reject requests that wait for approval
+    ///
+    /// A command that an approval policy covers creates an approval request, prints its ID and exits with code 4. Other
+    /// people then approve that ID.
     #[command(subcommand)]
     Approval(approvals::ApprovalSubcommand),
     /// Search, export and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditSubcommand),
-    /// List and verify the receipts with which nodes attest that they have erased purged keys
+    /// List and verify the receipts that nodes sign after erasing a purged key
     #[command(subcommand)]
     Erasure(erasure::ErasureSubcommand),
     /// Manage email and webhook notifications
     #[command(subcommand)]
     Notify(events::NotifySubcommand),
-    /// Create the certificate authority and the certificates of a cluster
+    /// Create the certificate authority (CA) and the TLS certificates of a cluster
     #[command(subcommand)]
     Pki(pki::PkiSubcommand),
     /// Measure the performance of the cluster and compare it with baselines

@@ -23,7 +23,7 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 #[command(next_help_heading = "Global options")]
 #[command(mut_args(|arg| arg.global(true).hide_env_values(true)))]
 pub struct GlobalArgs {
-    /// Addresses of the nodes [default: 127.0.0.1:7400], or of a load balancer
+    /// Addresses of the nodes, or of a load balancer [default: 127.0.0.1:7400]
     #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     pub addr: Vec<String>,
 
@@ -62,7 +62,8 @@ pub struct GlobalArgs {
     )]
     pub output: OutputFormat,
 
-    /// Request ID for the audit log. Retry a change with the ID from its error message; the change runs at most once
+    /// ID of the request, which appears in the audit log. To retry a change safely, pass the ID from its error message;
+    /// the change then runs at most once
     #[arg(long, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 

@@ -16,7 +16,7 @@ use crate::offline::{OfflineRunner, OfflineTask, VaultSource};
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]
 pub enum MigrateSubcommand {
-    /// Convert a format 1 data directory into the first node of a new cluster
+    /// Convert an old data directory (format 1) into the first node of a new cluster
     ///
     /// Stop all old nodes and run this with --dry-run on each. Convert the node with the highest term and, within that
     /// term, the highest log index. Then start it, unseal it with the same shares, and let the other nodes join it. The

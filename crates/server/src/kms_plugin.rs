@@ -26,8 +26,8 @@ pub struct KmsPluginArgs {
     /// ID or alias of the key that encrypts new data
     #[arg(long, value_name = "KEY")]
     key: String,
-    /// File that records the key IDs in use, so that none is reused. Choose a place that survives a reboot [default: the
-    /// socket's path with .state added]
+    /// File in which the plugin records the key IDs that it has reported to Kubernetes, so that it never reuses one.
+    /// Choose a place that survives a reboot [default: the socket's path with .state added]
     #[arg(long, value_name = "FILE")]
     state_file: Option<PathBuf>,
     /// Address at which to serve /healthz, /readyz and /metrics without TLS or authentication, such as 127.0.0.1:7405

@@ -17,9 +17,11 @@ use zeroize::Zeroizing;
 /// Verbs of `access-key`.
 #[derive(Debug, Subcommand)]
 pub enum AccessKeySubcommand {
-    /// Create an access key for the instance that --instance selects, and write it to an AWS credentials file
+    /// Create an access key, and write it to an AWS credentials file
+    ///
+    /// The access key works in the instance that --instance selects.
     Create(CreateArgs),
-    /// List the access keys of one principal, or all, in every instance
+    /// List the access keys of one principal or of all principals, in all instances
     List {
         /// Name or ID of a principal
         principal: Option<String>,

@@ -13,10 +13,13 @@ use serde_json::{Value, json};
 /// Verbs of `issuer`.
 #[derive(Debug, Subcommand)]
 pub enum IssuerSubcommand {
-    /// Trust an OpenID Connect (OIDC) issuer, or change its settings; the URL of a name cannot be changed later
+    /// Trust an OpenID Connect (OIDC) issuer, or change its settings
     ///
-    /// Several issuers, such as two Kubernetes clusters, can have the same URL if their keys differ. All but one of them
-    /// need --jwks-file, and their logins count for no approval.
+    /// You cannot change an issuer's URL later.
+    ///
+    /// Several issuers, such as two Kubernetes clusters, can have the same URL if their keys differ. All but one of
+    /// them need --jwks-file. A principal who logs in through an issuer that shares its URL cannot approve or reject
+    /// requests.
     Add {
         /// Name for the issuer: 1 to 64 characters from a-z 0-9 . _ @ -
         name: String,

@@ -23,7 +23,8 @@ pub enum PrincipalSubcommand {
     Create {
         /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -
         name: String,
-        /// SAN URI of the client certificates that authenticate this principal
+        /// Let client certificates with this subject alternative name (SAN) authenticate as the principal. The URI has
+        /// the form `conclave://CLUSTER/principal/NAME`
         #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
         cert_san: String,
         /// Email address for notifications: state changes of keys on which the principal has a role, and approval
@@ -43,12 +44,13 @@ pub enum PrincipalSubcommand {
     List,
     /// Show a principal with its groups and credentials
     Show(PrincipalNameArg),
-    /// Disable a principal, so that all of its credentials are rejected
+    /// Disable a principal permanently, so that all of its credentials are rejected
     Disable(PrincipalNameArg),
-    /// Show, set or clear the key ring into which a principal's new keys go
+    /// Show, set or clear a principal's home ring, into which its new keys go
     ///
-    /// Vault and AWS clients cannot name a key ring, so a role on one ring lets them create keys only if it is their home
-    /// ring. A principal has at most one in each instance. Setting it grants nothing.
+    /// Vault and AWS clients cannot name a key ring when they create a key. If such a client has a role on only one
+    /// ring, make that ring its home ring. A principal has at most one home ring in each instance. Setting a home ring
+    /// grants no role.
     Home(home_ring::HomeRingArgs),
     /// Manage group membership
     #[command(subcommand)]
@@ -77,7 +79,9 @@ pub enum GroupMemberSubcommand {
 /// Verbs of `principal credential`.
 #[derive(Debug, Subcommand)]
 pub enum CredentialSubcommand {
-    /// Add a client certificate SAN, a JWT subject or an approval signing key; for tokens, use `token create`
+    /// Add a client certificate, a JWT subject or an approval signing key
+    ///
+    /// To give the principal a token, use `conclave token create`.
     Add(AddCredentialArgs),
     /// List the credentials of a principal, tokens included, with their last use
     List(PrincipalNameArg),
@@ -94,13 +98,16 @@ pub enum CredentialSubcommand {
 pub struct AddCredentialArgs {
     /// Name or ID of the principal
     name: String,
-    /// SAN URI of client certificates
+    /// Let client certificates with this subject alternative name (SAN) authenticate as the principal. The URI has
+    /// the form `conclave://CLUSTER/principal/NAME`
     #[arg(long, value_name = "URI")]
     cert_san: Option<String>,
-    /// Issuer name and the `sub` claim of the principal's JWTs, or a pattern that ends in `:*` or `/*`
+    /// Let JWTs authenticate as the principal. Give the issuer's name and the JWTs' `sub` claim, such as corp:mary. The
+    /// claim may be a pattern that ends in `:*` or `/*`
     #[arg(long, value_name = "ISSUER:SUB")]
     jwt_sub: Option<String>,
-    /// File with an Ed25519 public key, as OpenSSH (.pub), PEM, DER or JWK
+    /// File with the Ed25519 public key that verifies the principal's signed approvals, as OpenSSH (.pub), PEM, DER or
+    /// JWK
     #[arg(long, value_name = "FILE")]
     signing_key: Option<PathBuf>,
 }

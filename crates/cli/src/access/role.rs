@@ -32,7 +32,7 @@ const ROLES: [&str; 15] = [
 /// Verbs of `role`.
 #[derive(Debug, Subcommand)]
 pub enum RoleSubcommand {
-    /// Bind a role to a principal or a group
+    /// Grant a role to a principal or a group, by creating a role binding
     ///
     /// Binding the same role in the same scope again replaces the binding, including its restrictions and its end date.
     Bind {
@@ -44,7 +44,8 @@ pub enum RoleSubcommand {
         /// Permit only these of the role's actions, for example Encrypt,GetKey
         #[arg(long, value_name = "ACTION,...", value_delimiter = ',')]
         only: Vec<String>,
-        /// Permit a key use only if its encryption context has this pair; repeat a name to accept several values
+        /// Permit a use of a key only if the request's encryption context has this pair, such as tenant=acme. Repeat a
+        /// name to accept several values
         #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
         context: Vec<v1::ContextPair>,
     },
@@ -63,10 +64,11 @@ pub enum RoleSubcommand {
     },
     /// List all role bindings, or one page of them
     List(PageArgs),
-    /// Propose the narrowest bindings that allow what a principal was recorded doing; changes nothing
+    /// Suggest narrower roles for a principal, based on what it has done
     ///
-    /// The output is a shell script. Its comments list the unused rights, and say where the evidence is incomplete. Review
-    /// it before you run it. With very many keys, pass --timeout 60s.
+    /// The command changes nothing. It prints a shell script, whose comments list the permissions that the principal
+    /// has not used and any gaps in the recorded usage. Review the script before you run it. In a cluster with very
+    /// many keys, pass --timeout 60s.
     Suggest {
         /// Name or ID of the principal
         principal: String,
@@ -102,7 +104,8 @@ pub struct RoleSubjectScopeArgs {
     role: String,
     #[command(flatten)]
     subject: SubjectArgs,
-    /// Scope of the binding: cluster, instance:NAME, ring:NAME or key:NAME; an ID can replace the name
+    /// Where the role applies: cluster, instance:NAME, ring:NAME, ring:INSTANCE/NAME or key:NAME. An ID can replace a
+    /// name. ring:NAME and key:NAME are looked up in the instance that --instance selects
     #[arg(long, default_value = "cluster")]
     scope: String,
 }

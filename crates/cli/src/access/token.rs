@@ -22,8 +22,10 @@ use zeroize::Zeroizing;
 pub enum TokenSubcommand {
     /// Create a token and write it to a file; it is never displayed
     Create(CreateArgs),
-    /// Renew your own token with a new secret and a later expiry, at most one year or its --max-ttl after its creation;
-    /// the old secret stays valid for another hour
+    /// Replace your own token with one that expires later
+    ///
+    /// The old token stays valid for another hour. Renewals cannot extend a token beyond one year after its creation,
+    /// or beyond the --max-ttl that it was created with.
     Renew(RenewArgs),
     /// List the tokens of one principal, or all tokens
     List {
@@ -47,10 +49,10 @@ pub struct CreateArgs {
     /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days" [default: 30d, or --max-ttl if that is shorter]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
-    /// Lifetime beyond which no renewal extends the token [default: one year]
+    /// Maximum total lifetime of the token, including all renewals [default: one year]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     max_ttl: Option<Duration>,
-    /// Bind the token to this client certificate
+    /// Accept the token only from a client that presents this certificate
     #[arg(long, value_name = "FILE")]
     bind_cert: Option<PathBuf>,
     /// File to write the token to (mode 0600); it must not exist yet

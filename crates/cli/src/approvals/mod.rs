@@ -48,7 +48,10 @@ pub enum ApprovalSubcommand {
         #[arg(long, value_name = "FILE")]
         message: Option<PathBuf>,
     },
-    /// Review and approve a request; its command is executed once it has enough approvals
+    /// Review and approve a request
+    ///
+    /// After the last required approval, the cluster makes the requested change. If the request is for a use of a key,
+    /// such as a decryption or a signature, the requester must run that command again.
     Approve {
         /// ID of the approval request
         id: String,
@@ -68,9 +71,13 @@ pub enum ApprovalSubcommand {
     },
     /// Reject a request, so that it can no longer be approved
     Reject(ApprovalIdArg),
-    /// Withdraw a request that you made, or that you have permission to make
+    /// Withdraw a request, so that it can no longer be approved
+    ///
+    /// You can withdraw your own requests, and any request that your roles would let you make.
     Withdraw(ApprovalIdArg),
-    /// Verify offline that enough trusted approvers signed the exact command in a bundle
+    /// Verify the signed approvals of a request, without a cluster
+    ///
+    /// The command checks that enough trusted approvers have signed exactly the command that the bundle describes.
     Verify {
         /// Bundle file written by `approval show --bundle`
         bundle: PathBuf,

@@ -33,9 +33,10 @@ pub enum AuditSubcommand {
     List(ListArgs),
     /// Print the latest records, oldest first; with -o json, print one JSON object per line
     Tail(tail::TailArgs),
-    /// Export records to a directory: one file of change records, and one file of use records per node thread
+    /// Export audit records to a directory
     ///
-    /// Each line is one JSON record. Check the export with `conclave audit verify`.
+    /// The export has one file with the changes to the cluster. Uses of keys are in further files, one for each thread
+    /// of each node. Each line is one JSON record. Check the export with `conclave audit verify`.
     Export(export::ExportArgs),
     /// Check an export, or a copy of a node's `audit` directory, for modified, missing or truncated records
     ///

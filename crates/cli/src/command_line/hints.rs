@@ -1,4 +1,5 @@
-//! Suggests the command that a user meant: one in another group, or one that other tools call differently.
+//! Improves usage errors. Above all, suggests the command that a user meant: one in another group, or one that other
+//! tools call differently.
 
 use std::ffi::OsString;
 
@@ -21,6 +22,24 @@ const SYNONYMS: [(&[&str], &[&str]); 12] = [
     (&["nodes", "peers"], &["members"]),
 ];
 const MAX_SUGGESTIONS: usize = 4;
+
+/// Rewrites a missing choice of options, which clap shows as `<--a <A>|--b <B>>`, as a list of their names.
+pub(super) fn shorten_choices(mut error: clap::Error) -> clap::Error {
+    let shorten = |missing: &String| match missing.strip_prefix("<--") {
+        Some(choice) => {
+            let names = choice.split("|--").filter_map(|option| option.split([' ', '>']).next());
+            format!("one of --{}", names.collect::<Vec<_>>().join(", --"))
+        }
+        None => missing.clone(),
+    };
+    if error.kind() == ErrorKind::MissingRequiredArgument
+        && let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)
+    {
+        let missing = missing.iter().map(shorten).collect();
+        error.insert(ContextKind::InvalidArg, ContextValue::Strings(missing));
+    }
+    error
+}
 
 /// Adds suggestions to the error for an unknown subcommand. `args` is the command line that `root` has refused.
 pub(super) fn add(

@@ -1,5 +1,6 @@
 //! `conclave man-pages`.
 
+use crate::help::with_footers;
 use crate::io::output::{CliResult, CommandOutput};
 use clap::Args;
 use conclave_client::{Error, Reason};
@@ -14,6 +15,7 @@ pub struct ManPagesArgs {
 }
 
 pub(crate) fn run(ManPagesArgs { dir }: &ManPagesArgs, command: clap::Command) -> CliResult {
+    let command = with_footers(command);
     let written =
         std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
     let dir = dir.display().to_string();

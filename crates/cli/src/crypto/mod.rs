@@ -35,7 +35,11 @@ pub enum CryptoSubcommand {
     /// The node re-encrypts without revealing the plaintext. A binary stream (the format of large files) is decrypted
     /// and re-encrypted on this machine instead: the key must allow both operations, and --out is required.
     Rewrap(rewrap::RewrapArgs),
-    /// Generate a data key or a key pair, both in plaintext and wrapped under a key
+    /// Generate a data key, with which you encrypt data yourself
+    ///
+    /// You get the data key in two forms: as plaintext, and encrypted (wrapped) with the key that you name. Store the
+    /// wrapped form beside your data, and discard the plaintext after use. With --algorithm, the command generates a
+    /// key pair instead.
     DataKey(data_key::DataKeyArgs),
     /// Sign a file or stdin
     ///
@@ -44,13 +48,15 @@ pub enum CryptoSubcommand {
     Sign(sign::SignArgs),
     /// Verify a signature or a MAC; the exit code is 0 only if it is valid
     Verify(verify::VerifyArgs),
-    /// Compute the MAC of a file or stdin, of at most 512 KiB
+    /// Compute the message authentication code (MAC) of a file or stdin
+    ///
+    /// The input can be at most 512 KiB. Check a MAC with `conclave verify`.
     Mac(sign::MacArgs),
-    /// Decrypt what was encrypted with RSA-OAEP and a key's public key
+    /// Decrypt data that was encrypted with the public key of an RSA-OAEP key
     DecryptAsymmetric(secrets::DecryptAsymmetricArgs),
-    /// Derive the secret that an ECDH or X25519 key shares with another party's public key
+    /// Derive a secret from an ECDH or X25519 key and another party's public key
     SharedSecret(secrets::SecretArgs),
-    /// Generate a secret and encapsulate it for an ML-KEM key
+    /// Generate a secret, and a ciphertext from which an ML-KEM key recovers it
     Encapsulate(secrets::EncapsulateArgs),
     /// Recover a secret from its ML-KEM ciphertext
     Decapsulate(secrets::SecretArgs),

@@ -38,7 +38,7 @@ enum Format {
     Der,
     /// JSON Web Key
     Jwk,
-    /// A line for OpenSSH's authorized_keys or allowed_signers
+    /// A line for OpenSSH's authorized_keys. For allowed_signers, put the signer's name and a space in front of it
     Ssh,
 }
 

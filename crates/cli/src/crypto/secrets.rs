@@ -23,7 +23,8 @@ use crate::io::{choice, input, table};
 pub struct SecretArgs {
     /// Key ID (UUID) or alias
     key: String,
-    /// File with what the other party sent, also as base64 or hex; omit it or use `-` for stdin
+    /// File from the other party: the ciphertext or, for `shared-secret`, the public key. It may be in base64 or hex.
+    /// Omit it or use `-` for stdin
     file: Option<PathBuf>,
     /// Key version whose public key the other party used; required once the key has been rotated
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

@@ -46,9 +46,9 @@ pub struct SignArgs {
 enum Format {
     /// One line that also names the key and its version
     Text,
-    /// The bytes that OpenSSL verifies
+    /// Only the bytes of the signature or MAC, as OpenSSL expects them
     Raw,
-    /// The last part of a JWT: base64url, with r and s side by side for ECDSA
+    /// The last part of a JWT, in base64url. An ECDSA signature is the numbers r and s concatenated
     Jws,
 }
 

@@ -30,11 +30,12 @@ const FOREIGN_SIGNATURES: [(&str, &str, &str); 3] = [
 pub struct VerifyArgs {
     /// Key ID (UUID) or alias
     key: String,
-    /// File with the signature or MAC: text from `sign` or `mac`, raw bytes, base64 or hex; for ECDSA in DER or as in JWS
+    /// File with the signature or MAC, as the text that `sign` or `mac` printed, or as raw bytes, base64 or hex. An
+    /// ECDSA signature may be in DER or JWS form
     signature_file: PathBuf,
     /// File with the message; omit it or use `-` for stdin
     file: Option<PathBuf>,
-    /// Accept only this key version [default: the one that the text names, or else any usable one]
+    /// Accept only this key version [default: the version that the signature's text names, or else any usable version]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     version: Option<u32>,
     #[command(flatten)]

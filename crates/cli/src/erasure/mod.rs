@@ -14,7 +14,7 @@ use std::path::PathBuf;
 /// Verbs of `erasure`.
 #[derive(Debug, Subcommand)]
 pub enum ErasureSubcommand {
-    /// List the latest erasures, newest first, and the progress of the nodes that have not attested them
+    /// List the latest erasures, newest first, and the nodes that have yet to finish
     List {
         /// Maximum number of erasures, 1 to 1000
         #[arg(long, value_name = "N", default_value_t = 100)]
@@ -23,7 +23,7 @@ pub enum ErasureSubcommand {
         #[arg(long)]
         cursor: Option<u64>,
     },
-    /// Show the receipts for a retired wrapping key
+    /// Show which nodes have erased an old wrapping key after its rotation
     WrappingKey {
         /// Generation of the wrapping key, as `erasure list` shows it
         #[arg(value_parser = clap::value_parser!(u32).range(1..))]

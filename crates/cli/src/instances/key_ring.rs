@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 pub enum KeyRingSubcommand {
     /// Create a key ring
     Create {
-        /// Name of the key ring: 2 to 63 characters from a-z 0-9 -; must not be a UUID
+        /// Name of the key ring: 2 to 100 characters from A-Z a-z 0-9 _ -; must not be a UUID
         name: String,
     },
     /// List the key rings

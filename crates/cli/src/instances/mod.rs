@@ -16,7 +16,10 @@ use serde_json::{Value, json};
 /// Verbs of `instance`. An instance is given by name or id.
 #[derive(Debug, Subcommand)]
 pub enum InstanceSubcommand {
-    /// Create an instance. Its deletion policy is --preset (default: layered), adjusted by the other options
+    /// Create an instance
+    ///
+    /// The instance's deletion policy decides how long its deleted keys can be recovered. The policy starts from
+    /// --preset, which is `layered` if you omit it. The other options change single settings.
     Create {
         /// Name of the instance: 2 to 63 characters from a-z 0-9 -; must not be a UUID
         name: String,
@@ -27,20 +30,30 @@ pub enum InstanceSubcommand {
     List,
     /// Show an instance: its deletion policy and how many keys are in each state
     Show(NameArg),
-    /// Change the deletion policy for new keys; existing keys keep theirs
+    /// Change the deletion policy that an instance's new keys get
+    ///
+    /// Give at least one option. Existing keys keep their policy; use `conclave key policy` to change one of them. To
+    /// require several people for an action, use `conclave policy` instead.
     Policy(SetDeletionPolicyArgs),
     /// Limit an instance's number of keys and its request rate; requires the Administrator role
     Quota(QuotaArgs),
-    /// Close an instance; requires a second principal's approval. Its keys stop working, and after 72h (or the
-    /// cluster's deletion floor, if longer) the keys are purged and the instance is deleted
+    /// Close an instance, in order to delete it with all its keys
+    ///
+    /// An Administrator runs this command, and a Manager approves it. The keys then stop working. You can reopen the
+    /// instance for 72 hours, or for the cluster's deletion floor if that is longer. After that, the cluster purges the
+    /// keys and deletes the instance.
     Close(DeleteOrCloseArgs),
     /// Reopen a closed instance; its keys return to their previous states
     Reopen(NameArg),
-    /// Delete an instance without keys, or with only destroyed keys past their purge floor; purging those requires the
-    /// KeyPurge role
+    /// Delete an instance that has no keys left
+    ///
+    /// If the only keys left are destroyed and past their purge floor, the command purges them, which requires the
+    /// KeyPurge role. To delete an instance with its keys, use `conclave instance close`.
     Delete(DeleteOrCloseArgs),
-    /// Show or set the cluster's deletion floor: the minimum grace period plus restore window of any deletion policy
-    /// set afterwards
+    /// Show or set the minimum time for which deleted keys stay recoverable
+    ///
+    /// This time is the cluster's deletion floor. In every deletion policy that is set afterwards, the grace period and
+    /// the restore window must add up to at least the floor. Existing policies do not change.
     Floor {
         /// New floor, such as 30d, 12h, 1h30m or "90 days"; 0s for no floor
         #[arg(value_parser = parse_seconds)]
@@ -58,6 +71,7 @@ pub struct NameArg {
 /// Arguments of `instance policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
+#[command(override_usage = "conclave instance policy [OPTIONS] <NAME>")]
 pub struct SetDeletionPolicyArgs {
     /// Name or ID
     name: String,

@@ -123,13 +123,15 @@ impl Drop for CancelOnDrop {
 /// The options that bind a ciphertext to more than its key.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct AadArgs {
-    /// Associated data: authenticated, not encrypted, needed again to decrypt
+    /// Associated data, such as a record's ID. It is not secret and is not stored in the ciphertext. Decryption
+    /// succeeds only with the same value that was used to encrypt
     #[arg(long, value_name = "TEXT", conflicts_with = "aad_file")]
     aad: Option<String>,
     /// File that holds the associated data
     #[arg(long, value_name = "FILE")]
     aad_file: Option<PathBuf>,
-    /// Use a key that is derived for this context, such as a tenant's ID; needed again to decrypt
+    /// Text from which a separate key is derived, such as a tenant's ID. Decryption succeeds only with the same context
+    /// that was used to encrypt
     #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     context: Option<String>,
 }

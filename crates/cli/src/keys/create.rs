@@ -31,7 +31,8 @@ pub(super) struct KeyAttributeArgs {
     pub(super) alias: Option<String>,
     #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]
     pub(super) algorithm: String,
-    /// Key ring of the new key; if you have a home ring, that replaces the default [default: default]
+    /// Key ring of the new key. If you have a home ring (see `principal home`), the key goes there unless you name a
+    /// ring [default: default]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) ring: String,
     /// Description of the key
@@ -96,7 +97,7 @@ fn algorithm_help() -> String {
     let lines: Vec<String> =
         kinds.iter().map(|(summary, names)| format!("- {summary}: {}", names.join(", "))).collect();
     format!(
-        "Algorithm [default: aes-256-gcm-siv, or that of an imported private key]. For a key that\n{}",
+        "Algorithm [default: aes-256-gcm-siv, or that of an imported private key]. Choose by what the key does:\n{}",
         lines.join("\n")
     )
 }

@@ -56,7 +56,8 @@ enum ImportWrapSchemeArg {
 pub struct ImportArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
-    /// File with a key (PEM, DER, OpenSSH or JWK, also inside JSON or YAML) or raw key bytes, which only TLS protects in transit
+    /// File with raw key bytes, or with a key as PEM, DER, OpenSSH or JWK, which may be inside JSON or YAML. The key is
+    /// sent without wrapping, so only TLS protects it in transit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["wrapped_file", "params"], required_unless_present_any = ["wrapped_file", "public_key_file"])]
     key_file: Option<PathBuf>,
     /// File with a public key or a certificate, to import without its private key; the version only verifies signatures
@@ -77,7 +78,8 @@ pub struct ImportArgs {
     /// Import as the new primary version of this imported key, instead of creating a key
     #[arg(long, value_name = "KEY")]
     pub(super) into: Option<String>,
-    /// With --into, the number of the new version: the next one, one that a restore lost, or a public key that gets its private key
+    /// With --into, the number of the version to import. This is the next number, the number of a version that was lost
+    /// when a backup was restored, or that of a version that has only its public key
     #[arg(long, value_name = "N", requires = "into", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) version: Option<u32>,
     /// Accept key material that looks like hex or base64 text, and use its characters as the key

@@ -38,7 +38,7 @@ pub(crate) use state_names::{STATES, state_name};
 pub enum KeySubcommand {
     /// Create a key
     Create(create::CreateArgs),
-    /// Get a public key with which to wrap key material for import
+    /// Get a public key with which to encrypt (wrap) key material for import
     ImportParams(import_export::ImportParamsArgs),
     /// Import a key, or a new version of an imported key
     Import(import_export::ImportArgs),
@@ -52,7 +52,7 @@ pub enum KeySubcommand {
     Show(KeyArg),
     /// Show the versions of a key
     Versions(KeyArg),
-    /// Show the history of a key, including refused commands
+    /// Show the changes to a key, including attempts that were refused
     History(KeyArg),
     /// Show the daily usage of a key over the last 90 days, by principal and operation
     Usage(KeyArg),
@@ -69,13 +69,21 @@ pub enum KeySubcommand {
     /// Disable one version of a key; the primary version cannot be disabled
     VersionDisable(update::ToggleVersionArgs),
     /// Change the description, labels or key ring of a key
+    ///
+    /// Give at least one option.
     Update(update::UpdateArgs),
     /// Add or remove aliases of a key
     #[command(subcommand)]
     Alias(update::AliasSubcommand),
-    /// Set a key's rotation schedule, usage limit or expiry, change its deletion periods, or require dual authorization
+    /// Set the rotation, limits, expiry or deletion periods of one key
+    ///
+    /// Give at least one option that changes a setting. To set the deletion periods of an instance's future keys, use
+    /// `conclave instance policy`. To require several people for an action, use `conclave policy`; --dual-auth is a
+    /// shortcut for the deletion of this key.
     Policy(policy::PolicyArgs),
-    /// Register a resource that a key protects, or change its registration
+    /// Record that a resource depends on a key, which blocks the key's deletion
+    ///
+    /// Registering the same resource again changes its registration.
     Register {
         /// Key ID (UUID) or alias
         key: String,
@@ -84,7 +92,8 @@ pub enum KeySubcommand {
         /// Description of the resource
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         description: String,
-        /// Block deletion of the key, even with --force. Only you can remove this registration
+        /// Block deletion of the key, even with `key delete --force`. Anyone else needs a Manager's approval to remove
+        /// this registration
         #[arg(long)]
         prevent_deletion: bool,
     },
@@ -95,7 +104,11 @@ pub enum KeySubcommand {
         /// Identifier of the resource, as it was registered
         resource: String,
     },
-    /// Request the deletion of a key; its deletion policy sets when it is destroyed and purged
+    /// Start the deletion of a key, which stops working immediately
+    ///
+    /// The key's deletion policy decides what follows. By default, you can cancel the deletion for 72 hours (the grace
+    /// period). The key is then destroyed, but you can restore it for 30 days (the restore window). It is purged 90
+    /// days after its destruction. `conclave key impact` shows the dates for a key.
     Delete(disable_and_delete::DeleteArgs),
     /// Cancel the deletion of a key during its grace period
     CancelDeletion(KeyArg),
@@ -103,9 +116,15 @@ pub enum KeySubcommand {
     DeleteNow(disable_and_delete::KeyConfirmationArgs),
     /// Restore a destroyed key during its restore window
     Restore(KeyArg),
-    /// Permanently remove a destroyed key; only a tombstone remains
+    /// Permanently remove a destroyed key
+    ///
+    /// Only a record that the key's ID was used (a tombstone) remains. Requires the KeyPurge role. By default, a key
+    /// can be purged four hours after its destruction.
     Purge(disable_and_delete::KeyConfirmationArgs),
-    /// Show which nodes have erased a purged key or trimmed versions from their files, with their signed receipts
+    /// Show which nodes have erased a purged key from their files
+    ///
+    /// Each node signs a receipt for the erasure. The command also covers old versions that were removed (trimmed) from
+    /// a key.
     Erasure {
         /// Key ID (UUID) or alias; a purged key has no alias
         key: String,

@@ -17,6 +17,7 @@ use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
     .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"]).args(WINDOW_FLAGS))]
+#[command(override_usage = "conclave key policy [OPTIONS] <KEY>")]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
     key: String,
@@ -27,7 +28,8 @@ pub struct PolicyArgs {
     /// limit do not count
     #[arg(long, value_name = "N|off", value_parser = parse_uses)]
     max_uses: Option<u64>,
-    /// Action when a version reaches --max-uses [default: rotate; an imported key refuses]
+    /// What happens when a version reaches --max-uses: the key rotates, or it refuses further uses [default: rotate; an
+    /// imported key refuses]
     #[arg(long, value_parser = choice::one_of(["rotate", "refuse"]), requires = "max_uses")]
     at_limit: Option<String>,
     #[command(flatten)]
@@ -43,8 +45,8 @@ pub struct PolicyArgs {
     /// Forbid exports and plaintext backups of this key in every protocol. Cannot be undone, or combined with other changes
     #[arg(long, conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires"], conflicts_with_all = WINDOW_FLAGS)]
     lock_export: bool,
-    /// How many versions the key may have, from its present number to 10000; a schedule that has stopped at the limit resumes.
-    /// Cannot be combined with other changes
+    /// How many versions the key may have: at least as many as it has now, and at most 10000. If scheduled rotation has
+    /// stopped at the old limit, it resumes. Cannot be combined with other changes
     #[arg(long, value_name = "N", value_parser = parse_version_limit,
         conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"], conflicts_with_all = WINDOW_FLAGS)]
     max_versions: Option<u32>,

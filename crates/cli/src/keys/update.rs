@@ -8,6 +8,7 @@ use conclave_client::{Client, Error, v1};
 /// Arguments of `key update`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["description", "set_labels", "remove_labels", "ring"]))]
+#[command(override_usage = "conclave key update [OPTIONS] <KEY>")]
 pub struct UpdateArgs {
     /// Key ID (UUID) or alias
     key: String,

@@ -25,11 +25,18 @@ const VOTE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Verbs of `operator auto-unseal`.
 #[derive(Debug, Subcommand)]
 pub enum AutoUnsealSubcommand {
-    /// Vote with a share to let nodes unseal themselves; it takes a threshold of votes. The share is not sent
+    /// Vote with your share to let nodes unseal themselves
+    ///
+    /// A threshold of custodians must run the same command within one hour. Your share signs the vote on this machine
+    /// and is not sent.
     Enable(EnableArgs),
-    /// Show the setting, the votes, which nodes can unseal themselves, and when they last checked their device
+    /// Show whether auto-unseal is enabled, and which nodes can unseal themselves
+    ///
+    /// The output also shows the custodians' votes, and when each node last checked its device.
     Status,
-    /// Make every node erase its stored keys, so that it needs custodians after a restart (Administrator)
+    /// Turn auto-unseal off, so that a restarted node needs custodians again
+    ///
+    /// Every node erases the keys that it stored for auto-unseal. Requires the Administrator role.
     Disable {
         /// Do not ask for confirmation
         #[arg(long)]
@@ -59,7 +66,8 @@ pub struct EnableArgs {
     /// Label of the AES or RSA key on the token
     #[arg(long, value_name = "LABEL", default_value = "conclave", conflicts_with = "tpm")]
     key_label: String,
-    /// Change the device although some nodes are down or cannot use the new one; they lose their stored keys
+    /// Change to another device even if some nodes are down or cannot use it. Those nodes lose the keys
+    /// that they stored for auto-unseal
     #[arg(long)]
     allow_failing_nodes: bool,
     #[command(flatten)]

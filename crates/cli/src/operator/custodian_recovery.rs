@@ -24,13 +24,20 @@ use zeroize::Zeroizing;
 /// Verbs of `operator recover`.
 #[derive(Debug, Subcommand)]
 pub enum RecoverSubcommand {
-    /// Start a recovery. Your share signs the request locally and is not sent
+    /// Start a recovery, as a custodian
+    ///
+    /// Your share signs the request on this machine and is not sent. Read the printed ID aloud to the other custodians.
     Start(StartArgs),
-    /// Sign a recovery with your share; it takes effect 24 hours after the threshold is reached
+    /// Agree to a recovery by signing it with your share
+    ///
+    /// The recovery takes effect 24 hours after a threshold of custodians have signed. Your share is not sent.
     Prove(ProveShareArgs),
     /// Show the recoveries in progress
     Status,
-    /// Stop a recovery, either as a Manager or with as many shares as an unseal requires
+    /// Stop a recovery before it takes effect
+    ///
+    /// One Manager can stop a recovery. Custodians can stop it too, if a threshold of them run this command with
+    /// --with-share.
     Stop(StopArgs),
 }
 

@@ -19,7 +19,10 @@ use zeroize::Zeroizing;
 pub enum MembersSubcommand {
     /// List the cluster members
     List,
-    /// Add a new node, or let a node that lost its data rejoin as a new member
+    /// Add a new node, or admit a node again after it lost its data
+    ///
+    /// A new node joins as a learner, which receives all changes but does not vote. Use `promote` when it has caught up. A
+    /// voter that lost its data becomes a voter again by itself.
     Add {
         /// Node ID, as set in the node's configuration
         #[arg(value_name = "NODE")]
@@ -32,7 +35,7 @@ pub enum MembersSubcommand {
         #[arg(long, value_name = "ID", conflicts_with = "token_out")]
         member: Option<String>,
     },
-    /// Promote a learner to voter once it has caught up
+    /// Let a new node (a learner) vote, once it has caught up with the leader
     Promote {
         /// Node ID
         #[arg(value_name = "NODE")]

@@ -33,9 +33,16 @@ use std::path::PathBuf;
 /// Verbs of `operator`.
 #[derive(Debug, Subcommand)]
 pub enum OperatorSubcommand {
-    /// Create the root key and its shares; the first unseal confirms them
+    /// Create the root key of a new cluster, and split it into shares
+    ///
+    /// Run this once, with an operator's client certificate. It also creates the first administrator's token. The
+    /// initialization becomes permanent when the custodians first unseal the cluster. Until then, running the command
+    /// again replaces the shares.
     Init(init::InitArgs),
-    /// Submit shares of the root key until the cluster is unsealed
+    /// Submit your share of the root key to unseal the cluster
+    ///
+    /// A sealed node cannot use any key. Each custodian runs this command, within one hour of the first. The nodes
+    /// unseal when they have the threshold of shares, for example three of five.
     Unseal(unseal::UnsealArgs),
     /// Let nodes unseal themselves with a TPM or a PKCS #11 token
     #[command(subcommand)]
@@ -46,16 +53,28 @@ pub enum OperatorSubcommand {
         #[arg(long, value_name = "FILE")]
         share_file: Option<PathBuf>,
     },
-    /// Replace the root key and its shares, to change custodians or the threshold, or after a share is lost
+    /// Replace the root key and its shares, for example after a share is lost
+    ///
+    /// A rekey can also change the custodians and the threshold. Keys and ciphertexts do not change, and the cluster
+    /// keeps serving. An Administrator runs `start`, a threshold of old custodians run `share`, and every new custodian
+    /// runs `prove`.
     #[command(subcommand)]
     Rekey(rekey_and_rotate::RekeySubcommand),
-    /// Replace the key that wraps all key material; the shares do not change
+    /// Replace the wrapping key, which encrypts all stored key material
+    ///
+    /// Shares, keys and ciphertexts do not change, and the cluster keeps serving. An Administrator runs `start`, and
+    /// then a threshold of custodians run `share`.
     #[command(subcommand)]
     RotateWrappingKey(rekey_and_rotate::RotateWrappingKeySubcommand),
-    /// Use shares to regain Administrator access or override missing approvals, after a 24-hour delay
+    /// Regain access with shares when an Administrator or an approver is gone
+    ///
+    /// One custodian runs `start`, and others run `prove` until the threshold is reached. The recovery takes effect 24
+    /// hours later, unless it is stopped. To restore a backup, use `conclave operator snapshot restore` instead.
     #[command(subcommand)]
     Recover(custodian_recovery::RecoverSubcommand),
-    /// Seal the cluster: every node erases all keys from memory
+    /// Seal the cluster in an emergency: every node erases all keys from memory
+    ///
+    /// No key can be used until the custodians unseal the cluster. Requires the Administrator role.
     Seal {
         /// Do not ask for confirmation
         #[arg(long)]
@@ -65,25 +84,44 @@ pub enum OperatorSubcommand {
     #[command(subcommand)]
     Members(members::MembersSubcommand),
     /// Save, schedule, verify and restore backups
+    ///
+    /// A snapshot is a backup: one file with the state of the whole cluster. Its key material is encrypted, and only
+    /// the shares that were valid when it was made can unseal it.
+    ///
+    /// A restore also needs a revocation ledger. This small file lists what has been revoked, disabled or purged, so
+    /// that a restore does not undo those changes.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotSubcommand),
-    /// Create a new cluster from a surviving node's data directory after quorum is permanently lost
+    /// Rebuild the cluster from one node after most nodes are permanently lost
+    ///
+    /// Run this on the surviving node's host while the node is stopped. Its data directory becomes the first node of a
+    /// new cluster.
     RecoverQuorum(snapshot::RecoverQuorumArgs),
-    /// Run host and peer checks on each node in --addr, and suggest fixes
+    /// Check the host and peer connections of each node in --addr, and suggest fixes
     Diagnose,
-    /// List what will expire or run out, each with the command that prevents it
+    /// List upcoming expiries and limits, each with the command that deals with it
     Upcoming(upcoming::UpcomingArgs),
-    /// Reload the TLS certificate and trusted CAs on each node in --addr, and check its auto-unseal device
+    /// Make each node in --addr reload its TLS certificate and trusted CAs
+    ///
+    /// Each node also checks its auto-unseal device.
     Reload,
     /// Permanently revoke a lost or stolen certificate
     RevokeCertificate(certificates::RevokeArgs),
-    /// Accept a clock jump: advance cluster time to the nodes' clocks, destroying any keys that are due by then
+    /// Accept a jump of the nodes' clocks, and move cluster time forward to match
+    ///
+    /// Cluster time decides when keys expire, rotate and are destroyed. It does not follow a large jump of the clocks,
+    /// and the alarm time_held is raised instead. Accepting the jump destroys every key that is due by the new time. An
+    /// Administrator runs this command, and a cluster-wide Manager approves it.
     AcceptTime {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-    /// After a restore or recover-quorum, restart the timers that erase destroyed keys and purge closed instances
+    /// Let deletions continue after a backup was restored or the quorum recovered
+    ///
+    /// Until you confirm, the cluster does not erase or purge the keys that were already destroyed, or the instances
+    /// that were already closed. Confirming destroys nothing immediately: the period in which you can restore each key
+    /// or reopen each instance starts again. Requires the Administrator role.
     ConfirmRestore {
         /// Do not ask for confirmation
         #[arg(long)]

@@ -26,30 +26,50 @@ const NEW_SHARES: &str = "new-shares";
 /// Verbs of `operator rekey`.
 #[derive(Debug, Subcommand)]
 pub enum RekeySubcommand {
-    /// Start a rekey and choose the new share count, threshold and recipients (Administrator)
+    /// Start a rekey, and choose the new number of shares, threshold and custodians
+    ///
+    /// Requires the Administrator role. Read the printed ID aloud to the custodians.
     Start(StartRekeyArgs),
-    /// Submit an old share; the custodian who submits the last one receives the new shares to distribute
+    /// Submit your old share to the rekey
+    ///
+    /// Check the new threshold and recipients with `conclave operator rekey status` first. The custodian who submits
+    /// the last required share receives all new shares, and passes each one to its owner.
     Share(SubmitRekeyShareArgs),
-    /// Verify a new share; once all new shares are verified, the old shares stop working
+    /// Prove that you have received your new share
+    ///
+    /// The rekey finishes when every new custodian has done this. The old shares then no longer unseal the cluster, but
+    /// earlier backups still need them.
     Prove(ShareInputArgs),
-    /// Switch to the new shares before all are verified (Administrator, with a Manager's approval)
+    /// Finish the rekey although some new shares have not been proved
+    ///
+    /// At least a threshold of the new shares must have been proved. An Administrator runs this command, and a Manager
+    /// approves it.
     Finish,
     /// Show the ceremony's progress and the next step
     Status(StatusArgs),
-    /// Cancel the rekey; the old shares remain valid. An old share signs the request locally and is not sent
+    /// Cancel the rekey; the old shares remain valid
+    ///
+    /// Your old share signs the request on this machine and is not sent.
     Cancel(CancelArgs),
 }
 
 /// Verbs of `operator rotate-wrapping-key`.
 #[derive(Debug, Subcommand)]
 pub enum RotateWrappingKeySubcommand {
-    /// Start a wrapping key rotation, for which custodians then submit their shares (Administrator)
+    /// Start a rotation of the wrapping key
+    ///
+    /// Requires the Administrator role. Read the printed ID aloud to the custodians, who then submit their shares.
     Start,
-    /// Submit a share; once the threshold is reached, the nodes rewrap all key material in the background
+    /// Submit your share to the rotation
+    ///
+    /// When the threshold is reached, the nodes re-encrypt all key material with the new wrapping key in the
+    /// background.
     Share(SubmitShareArgs),
     /// Show the ceremony's progress and the next step
     Status(StatusArgs),
-    /// Cancel the rotation before the threshold is reached. A share signs the request locally and is not sent
+    /// Cancel the rotation before the threshold of shares is reached
+    ///
+    /// Your share signs the request on this machine and is not sent.
     Cancel(CancelArgs),
 }
 
@@ -99,7 +119,7 @@ pub struct SubmitRekeyShareArgs {
     /// Also show each new share as a QR code on the terminal
     #[arg(long, conflicts_with = "shares_dir")]
     qr: bool,
-    /// Replace new shares that were issued but lost; verification starts over
+    /// Create another set of new shares because one was lost. Every new custodian must then prove a share of that set
     #[arg(long)]
     again: bool,
 }
@@ -117,7 +137,7 @@ pub struct StatusArgs {
 pub struct CancelArgs {
     #[command(flatten)]
     given: ShareInputArgs,
-    /// Cancel without a share (Administrator, with a Manager's approval)
+    /// Cancel without a share. Requires the Administrator role and a Manager's approval
     #[arg(long, conflicts_with = "share_files")]
     by_approval: bool,
 }

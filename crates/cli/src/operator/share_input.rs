@@ -22,8 +22,8 @@ const NUMBERED_LINES: usize = 3;
 /// Where the shares of a command come from.
 #[derive(Debug, Args)]
 pub struct ShareInputArgs {
-    /// File with one or more shares, or `-` for stdin; can be repeated. Without this option, you are prompted
-    /// for one share, and your input is hidden
+    /// File with one or more shares, or `-` for stdin; can be repeated. Without this option, the command prompts for
+    /// one share and hides your input
     #[arg(long = "share-file", value_name = "FILE")]
     pub(super) share_files: Vec<PathBuf>,
 }

@@ -16,8 +16,8 @@ pub(crate) use json::state;
 /// Arguments of `status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// Wait up to --timeout for each node to apply this log index, and show each node's state digest at exactly
-    /// that index
+    /// Compare the nodes at this index of the replicated log: wait up to --timeout for each node to reach it, and show
+    /// the digest (hash) of each node's state at that index
     #[arg(long, value_name = "N")]
     at_index: Option<u64>,
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Where approvers are accepted.
 #[derive(Debug, Args)]
 pub struct InstanceOrKeyArg {
-    /// instance:INSTANCE or key:KEY, by ID or name
+    /// Where the policy applies: instance:NAME or key:NAME. An ID can replace the name
     scope: String,
 }
 

@@ -19,21 +19,34 @@ pub enum PolicySubcommand {
     List,
     /// Show the approval policy of the cluster, an instance or a key
     Show(ScopeArg),
-    /// Set an approval policy on the cluster, on an instance and its new keys, or on one key. A key's policy cannot be
-    /// removed
+    /// Require several people to approve certain actions
+    ///
+    /// A policy on the cluster applies everywhere. A policy on an instance applies to the instance and to keys that are
+    /// created afterwards; add --existing-keys to cover its present keys too. A policy on a key can never be removed.
+    ///
+    /// Create the approvers and their tokens first. Under an instance or key policy, approvers who are added later may
+    /// need `conclave policy accept`.
     Set(SetArgs),
-    /// Remove the approval policy of the cluster or an instance; requires approval under that policy
+    /// Remove the approval policy of the cluster or an instance
+    ///
+    /// The removal itself needs the approvals that the policy requires.
     Remove(ScopeArg),
-    /// List roles and credentials that cannot be used to approve for an instance or key because they are newer than its policy
+    /// List the roles and credentials that are too new to approve under a policy
+    ///
+    /// Instance and key policies ignore approvals that rely on cluster-wide roles or on credentials that were added
+    /// after the policy. This stops an Administrator from inventing approvers. Use `conclave policy accept` to let them
+    /// count.
     Unaccepted(accept_approvers::InstanceOrKeyArg),
-    /// Allow principals to approve with roles and credentials that are newer than the policy; requires approval under that policy
+    /// Let principals approve with roles and credentials that are newer than a policy
+    ///
+    /// The existing approvers must approve this change. `conclave policy unaccepted` shows what they would accept.
     Accept(accept_approvers::AcceptApproversArgs),
 }
 
 /// Where a policy is.
 #[derive(Debug, Args)]
 pub struct ScopeArg {
-    /// cluster, instance:INSTANCE or key:KEY, by ID or name
+    /// Where the policy applies: cluster, instance:NAME or key:NAME. An ID can replace the name
     scope: String,
 }
 
@@ -41,10 +54,10 @@ pub struct ScopeArg {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("what").required(true).args(["preset", "operations"]))]
 pub struct SetArgs {
-    /// cluster, instance:INSTANCE or key:KEY, by ID or name
+    /// Where the policy applies: cluster, instance:NAME or key:NAME. An ID can replace the name
     scope: String,
-    /// dual-delete: deleting a key requires two people; dual-destructive: so does every action that destroys keys
-    /// or weakens their protection
+    /// Ready-made policy. With `dual-delete`, deleting a key requires two people. With `dual-destructive`, every action
+    /// that destroys keys or weakens their protection requires two people
     #[arg(long, value_parser = choice::one_of(["dual-delete", "dual-destructive"]))]
     preset: Option<String>,
     /// Actions that require approval, for example DeleteKey,PurgeKey
@@ -59,7 +72,8 @@ pub struct SetArgs {
     /// Time until an approval request expires, such as `12h` or `30d`; from 1h to 90d [default: 7d]
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     ttl: Option<u64>,
-    /// Require each approval to be signed; making the request then does not count as an approval
+    /// Require each approver to sign with `approval approve --sign-key`. The requester must then approve in this way
+    /// too, because making the request no longer counts as an approval
     #[arg(long)]
     signed: bool,
     /// Also apply an instance's policy to its existing keys; this cannot be undone

@@ -41,7 +41,8 @@ pub(crate) struct DeletionWindowArgs {
     /// Time from destruction until the key is purged automatically, such as 90d; 0s to purge immediately
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     auto_purge: Option<u64>,
-    /// Whether the purge keeps or drops the key's audit records
+    /// Whether a key's records stay in the audit log when the key is purged. A purge always removes what `key history`
+    /// shows
     #[arg(long, value_parser = choice::one_of(["keep", "drop"]))]
     history: Option<String>,
 }
@@ -49,7 +50,8 @@ pub(crate) struct DeletionWindowArgs {
 /// A whole policy.
 #[derive(Debug, Args)]
 pub struct DeletionPolicyArgs {
-    /// Start from this preset
+    /// Preset to start from. `layered` has a grace period of 72 hours and then a restore window of 30 days. `scheduled`
+    /// has only the grace period, and `soft-delete` only the restore window
     #[arg(long, value_parser = choice::one_of(["layered", "scheduled", "soft-delete"]))]
     preset: Option<String>,
     #[command(flatten)]

@@ -19,6 +19,8 @@ use newest::backup_at;
 #[derive(Debug, Subcommand)]
 pub enum SnapshotSubcommand {
     /// Save a backup of the whole cluster, and its revocation ledger, to files
+    ///
+    /// Requires the Operator role and an unsealed node. Existing files are overwritten.
     Save(save::SaveArgs),
     /// Show a backup's cluster, its creation time and the shares needed to unseal it
     Inspect(BackupFileArg),
@@ -43,8 +45,8 @@ pub enum SnapshotSubcommand {
         /// protections made after the backup. Can be repeated
         #[arg(long = "ledger", value_name = "FILE")]
         ledgers: Vec<PathBuf>,
-        /// Accept that key changes after this time are unknown; all keys will be restored as Disabled. TIME is
-        /// `2027-03-01`, `2027-03-01 12:00` (UTC) or RFC 3339
+        /// Restore without a ledger, and accept that changes after this time are unknown. Usable keys are then restored
+        /// as Disabled. TIME is `2027-03-01`, `2027-03-01 12:00` (UTC) or RFC 3339
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         accept_ledger_as_of: Option<prost_types::Timestamp>,
     },

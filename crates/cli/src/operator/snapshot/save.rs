@@ -23,8 +23,8 @@ pub struct SaveArgs {
     /// Where to write the backup (mode 0600), or `-` for stdout
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// Where to write the revocation ledger, which a restore needs. Without this option, its name is the backup's
-    /// followed by `.ledger`, unless the backup goes to a pipe
+    /// Where to write the revocation ledger, which a restore needs. Without this option, the ledger goes to the
+    /// backup's path with `.ledger` added. If the backup goes to a pipe, only this option saves a ledger
     #[arg(long, value_name = "FILE")]
     ledger_out: Option<PathBuf>,
 }

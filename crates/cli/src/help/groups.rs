@@ -1,0 +1,82 @@
+//! The headings under which the help lists the subcommands of a command that has many.
+
+/// Related subcommands under one heading.
+#[derive(Debug)]
+pub struct CommandGroup {
+    /// The heading. It ends in "commands", which is how `.ci/api` recognizes a list of subcommands.
+    pub heading: &'static str,
+    /// The names of the subcommands, in the order in which they are listed.
+    pub names: &'static [&'static str],
+}
+
+impl CommandGroup {
+    /// Returns the groups of the command whose full name is `path`. There are none if it has one plain list.
+    pub fn of(path: &str) -> &'static [Self] {
+        match path {
+            "conclave" => TOP_LEVEL,
+            "conclave key" => KEY,
+            "conclave operator" => OPERATOR,
+            _ => &[],
+        }
+    }
+}
+
+const fn group(heading: &'static str, names: &'static [&'static str]) -> CommandGroup {
+    CommandGroup { heading, names }
+}
+
+const TOP_LEVEL: &[CommandGroup] = &[
+    group("Introductory commands", &["dev", "status", "manual"]),
+    group("Key management commands", &["key", "key-ring", "instance"]),
+    group("Encryption commands", &["encrypt", "decrypt", "rewrap", "data-key", "random"]),
+    group("Signature commands", &["sign", "mac", "verify"]),
+    group(
+        "Public-key encryption commands",
+        &["decrypt-asymmetric", "shared-secret", "encapsulate", "decapsulate"],
+    ),
+    group("Access control commands", &["principal", "role", "token", "access-key", "issuer"]),
+    group("Approval and audit commands", &["policy", "approval", "audit", "erasure", "notify"]),
+    group("Cluster commands", &["server", "operator", "pki", "kms-plugin", "migrate", "bench"]),
+    group("Shell commands", &["completions", "man-pages"]),
+];
+
+const KEY: &[CommandGroup] = &[
+    group(
+        "Creation and export commands",
+        &["create", "import-params", "import", "export", "public-key"],
+    ),
+    group("Inspection commands", &["list", "show", "versions", "history", "usage", "impact"]),
+    group(
+        "Rotation and state commands",
+        &["rotate", "disable", "enable", "version-disable", "version-enable"],
+    ),
+    group("Settings commands", &["update", "alias", "policy", "register", "unregister"]),
+    group(
+        "Deletion commands",
+        &["delete", "cancel-deletion", "delete-now", "restore", "purge", "erasure"],
+    ),
+];
+
+const OPERATOR: &[CommandGroup] = &[
+    group(
+        "Ceremony commands",
+        &[
+            "init",
+            "unseal",
+            "seal",
+            "auto-unseal",
+            "drill",
+            "rekey",
+            "rotate-wrapping-key",
+            "recover",
+        ],
+    ),
+    group(
+        "Backup and disaster recovery commands",
+        &["snapshot", "recover-quorum", "confirm-restore"],
+    ),
+    group(
+        "Maintenance commands",
+        &["members", "diagnose", "upcoming", "reload", "revoke-certificate", "accept-time"],
+    ),
+];
