@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import page
+from . import coverage, page
 
 CLONE = Path(__file__).resolve().parents[2]
 PAGE_TIMEOUT_S = 600
@@ -42,6 +42,10 @@ def main() -> int:
         if not file.is_file():
             parser.error(f"{file} is not a file")
 
+    # Also the pages that this run leaves out, and those without any command.
+    if problems := [it for path in options.pages or tracked_files() if (it := unused_block(path))]:
+        print(*problems, sep="\n")
+        return 1
     pages = options.pages or tracked_pages()
     with ThreadPoolExecutor(options.jobs) as pool:
         try:
@@ -55,21 +59,47 @@ def main() -> int:
     return 1 if failed else 0
 
 
+def tracked_files() -> list[Path]:
+    names = subprocess.check_output(["git", "ls-files", "-z", "*.md"], cwd=CLONE, text=True).split("\0")
+    return [CLONE / name for name in names if (CLONE / name).is_file()]
+
+
+def name_of(path: Path) -> str:
+    return os.path.relpath(path.resolve(), CLONE) if path.resolve().is_relative_to(CLONE) else str(path)
+
+
+def unused_block(path: Path) -> str | None:
+    """Describes a block that nothing runs, on a page whose blocks all have to run."""
+    try:
+        if coverage.is_covered(name_of(path)):
+            coverage.check_blocks(path.read_text(), CLONE)
+    except page.PageError as error:
+        return f"{name_of(path)}:{error.line}: {error}"
+    return None
+
+
 def tracked_pages() -> list[Path]:
     """Returns the tracked pages that have commands, starting with the slowest: online pages, then those with hosts."""
-    names = subprocess.check_output(["git", "ls-files", "-z", "*.md"], cwd=CLONE, text=True).split("\0")
-    paths = [CLONE / name for name in names if (CLONE / name).is_file()]
-    pages = [path for path in paths if page.has_commands(path.read_text()) and not needs_more(path)]
-    return sorted(pages, key=lambda it: (not is_online(it), page.environment(it.read_text())[0] != "hosts"))
+    pages = [path for path in tracked_files() if page.has_commands(path.read_text()) and not needs_more(path)]
+    if os.environ.get("CONCLAVE_TEST_SCALE") != "full":
+        pages = [path for path in pages if not page.is_for_full_scale(path.read_text())]
+    # These run as the beginning of the page that continues them.
+    continued = {page.earlier_page(path, path.read_text()) for path in pages}
+    pages = [path for path in pages if path not in continued]
+    return sorted(pages, key=lambda it: (not is_online(it), environment_of(it) != "hosts"))
+
+
+def environment_of(path: Path) -> str:
+    return page.first_environment(path, path.read_text())
 
 
 def needs_more(path: Path) -> bool:
     """Whether a page needs Kubernetes or real systemd. `.ci/run kubernetes systemd` runs those."""
-    return page.environment(path.read_text())[0] == "kubernetes" or path.is_relative_to(CLONE / "tests/systemd")
+    return environment_of(path) == "kubernetes" or path.is_relative_to(CLONE / "tests/systemd")
 
 
 def is_online(path: Path) -> bool:
-    return page.environment(path.read_text())[0] == "online"
+    return environment_of(path) == "online"
 
 
 def new_cgroup() -> Path:
@@ -81,7 +111,7 @@ def new_cgroup() -> Path:
 
 def run_page(path: Path, options: argparse.Namespace) -> Result:
     """Runs one page and prints its report. All its processes and files vanish with its namespaces."""
-    name = os.path.relpath(path.resolve(), CLONE) if path.resolve().is_relative_to(CLONE) else str(path)
+    name = name_of(path)
     command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--kill-child", "--mount-proc"]
     command += [] if is_online(path) else ["--net"]
     command += [str(CLONE / "tests/manual/sandbox.sh"), str(options.bin.resolve()), str(options.examples.resolve())]

@@ -4,6 +4,7 @@ import re
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 ELEMENT = re.compile(
     r"^(?P<indent> *)(?P<fence>`{3,})(?P<info>[^`\n]*)\n(?P<code>.*?)^ *(?P=fence) *$"
@@ -13,6 +14,7 @@ ELEMENT = re.compile(
     re.MULTILINE | re.DOTALL,
 )
 ENVIRONMENT = re.compile(r"^<!--\s*env:\s*(\S+)(.*?)-->", re.MULTILINE)
+SCALE = re.compile(r"^<!--\s*scale:\s*(.*?)\s*-->", re.MULTILINE)
 # Blocks in these languages would look like commands without being run.
 OTHER_SHELLS = {"bash", "shell", "zsh", "shell-session"}
 
@@ -60,14 +62,45 @@ class File:
     content: str
     hosts: tuple[str, ...]
 
+    def original(self, clone: Path) -> Path | None:
+        """Returns the file of the repository that the block repeats, if there is one."""
+        original = clone / self.path.removeprefix("conclave/")
+        return original if not Path(self.path).is_absolute() and original.is_file() else None
 
-Element = Heading | Command | Step | File
+
+@dataclass(frozen=True)
+class Illustration:
+    """A block that is neither run nor written to a file."""
+
+    line: int
+    language: str
+
+
+Element = Heading | Command | Step | File | Illustration
 
 
 def environment(text: str) -> tuple[str, str]:
     """Returns the name and the arguments of the page's environment."""
     found = ENVIRONMENT.search(text)
     return (found[1], found[2].strip()) if found else ("dev", "")
+
+
+def is_for_full_scale(text: str) -> bool:
+    """Whether the page is too slow for the default run. A page with a misspelt marker is run."""
+    found = SCALE.search(text)
+    return found is not None and found[1] == "full"
+
+
+def earlier_page(path: Path, text: str) -> Path | None:
+    """Returns the page that this one continues with `env: after PAGE`."""
+    kind, arguments = environment(text)
+    return (path.parent / arguments).resolve() if kind == "after" else None
+
+
+def first_environment(path: Path, text: str) -> str:
+    """Returns the name of the environment in which the page runs, which for `after` is that of the first page."""
+    earlier = earlier_page(path, text)
+    return first_environment(earlier, earlier.read_text()) if earlier else environment(text)[0]
 
 
 def has_commands(text: str) -> bool:
@@ -105,6 +138,8 @@ def parse_block(line: int, info: str, code: str) -> Iterator[Element]:
         yield from parse_transcript(lines, hosts)
     elif language in OTHER_SHELLS:
         raise PageError(line, f"a {language} block is not run; use sh or console")
+    else:
+        yield Illustration(line, language)
 
 
 def parse_script(lines: list[tuple[int, str]], hosts: tuple[str, ...]) -> Iterator[Command]:

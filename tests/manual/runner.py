@@ -4,8 +4,11 @@ Prints the counts to stdout as JSON, and a failure to stderr.
 """
 
 import json
+import os
+import shlex
 import socket
 import sys
+from pathlib import Path
 
 from . import machines, page
 from .page import Element, Heading, PageError
@@ -14,14 +17,16 @@ from .session import Session
 INSTALL_PAGE = "docs/operations/install.md"
 # `hosts installed` runs the installation up to this heading.
 INSTALLED_AT = "Next steps"
+# Where .ci/install has put the outside programs. The runner starts in the real checkout.
+PROGRAMS = Path("target/ci-tools")
 COMMAND_TIMEOUT_S = 60
-# Online pages download packages and compile programs.
-ONLINE_TIMEOUT_S = 240
+# Online pages download packages and compile programs, and Terraform waits for its resources.
+SLOW_TIMEOUT_S = 240
 
 
 def main(name: str, *flags: str) -> int:
     text = sys.stdin.read()
-    kind, arguments = page.environment(text)
+    kind = page.first_environment(Path(name), text)
     is_online = kind == "online"
     if kind != "hosts":
         available = machines.workstation(is_online)
@@ -29,10 +34,11 @@ def main(name: str, *flags: str) -> int:
         available = machines.systemd_hosts(*flags[flags.index("--systemd") + 1 :])
     else:
         available = machines.hosts()
-    session = Session(available, ONLINE_TIMEOUT_S if is_online else COMMAND_TIMEOUT_S, "--verbose" in flags)
+    is_slow = is_online or page.is_for_full_scale(text)
+    session = Session(available, SLOW_TIMEOUT_S if is_slow else COMMAND_TIMEOUT_S, "--verbose" in flags)
     try:
         elements = list(page.parse(text))
-        set_up(session, kind, arguments)
+        set_up(session, name, *page.environment(text))
         session.play(name, elements)
     except PageError as error:
         print(f"{name}:{error.line}: {error}", file=sys.stderr)
@@ -42,12 +48,15 @@ def main(name: str, *flags: str) -> int:
     return 0
 
 
-def set_up(session: Session, kind: str, arguments: str) -> None:
+def set_up(session: Session, name: str, kind: str, arguments: str) -> None:
     match kind, arguments.split(maxsplit=1):
         case "empty", []:
             session.check(1, "provide-workspace")
         case "dev", _:
             session.check(1, f"provide-workspace; start-dev {arguments}")
+        case "programs", _:
+            programs = shlex.quote(str(PROGRAMS.absolute()))
+            session.check(1, f"provide-workspace; provide-programs {programs}; start-dev --nodes 1 {arguments}")
         case "online", _:
             session.check(1, f"provide-workspace; start-dev --base-port 0 {arguments}")
             # The first address refuses connections, so the example clients have to fail over.
@@ -56,6 +65,8 @@ def set_up(session: Session, kind: str, arguments: str) -> None:
             session.check(1, "provide-workspace; start-api-server")
             if arguments:
                 session.check(1, "start-dev")
+        case "after", [earlier]:
+            play_earlier(session, os.path.normpath(Path(name).parent / earlier))
         case "hosts", []:
             pass
         case "hosts", ["installed"]:
@@ -64,6 +75,16 @@ def set_up(session: Session, kind: str, arguments: str) -> None:
             install(session, heading)
         case _:
             raise PageError(1, f"unknown environment `{kind} {arguments}`; see tests/manual/README.md")
+
+
+def play_earlier(session: Session, name: str) -> None:
+    """Plays the page that another one continues. Its commands count, because it gets no run of its own."""
+    text = (machines.CLONE / name).read_text()
+    set_up(session, name, *page.environment(text))
+    try:
+        session.play(name, list(page.parse(text)))
+    except PageError as error:
+        raise PageError(1, f"the earlier page failed at {name}:{error.line}: {error}") from error
 
 
 def closed_port() -> int:

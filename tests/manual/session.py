@@ -5,8 +5,8 @@ import shlex
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
-from pathlib import Path
 
+from .coverage import is_covered
 from .machines import CLONE, TOOLS, WORKSTATION, Machine
 from .matching import mismatch
 from .page import Command, Element, File, PageError, Step
@@ -34,6 +34,8 @@ class Session:
         self.shells: dict[str, Shell] = {}
         self.next = Treatment()
         self.ran = self.substituted = 0
+        # The written files that the page still has to read, by host and absolute path.
+        self.unread: dict[tuple[str, str], File] = {}
 
     def play(self, name: str, elements: Iterable[Element]) -> None:
         """Loads the step file of the page `name`, if it has one, and executes the elements."""
@@ -44,10 +46,13 @@ class Session:
             match element:
                 case Command():
                     self.run_command(element)
+                    self.forget_read_files()
                 case Step():
                     self.run_step(element)
                 case File():
-                    self.write_file(element)
+                    self.write_file(element, must_be_read=is_covered(name))
+        for file in self.unread.values():
+            raise PageError(file.line, f"no command has read {file.path}")
 
     def run_command(self, command: Command) -> None:
         treatment, self.next = self.next, Treatment()
@@ -87,16 +92,25 @@ class Session:
     def type(self, answers: list[str]) -> None:
         self.next.answers = (self.next.answers or []) + answers
 
-    def write_file(self, file: File) -> None:
+    def write_file(self, file: File, must_be_read: bool) -> None:
         """Writes the block, or compares it if the path names a file of the repository."""
-        original = CLONE / file.path.removeprefix("conclave/")
-        if not Path(file.path).is_absolute() and original.is_file():
+        if original := file.original(CLONE):
             if original.read_text() != file.content:
                 raise PageError(file.line, f"the block differs from the repository's {original.relative_to(CLONE)}")
             return
         path, content = shlex.quote(file.path), shlex.quote(file.content)
         for host in file.hosts or [WORKSTATION]:
             self.check(file.line, f'mkdir -p "$(dirname {path})" && printf %s {content} >{path}', host)
+            if must_be_read:
+                absolute = self.check(file.line, f"touch -a -d @0 {path} && realpath {path}", host).strip()
+                if (earlier := self.unread.setdefault((host, absolute), file)) is not file:
+                    raise PageError(earlier.line, f"line {file.line} replaces {file.path} before a command reads it")
+
+    def forget_read_files(self) -> None:
+        """The first read changes a file's access time, which `write_file` has set to zero."""
+        for (host, path), file in list(self.unread.items()):
+            if self.check(file.line, f"stat -c %X {shlex.quote(path)} 2>/dev/null || echo 0", host).strip() != "0":
+                del self.unread[host, path]
 
     def check(self, line: int, command: str, host: str = WORKSTATION) -> str:
         """Runs a command that the page does not show, and returns its output."""

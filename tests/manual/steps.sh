@@ -137,6 +137,23 @@ provide-packages() {
     ln -s /run/manual/packages target/dist
 }
 
+# provide-programs FOLDER: provides the outside programs of .ci/install, which has installed them into that folder.
+provide-programs() {
+    [ -d /run/manual/clone/target/ci-tools/programs ] || { echo "the outside programs are missing; run .ci/install"; return 1; }
+    # Python's scripts contain the folder's path, and Python writes its compiled modules there.
+    mkdir -p "$1" /tmp/programs/{upper,work}
+    mount -t overlay -o lowerdir=/run/manual/clone/target/ci-tools,upperdir=/tmp/programs/upper,workdir=/tmp/programs/work overlay "$1"
+    export PROGRAMS=$1 PATH=$1/programs/bin:$1/venv/bin:$PATH
+    # The Python SDK of this checkout.
+    export PYTHONPATH=/run/manual/clone/sdk/python
+    ln -s "$1/node/node_modules" .
+    # The page has no network. No program needs the real machine's settings, or should wait for another server.
+    unset "${!AWS_@}" "${!VAULT_@}" "${!BAO_@}" {HTTP,HTTPS,ALL}_PROXY {http,https,all}_proxy
+    unset REQUESTS_CA_BUNDLE CURL_CA_BUNDLE TF_CLI_CONFIG_FILE PYTHONDONTWRITEBYTECODE
+    HOME=$(mktemp -d)
+    export AWS_EC2_METADATA_DISABLED=true CHECKPOINT_DISABLE=1 SOPS_DISABLE_VERSION_CHECK=1
+}
+
 # The binary under test stands in for both builds.
 provide-binaries() {
     mkdir -p target/{debug,release}

@@ -39,6 +39,12 @@ def add_principal(site, name, role):
     site.run("token", "create", name, "--token-out", f"{name}.token")
 
 
+def test_the_wheel_has_the_readme_and_the_license():
+    package = importlib.metadata.distribution("conclave-kms")
+    assert package.read_text("licenses/LICENSE") == (ROOT / "LICENSE").read_text()
+    assert (ROOT / "sdk/python/README.md").read_text() in package.read_text("METADATA")
+
+
 def test_the_example_in_the_readme_runs_outside_the_checkout(site):
     installed = Path(conclave.__file__).parent
     assert installed.parent.name == "site-packages" and (installed / "py.typed").exists()

@@ -6,7 +6,6 @@ With `UPDATE_RECORDINGS=1`, the full run writes new recordings, and the default 
 
 import json
 import os
-import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -14,10 +13,9 @@ import pytest
 from aws_support import Aws
 from terraform_recording import Player, Recorder, load, requests_of, save
 from terraform_support import Tofu, exercised_attributes, type_of
-from vault_support import FULL, Server, b64, client_environment, offline, start_conclave
+from vault_support import FULL, Server, b64, client_environment, start_conclave
 
 CONFIGURATIONS = Path(__file__).parent / "terraform"
-MANUAL = Path(__file__).parents[2] / "docs/clients/terraform.md"
 UPDATE = os.environ.get("UPDATE_RECORDINGS") == "1"
 
 # The attributes that no configuration here changes or sets, and why.
@@ -160,25 +158,3 @@ if FULL:
         if UPDATE:
             save(path, steps)
         assert requests_of(steps) == requests_of(load(path)), "the recording is stale; set UPDATE_RECORDINGS=1"
-
-    @pytest.mark.slow
-    @pytest.mark.parametrize("provider", ["aws", "vault"])
-    def test_the_configuration_in_the_manual_works(site, provider):
-        directory = site.development_cluster()
-        sourced = site.execute("sh", "-c", f". {directory}/env.{provider} && env", env=offline(site)).stdout
-        environment = dict(line.split("=", 1) for line in sourced.splitlines())
-        site.run("principal", "create", "billing")
-        site.principal("terraform", "instance:default", "Manager")
-        site.run("access-key", "create", "terraform", "--out", "terraform.credentials")
-        environment |= {
-            "NO_PROXY": f"localhost,{environment['NO_PROXY']}",
-            "AWS_SHARED_CREDENTIALS_FILE": str(site.directory / "terraform.credentials"),
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "VAULT_TOKEN": Path(site.environment["CONCLAVE_TOKEN_FILE"]).read_text().strip(),
-        }
-        blocks = re.findall(r"```hcl\n(.*?)```", MANUAL.read_text(), re.DOTALL)
-        [configuration] = [block for block in blocks if f'provider "{provider}"' in block]
-        tofu = Tofu(site, provider, environment, {"main.tf": configuration})
-        tofu.apply()
-        tofu.assert_empty_plan()
-        tofu.destroy()

@@ -1,4 +1,4 @@
-//! IBM Key Protect's REST API, for unmodified Key Protect clients. `docs/clients/key-protect.md` lists the differences.
+//! IBM Key Protect's REST API, for unmodified Key Protect clients. See `docs/clients/key-protect-differences.md`.
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's credentials, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.

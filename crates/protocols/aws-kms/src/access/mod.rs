@@ -1,4 +1,4 @@
-//! Grants and key policies, which are translated into role bindings. `docs/clients/aws-grants.md` has the rules.
+//! Grants and key policies, which are translated into role bindings. `docs/clients/aws-grant-rules.md` has the rules.
 
 pub(crate) mod grants;
 mod operations;

@@ -8,6 +8,7 @@
 mod aws_dry_runs;
 mod aws_kms;
 mod conditions;
+mod endpoint_tables;
 mod key_protect;
 mod keys;
 mod native;
