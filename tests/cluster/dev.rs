@@ -13,6 +13,13 @@ use conclave_harness::{Result, ensure};
 use super::backup_schedule::{alarm_is, backup_with};
 use crate::common::binary;
 
+/// The name, role and token file of each principal besides `admin`.
+const PRINCIPALS: [(&str, &str, &str); 3] = [
+    ("dev-manager", "Manager", "manager.token"),
+    ("dev-auditor", "Auditor", "auditor.token"),
+    ("dev-operator", "Operator", "operator.token"),
+];
+
 #[test]
 fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     let work = tempfile::tempdir()?;
@@ -23,6 +30,16 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     nodes_are_processes_of_their_own(&first)?;
 
     let cli = dev.cli(work.path())?;
+    let summary = dev.process().stdout()?;
+    for (name, role, file) in PRINCIPALS {
+        let row = |line: &str| line.split_whitespace().eq([name, role, file]);
+        ensure(summary.lines().any(row), || format!("no line for {name} in\n{summary}"))?;
+        roles_are(&cli, name, &[role])?;
+    }
+    // The second start must not bring this principal back.
+    cli.ok(&["role", "unbind", "Auditor", "--principal", "dev-auditor"])?;
+    fs::remove_file(dir.join("auditor.token"))?;
+    let manager_token = fs::read(dir.join("manager.token"))?;
     cli.ok(&["key", "create", "kept"])?;
     fs::write(work.path().join("plain"), b"over two starts")?;
     cli.ok(&["encrypt", "kept", "plain", "--out", "cipher"])?;
@@ -55,12 +72,105 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     let cli = dev.cli(work.path())?;
     // The backup schedule that was turned off stays off, so `backup_missing` is raised.
     alarm_is(&cli, true)?;
+    roles_are(&cli, "dev-auditor", &[])?;
+    ensure(!dir.join("auditor.token").exists(), || "the Auditor has a new token".to_owned())?;
+    ensure(fs::read(dir.join("manager.token"))? == manager_token, || {
+        "the Manager has a new token".to_owned()
+    })?;
     cli.ok(&["decrypt", "cipher", "--out", "again"])?;
     ensure(fs::read(work.path().join("again"))? == b"over two starts", || "changed".to_owned())?;
     let key = cli.json(&["key", "show", "kept"])?;
     ensure(key["key"]["primary_version"] == 2, || key.to_string())?;
     let ended = dev.terminate()?;
     ensure(ended.success(), || format!("dev ended with {ended} after SIGTERM"))
+}
+
+#[test]
+fn a_later_start_completes_an_interrupted_principal_and_leaves_that_of_the_user() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let dir = work.path().join("d");
+    let mut dev = start_without_manager_and_auditor(&dir)?;
+    let cli = dev.cli(work.path())?;
+    // One start was interrupted after it had created the Manager. Another was interrupted before it had created the
+    // Auditor, whose name the user then took.
+    let (sent, unsent) =
+        ("0199aaaa-0000-7000-8000-000000000001", "0199aaaa-0000-7000-8000-000000000002");
+    fs::write(dir.join("manager.request-id"), sent)?;
+    cli.ok(&["principal", "create", "dev-manager", "--request-id", sent])?;
+    fs::write(dir.join("auditor.request-id"), unsent)?;
+    cli.ok(&["principal", "create", "dev-auditor"])?;
+    dev.terminate()?;
+
+    let dev = DevClusterProcess::start(&binary()?, &dir)?;
+    let cli = dev.cli(work.path())?;
+    cli.clone().token(&dir.join("manager.token")).ok(&["key", "disable", "demo", "--yes"])?;
+    roles_are(&cli, "dev-auditor", &[])?;
+    let tokens = cli.json(&["token", "list", "dev-auditor"])?;
+    ensure(tokens["tokens"] == serde_json::json!([]), || tokens.to_string())?;
+    for name in ["auditor.token", "auditor.request-id", "manager.request-id"] {
+        ensure(!dir.join(name).exists(), || format!("{name} exists"))?;
+    }
+    has_warned(&dir, "the principal dev-auditor already exists, and was left unchanged")
+}
+
+#[test]
+fn a_later_start_leaves_a_guarded_role_to_the_approvers_and_does_not_need_admin() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let dir = work.path().join("d");
+    let mut dev = start_without_manager_and_auditor(&dir)?;
+    let cli = dev.cli(work.path())?;
+    cli.ok(&["principal", "create", "mary"])?;
+    for role in ["Manager", "Administrator"] {
+        cli.ok(&["role", "bind", role, "--principal", "mary"])?;
+    }
+    cli.ok(&["token", "create", "mary", "--token-out", "mary.token"])?;
+    cli.ok(&["policy", "set", "cluster", "--preset", "dual-delete", "--yes"])?;
+    dev.terminate()?;
+
+    let mut dev = DevClusterProcess::start(&binary()?, &dir)?;
+    let mary = dev.cli(work.path())?.token(&work.path().join("mary.token"));
+    has_warned(&dir, "the Manager dev-manager is not set up")?;
+    roles_are(&mary, "dev-manager", &[])?;
+    roles_are(&mary, "dev-auditor", &["Auditor"])?;
+    let open = mary.json(&["approval", "list", "--state", "open"])?;
+    let id = open["requests"][0]["id"].as_str().unwrap_or_default();
+    mary.ok(&["approval", "approve", id, "--yes"])?;
+    mary.ok(&["principal", "disable", "admin"])?;
+    dev.terminate()?;
+
+    let dev = DevClusterProcess::start(&binary()?, &dir)?;
+    has_warned(&dir, "the key \"demo\" was not tested")?;
+    dev.cli(work.path())?.token(&dir.join("manager.token")).ok(&["key", "create", "orders"])?;
+    Ok(())
+}
+
+/// Starts a one-node cluster with the principals that release d65ea7e5 created.
+fn start_without_manager_and_auditor(dir: &Path) -> Result<DevClusterProcess> {
+    // `dev` takes a folder with a lock file for its own, and skips a principal whose token file exists.
+    fs::create_dir(dir)?;
+    let tokens = ["manager.token", "auditor.token"].map(|name| dir.join(name));
+    fs::write(dir.join(conclave_storage::LOCK_FILE), "")?;
+    tokens.iter().try_for_each(|file| fs::write(file, ""))?;
+    let mut dev = DevClusterProcess::spawn(&binary()?, dir, &["--nodes", "1"])?;
+    dev.wait_ready()?;
+    tokens.iter().try_for_each(fs::remove_file)?;
+    Ok(dev)
+}
+
+/// Checks that the principal has exactly these roles, all for the whole cluster.
+fn roles_are(cli: &CliRunner, principal: &str, expected: &[&str]) -> Result<()> {
+    let listed = cli.json(&["role", "list"])?;
+    let subject = format!("principal:{principal}");
+    let bindings = listed["bindings"].as_array().into_iter().flatten();
+    let own = bindings.filter(|binding| binding["subject"] == subject.as_str());
+    let found = own.map(|binding| (binding["role"].as_str(), binding["scope"].as_str()));
+    let wanted = expected.iter().map(|role| (Some(*role), Some("cluster")));
+    ensure(found.eq(wanted), || format!("{principal} should have {expected:?}: {listed}"))
+}
+
+fn has_warned(dir: &Path, warning: &str) -> Result<()> {
+    let printed = fs::read_to_string(dir.with_extension("err"))?;
+    ensure(printed.contains(warning), || format!("no `{warning}` in\n{printed}"))
 }
 
 #[test]
@@ -121,6 +231,7 @@ fn files_are_those_of_the_contract(dir: &Path, file: &DevClusterManifest) -> Res
     ensure(file.alias == "demo" && file.clock_rate == 1, || format!("{file:?}"))?;
     let mut expected = vec!["README.txt".to_owned(), "env".into(), "dev.json".into()];
     expected.extend(["admin.token".into(), "pki/ca.pem".into(), "pki/ca.key".into()]);
+    expected.extend(PRINCIPALS.map(|(_, _, file)| file.to_owned()));
     for name in ["node-1", "node-2", "node-3", "operator", "admin"] {
         expected.extend([format!("pki/{name}.pem"), format!("pki/{name}.key")]);
     }

@@ -101,11 +101,6 @@ impl DevClusterFolder {
         self.path("admin.token")
     }
 
-    /// Returns the path of the Operator principal's token file.
-    pub fn operator_token(&self) -> PathBuf {
-        self.path("operator.token")
-    }
-
     /// Returns the directory for the scheduled backups of all nodes.
     pub fn backups(&self) -> PathBuf {
         self.path("backups")
@@ -114,6 +109,16 @@ impl DevClusterFolder {
     /// Renames a file in the folder.
     pub fn rename(&self, from: &Path, to: &Path) -> Result<(), ExitError> {
         fs::rename(from, to).map_err(|error| cannot_be_used(to, &error))
+    }
+
+    /// Removes a file, if it exists.
+    pub fn remove(&self, path: &Path) -> Result<(), ExitError> {
+        match fs::remove_file(path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(cannot_be_used(path, &error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Creates a directory with mode 0700, unless it exists.

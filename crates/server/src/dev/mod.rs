@@ -2,8 +2,8 @@
 //!
 //! The nodes are `conclave server` processes of the same binary, and all files are in one folder. [`folder`] and
 //! [`port_layout`] define paths and ports, [`certs_and_configs`] creates the files, [`nodes`] runs the processes, [`init_and_unseal`]
-//! initialises and unseals, [`backups`] schedules backups, [`smoke_test`] runs a smoke test, and [`report`] prints the
-//! result.
+//! initialises and unseals, [`principals`] creates more principals, [`backups`] schedules backups, [`smoke_test`] runs a
+//! smoke test, and [`report`] prints the result.
 //!
 //! By design, `dev` does not restart nodes or do anything that a real cluster could not do.
 
@@ -13,6 +13,7 @@ mod folder;
 mod init_and_unseal;
 mod nodes;
 mod port_layout;
+mod principals;
 mod progress;
 mod report;
 mod smoke_test;
@@ -101,11 +102,7 @@ async fn start_and_smoke_test(
     nodes.start(folder, layout).await?;
     let opened = async {
         let cluster_id = init_and_unseal::open(folder, layout, &progress).await?;
-        progress.step("scheduling backups");
-        // In a folder from an earlier release, a policy or a disabled principal can block this; that is not fatal.
-        if let Err(failure) = backups::schedule(folder, layout).await {
-            say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
-        }
+        set_up_as_admin(folder, layout, &progress).await?;
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
         let round = smoke_test::run(folder, layout).await?;
         Ok::<_, ExitError>((cluster_id, round))
@@ -142,6 +139,28 @@ async fn start_and_smoke_test(
         say_on_stderr("standard output is closed");
     }
     Ok(round.equal)
+}
+
+/// Creates the principals and the backup schedule that the cluster lacks. In a cluster that was used before, an approval
+/// policy or a disabled `admin` can block this, which causes only a warning.
+async fn set_up_as_admin(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    progress: &StartupProgress,
+) -> Result<(), ExitError> {
+    let admin = layout.client(folder, &folder.token())?;
+    progress.step("scheduling backups");
+    if let Err(failure) = backups::schedule(&admin, folder, layout).await {
+        say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
+    }
+    for principal in [principals::MANAGER, principals::AUDITOR] {
+        let (name, role) = (principal.name, principal.role);
+        progress.step(&format!("preparing the {role} {name}"));
+        if let Err(failure) = principal.create(&admin, folder, &principal.token(folder)).await {
+            say_on_stderr(&format!("warning: the {role} {name} is not set up\n{failure}"));
+        }
+    }
+    Ok(())
 }
 
 /// Reports on stderr each node that exits, until a stop signal arrives.

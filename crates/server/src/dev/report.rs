@@ -6,11 +6,11 @@ use std::path::Path;
 use conclave_version::Build;
 use serde_json::json;
 
-use super::backups::OPERATOR;
 use super::folder::DevClusterFolder;
 use super::init_and_unseal::{SHARES, THRESHOLD};
 use super::nodes::{DevNodeExit, DevNodeProcesses};
 use super::port_layout::{DevNodePorts, DevPortLayout};
+use super::principals::{self, AUDITOR, DevPrincipal, MANAGER, OPERATOR};
 use super::smoke_test::ALIAS;
 use conclave_node::ExitError;
 
@@ -64,7 +64,9 @@ fn dev_json(
         "shares": shares,
         "threshold": THRESHOLD,
         "token_file": folder.token(),
-        "operator_token_file": folder.operator_token(),
+        "operator_token_file": OPERATOR.token(folder),
+        "manager_token_file": MANAGER.token(folder),
+        "auditor_token_file": AUDITOR.token(folder),
         "ca_cert": folder.pki().join("ca.pem"),
         "key_id": made.key_id,
         "alias": ALIAS,
@@ -117,6 +119,12 @@ fn quoted(path: &Path) -> String {
 
 fn readme(folder: &DevClusterFolder) -> String {
     let root = folder.root().display();
+    let tokens = principals::ALL.map(|DevPrincipal { name, role, file }| {
+        format!(
+            "{file:<14} token of principal \"{name}\", with the role {role}; expires after a year\n"
+        )
+    });
+    let tokens = tokens.concat();
     format!(
         "A Conclave development cluster, created by `conclave dev --dir {root}`.\n\
          Not for real keys: this directory holds the root key shares and an administrator's token.\n\
@@ -128,7 +136,7 @@ fn readme(folder: &DevClusterFolder) -> String {
          pki/           the CA, and certificates for the nodes, operator and admin\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\
          admin.token    token of principal \"admin\"; does not expire\n\
-         operator.token token of principal \"{OPERATOR}\", which manages backups and members; expires after a year\n\
+         {tokens}\
          backups/       scheduled backups of all nodes\n\
          node-N/        configuration, log, process ID and data directory of each node\n\
          demo/          a file, its ciphertext under key \"{ALIAS}\", and the decrypted file\n\
@@ -174,6 +182,7 @@ pub fn screen(
         layout.nodes[0].local(),
         folder.token().display(),
     );
+    text.push_str(&principal_table(folder));
     let verdict = match equal {
         Some(true) => "passed",
         Some(false) => "FAILED (the result differs); please report this",
@@ -189,6 +198,7 @@ pub fn screen(
          {conclave} encrypt orders FILE --out FILE.enc\n  \
          {conclave} decrypt FILE.enc --out FILE.dec\n  \
          kill -9 {pid}; {conclave} status\n\n\
+         To learn step by step: {conclave} manual tutorial\n\n\
          Ctrl-C stops the cluster. Its data is kept for the next start.\n",
         env = quoted(&folder.path("env")),
         pid = nodes.pids().first().copied().unwrap_or_default(),
@@ -198,6 +208,18 @@ pub fn screen(
             "\nThis is a debug build: it compiles sooner, but runs several times slower.\n\
              For benchmarks or large files, use: cargo run --release -- dev\n",
         );
+    }
+    text
+}
+
+/// Lists the principals whose token files are in the folder, with the roles that `dev` gives them.
+fn principal_table(folder: &DevClusterFolder) -> String {
+    let row = |name: &str, roles: &str, file: &str| format!("  {name:<12}  {roles:<22}  {file}\n");
+    let mut text =
+        format!("\nPrincipals, with their token files in {}:\n", folder.root().display());
+    text.push_str(&row("admin", "Administrator, Manager", "admin.token"));
+    for principal in principals::ALL.iter().filter(|it| it.token(folder).exists()) {
+        text.push_str(&row(principal.name, &principal.role.to_string(), principal.file));
     }
     text
 }

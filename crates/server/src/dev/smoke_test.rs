@@ -14,7 +14,7 @@ const PLAIN: &str = "Hello from Conclave.\n\
 
 /// The result of the encrypt/decrypt smoke test.
 pub struct SmokeTestResult {
-    /// The key's id.
+    /// The key's id. Empty if the cluster has refused to show or create the key.
     pub key_id: String,
     /// Whether the decrypted file equals the original.
     pub equal: bool,
@@ -26,16 +26,19 @@ pub struct SmokeTestResult {
 /// `demo/decrypted.txt` and compares the result with the original.
 ///
 /// # Errors
-/// Fails if the cluster is unavailable, the key cannot be created, or a file cannot be read or written.
+/// Fails if the cluster is unavailable, or a file cannot be read or written.
 pub async fn run(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
 ) -> Result<SmokeTestResult, ExitError> {
     let client = layout.client(folder, &folder.token())?;
-    let key_id = key(&client).await?;
-    let (equal, refusal) = match round_trip(&client, folder).await? {
+    let (key_id, outcome) = match key(&client).await {
+        Ok(key_id) => (key_id, round_trip(&client, folder).await?),
+        Err(error) => (String::new(), Err(error)),
+    };
+    let (equal, refusal) = match outcome {
         Ok(equal) => (equal, None),
-        // The user has disabled or guarded the key in an earlier run, and needs the cluster to change that.
+        // In an earlier run, the user has disabled `admin` or the key, or guarded the key. The cluster must still start.
         Err(error) if !error.reason.is_unavailable() => (false, Some(error)),
         Err(error) => return Err(error.into()),
     };
