@@ -5,17 +5,15 @@ import { readFileSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { after, afterEach, before, test } from "node:test";
+import { checkAccessibility } from "./accessibility.mjs";
+import { crawl, oneOfEachKind } from "./crawl.mjs";
 import { startProvider } from "./provider.mjs";
-import { admin, asks, cli, closeVisitors, faults, here, nodes, person, picture, pki, press, restart, signIn, start, stop, tls, use, visitor } from "./world.mjs";
+import { admin, asks, cli, closeVisitors, faults, here, isFullScale, nodes, person, picture, pki, press, restart, run, signIn, start, stop, tls, tokenFile, use, visitor } from "./world.mjs";
 
-const PHONE = { width: 375, height: 800 };
-const isTooWide = (page) => page.evaluate("document.documentElement.scrollWidth > innerWidth");
-
-const axe = readFileSync(new URL("./node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 const scripts = ["<script>alert(1)</script>", "\"><img src=x onerror=alert(2)>", "'-alert(3)-'", "{{7*7}}"];
 /** The only node with single sign-on. */
 const sso = `http://${nodes[2].local}`;
-let mary, max, provider, node;
+let mary, max, audrey, provider, node;
 
 before(async () => {
     await start();
@@ -23,6 +21,7 @@ before(async () => {
     cli("instance", "create", "vault", ...vault);
     mary = person("mary", [["Manager", "instance:default"], ["Manager", "instance:vault"]]);
     max = person("max", [["Manager", "instance:vault"], ["KeyPurge", "instance:vault"]]);
+    audrey = person("audrey", [["Auditor", "cluster"]]);
     cli("policy", "set", "instance:vault", "--preset", "dual-delete", "--yes");
     const [secret, file] = ["a secret: 100% & more", pki("sso-secret")];
     provider = await startProvider(secret, [`${sso}/console/sso/callback`]);
@@ -57,11 +56,80 @@ async function confirm(page, name, deed) {
     await press(page, deed);
 }
 
+const auditRecords = (...filter) => cli("audit", "list", "--limit", "1000", ...filter).records;
+
+// This test comes first, while the cluster has few keys and records to crawl.
+test("for every role, each link works, each count equals its list, and viewing leaves no refusal", async () => {
+    const finance = (...args) => cli("--instance", "finance", ...args);
+    cli("instance", "create", "finance", "--preset", "scheduled");
+    finance("key-ring", "create", "billing");
+    finance("key", "create", "payroll", "--rotate-every", "90d");
+    finance("key", "delete", "payroll", "--yes");
+    finance("key", "create", "invoices", "--ring", "billing", "--algorithm", "ed25519");
+    finance("key", "create", "receipts", "--ring", "billing");
+    finance("key", "disable", "receipts", "--yes");
+    finance("key", "create", "gone");
+    finance("key", "delete", "gone", "--yes");
+    finance("key", "delete-now", "gone", "--yes");
+    cli("--instance", "vault", "key", "create", "asked");
+    const asked = asks("--instance", "vault", "key", "delete", "asked", "--yes");
+
+    const [ofKeys, inFinance] = ["Keys Approvals Policies Instances", ["--instance", "finance"]];
+    const users = ["Viewer", "Encrypter", "Decrypter", "Rewrapper", "Signer", "Verifier", "Rotator", "Reader", "ReaderPlus", "Writer"];
+    // The bindings of each viewer, the menu between Overview and Cluster, and whether a count links to a list.
+    const viewers = {
+        ...Object.fromEntries(users.map((role) => [role.toLowerCase(), [[[role, "cluster"]], ofKeys, true]])),
+        manager: [[["Manager", "cluster"]], `${ofKeys} Access`, true],
+        keypurge: [[["KeyPurge", "cluster"]], "Approvals Policies Erasures", false],
+        auditor: [[["Auditor", "cluster"]], "Approvals Policies Instances Access Audit Erasures", false],
+        operator: [[["Operator", "cluster"]], "Approvals Policies", false],
+        administrator: [[["Administrator", "cluster"]], "Approvals Policies Instances Access Audit", false],
+        "of-ring": [[["Manager", "ring:billing", ...inFinance]], ofKeys, false],
+        "of-key": [[["Reader", "key:invoices", ...inFinance]], ofKeys, false],
+        "lists-only": [[["Manager", "cluster", "--only", "ListKeys,DisableKey"]], "Keys Approvals Policies", false],
+        "in-context": [[["Reader", "instance:finance", "--context", "tenant=a"]], ofKeys, true],
+        mixed: [
+            [["Auditor", "instance:finance"], ["Manager", "instance:default"], ["Writer", "ring:billing", ...inFinance]],
+            `${ofKeys} Erasures`,
+            true,
+        ],
+        "no-role": [[], null, false],
+    };
+    const tokens = Object.entries(viewers).map(([name, [roles]]) => [name, person(name, roles)]);
+    const from = new Date().toISOString();
+    const page = await visitor();
+    for (const [name, token] of tokens) {
+        const [, menu, hasCounts] = viewers[name];
+        await page.context().clearCookies();
+        await signIn(page, token);
+        const sections = await page.getByRole("navigation").getByRole("link").allTextContents();
+        assert.equal(sections.join(" "), menu ? `Overview ${menu} Cluster` : "Overview Approvals", name);
+        const overview = await page.locator("main").innerText();
+        assert.doesNotMatch(overview, /No deletion, expiry or rotation is scheduled/, name);
+        if (name === "viewer") assert.match(overview, /finance\/payroll will be destroyed on .* CES?T\.\s+in 3 days/);
+        const { pages, withForms, counts, problems } = await crawl(page);
+        assert.deepEqual(problems, [], name);
+        assert.ok(pages.length >= sections.length, name);
+        assert.equal(counts.some((it) => it > 0), hasCounts, name);
+        if (["viewer", "rewrapper", "auditor", "operator", "lists-only", "no-role"].includes(name)) assert.deepEqual(withForms, [], name);
+        for (const path of isFullScale ? oneOfEachKind(pages) : []) {
+            await page.goto(`${here}${path}`);
+            await checkAccessibility(page);
+        }
+    }
+    // A page that the console does not offer shows that a refusal would have been found.
+    assert.equal((await page.goto(`${here}/console/audit`)).status(), 403);
+    const refusals = auditRecords("--since", from).filter((it) => it.reason);
+    assert.deepEqual(refusals.map((it) => `${it.principal} ${it.action} ${it.source}`), ["no-role ListAudit 127.0.0.1"]);
+    cli("approval", "withdraw", asked);
+});
+
 for (const javaScriptEnabled of [true, false]) {
     const how = javaScriptEnabled ? "with scripts" : "without scripts";
     const name = javaScriptEnabled ? "orders" : "bills";
 
-    test(`NAVER's story, ${how}: a key is disabled, enabled, and deleted`, async () => {
+    // The default scale tells one story with scripts and the other without.
+    if (isFullScale || javaScriptEnabled) test(`NAVER's story, ${how}: a key is disabled, enabled, and deleted`, async () => {
         const page = await visitor({ javaScriptEnabled });
         await signIn(page, mary);
         await page.goto(`${here}/console/keys/new`);
@@ -91,7 +159,7 @@ for (const javaScriptEnabled of [true, false]) {
         await state(page, `${name} Destroyed`);
     });
 
-    test(`Key Protect's story, ${how}: two managers delete, one restores, one purges`, async () => {
+    if (isFullScale || !javaScriptEnabled) test(`Key Protect's story, ${how}: two managers delete, one restores, one purges`, async () => {
         cli("--instance", "vault", "key", "create", name);
         const [wants, agrees] = [await visitor({ javaScriptEnabled }), await visitor({ javaScriptEnabled })];
         await signIn(wants, mary);
@@ -257,7 +325,7 @@ test("a key is edited with the keyboard alone, and keeps what others have change
     assert.deepEqual(cli("key", "show", "edited").key.aliases, ["edited"]);
 });
 
-test("an instance, a key ring and keys of every algorithm are created, sorted and found", async () => {
+test("an instance, a key ring and keys of every kind are created, sorted and found", async () => {
     const page = await visitor();
     await signIn(page, admin);
     await page.goto(`${here}/console/instances`);
@@ -274,8 +342,11 @@ test("an instance, a key ring and keys of every algorithm are created, sorted an
     await press(sam, "Create key ring");
     await said(sam, "The key ring was created.");
     await sam.goto(`${here}/console/keys/new?instance=shop`);
-    const algorithms = await sam.locator("#algorithm option").evaluateAll((all) => all.map((it) => it.value));
-    assert.ok(algorithms.length > 20);
+    const offered = await sam.locator("#algorithm option").evaluateAll((all) => all.map((it) => it.value));
+    assert.ok(offered.length > 20);
+    // The form is the same for all, so the default scale takes the first algorithm of each family.
+    const isFirst = (name) => name === offered.find((it) => it.split("-")[0] === name.split("-")[0]);
+    const algorithms = offered.filter((it) => isFullScale || isFirst(it));
     for (const algorithm of algorithms) {
         await sam.goto(`${here}/console/keys/new?instance=shop&ring=till`);
         await sam.getByLabel("Name").fill(algorithm);
@@ -326,16 +397,158 @@ test("a text is encrypted and decrypted, and a purged key leads to its receipts"
     await page.getByLabel("Type tried to confirm").fill("tried");
     await page.getByRole("button", { name: "Approve" }).click();
     await open(page, "tried", "vault&state=destroyed");
-    await confirm(page, "tried", "Purge");
+    await press(page, "Purge…");
+    await page.getByText(`Keep the key's ID, ${id}.`).waitFor();
+    await page.getByLabel("Type tried to confirm").fill("tried");
+    await page.getByRole("button", { name: "Purge" }).click();
     await said(page, "The key was purged.");
     await page.goto(`${here}/console/keys/${id}`);
     await state(page, "Erasure");
     await page.getByRole("rowheader", { name: "Node 1" }).waitFor();
-    await page.setViewportSize(PHONE);
-    for (const url of [page.url(), `${here}/console/erasures`]) {
-        await page.goto(url);
-        assert.ok(!(await isTooWide(page)), url);
-    }
+    assert.match(await page.locator("main dl").innerText(), new RegExp(`vault\\s+Key name\\s+removed by the purge\\s+Key ID\\s+${id}`));
+    await press(page, "Erasures");
+    await page.getByLabel("Key ID").fill(id);
+    await press(page, "Find receipt");
+    await page.getByRole("rowheader", { name: "Node 3" }).waitFor();
+    await checkAccessibility(page, "erasure");
+});
+
+const download = async (page, name) => {
+    const [file] = await Promise.all([page.waitForEvent("download"), press(page, name)]);
+    return file.path();
+};
+
+/** Unfolds the confirmation in a row, and presses its button. */
+async function confirmInRow(row, button) {
+    await row.locator("summary").click();
+    await row.getByRole("button", { name: button }).click();
+}
+
+test("a security officer takes a principal from its creation to its end", async () => {
+    const page = await visitor({ javaScriptEnabled: false });
+    await signIn(page, admin);
+    await page.goto(`${here}/console/access/new-principal`);
+    await page.getByLabel("Name").fill("abel");
+    await page.getByLabel("Your token").fill(admin);
+    await press(page, "Create principal");
+    await said(page, "The principal was created.");
+    await page.getByLabel("Email address").fill("abel@example.org");
+    await press(page, "Save address");
+    await said(page, "The email address was saved.");
+    await page.getByLabel("Group", { exact: true }).fill("clerks");
+    await press(page, "Add to group");
+    await said(page, "added to the group");
+    const shown = () => cli("principal", "show", "abel").principal;
+    assert.deepEqual((({ email, groups }) => [email, groups])(shown()), ["abel@example.org", ["clerks"]]);
+
+    cli("token", "create", "abel", "--token-out", tokenFile("abel"));
+    cli("principal", "credential", "add", "abel", "--jwt-sub", "corp:abel-1");
+    await press(page, "Grant a role…");
+    await page.getByLabel("Role").selectOption("Reader");
+    const fields = { Scope: "ring:finance/billing", "Expires (UTC)": "2090-03-01", "Only these actions": "Encrypt, GetKey", "Encryption context": "tenant=a" };
+    for (const [label, text] of Object.entries(fields)) await page.getByLabel(label).fill(text);
+    await page.getByLabel("Allow no other pairs").check();
+    await press(page, "Grant role");
+    await said(page, "The role was granted.");
+    const row = (text) => page.getByRole("row").filter({ hasText: text });
+    const expected = /until 2090-03-01 00:00:00 UTC\s+only Encrypt, GetKey\s+context tenant=a \(no other pairs\)\s+ring:finance\/billing/;
+    assert.match(await row("Reader").innerText(), expected);
+
+    await confirmInRow(row("Reader"), "Remove role");
+    await said(page, "The role was removed.");
+    await page.getByText("No role is bound").waitFor();
+    await confirmInRow(row("corp:abel-1"), "Confirm revocation");
+    await said(page, "The credential was revoked.");
+    await confirmInRow(row("token"), "Confirm revocation");
+    await said(page, "The token was revoked.");
+    await confirmInRow(page.locator("form", { hasText: "clerks" }), "Remove from group");
+    await said(page, "removed from the group");
+    await press(page, "Disable…");
+    await page.getByLabel("Type abel to confirm").fill("abel");
+    await press(page, "Disable principal");
+    await state(page, "abel Disabled");
+    assert.deepEqual((({ disabled, groups, credentials }) => [disabled, groups, credentials])(shown()), [true, [], []]);
+    await page.goto(`${here}/console/access`);
+    const names = await page.locator("tbody th a").allTextContents();
+    assert.deepEqual([names[0], names], ["abel", names.toSorted()]);
+});
+
+test("an approval policy is set, guards a final deletion, and is removed with approval", async () => {
+    cli("instance", "create", "deeds", "--preset", "scheduled");
+    const { id } = cli("--instance", "deeds", "key", "create", "old").key;
+    cli("--instance", "deeds", "key", "delete", "old", "--yes");
+    const [wants, agrees] = [await visitor(), await visitor()];
+    await signIn(agrees, person("dora", [["Manager", "instance:deeds"]]));
+    await signIn(wants, admin);
+    await wants.goto(`${here}/console/policies`);
+    await press(wants, "instance:deeds");
+    await wants.getByLabel("Requires approval for").selectOption("The actions that I choose");
+    await wants.getByText("Choose actions instead of a preset").click();
+    for (const label of ["DeleteKey", "ExportKey", "Also cover the existing keys"]) await wants.getByLabel(label).check();
+    await wants.getByLabel("Time to approve").fill("2");
+    await wants.getByLabel("Type deeds to confirm").fill("deed");
+    await press(wants, "Set policy");
+    await refused(wants, "The name does not match");
+    await wants.getByLabel("Type deeds to confirm").fill("deeds");
+    await press(wants, "Set policy");
+    await said(wants, "The approval policy was set.");
+    const policy = () => cli("policy", "show", "instance:deeds").policy;
+    assert.deepEqual((({ operations, approvers, ttl_s }) => [operations, approvers, ttl_s])(policy()), [["DeleteKey", "ExportKey"], 2, 2 * 86_400]);
+
+    await agrees.goto(`${here}/console/approvals/${asks("--instance", "deeds", "key", "delete-now", "old", "--yes")}`);
+    await state(agrees, "Delete now: old");
+    await agrees.getByText("can never be decrypted again").waitFor();
+    await agrees.getByText(`Keep the key's ID, ${id}.`).waitFor();
+    await agrees.getByLabel("Type old to confirm").fill("old");
+    await agrees.getByRole("button", { name: "Approve" }).click();
+    await said(agrees, "You approved the request.");
+
+    await press(wants, "Remove…");
+    await wants.getByLabel("Type deeds to confirm").fill("deeds");
+    await wants.getByLabel("Reason").fill("CHG-9");
+    await press(wants, "Submit for approval");
+    await said(wants, "This change requires approval.");
+    assert.notEqual(policy(), null);
+    await agrees.goto(wants.url());
+    await agrees.getByText("CHG-9").waitFor();
+    await agrees.getByRole("button", { name: "Approve" }).click();
+    await agrees.getByText("Approved and executed.").waitFor();
+    assert.equal(policy(), null);
+});
+
+test("an Auditor downloads a receipt that the command line verifies", async () => {
+    const page = await visitor();
+    await signIn(page, audrey);
+    await press(page, "Erasures");
+    await page.getByRole("row").filter({ hasText: "in the instance finance" }).getByRole("link").click();
+    // The nodes have been erasing this key since the first test.
+    await state(page, "Erasure");
+    while (await page.getByText("Not every node has signed").count()) await page.waitForTimeout(500).then(() => page.reload());
+    const [file, trust] = [await download(page, "Download receipt"), pki("node-keys")];
+    writeFileSync(trust, run(["--token-file", tokenFile("audrey"), "-o", "table", "erasure", "node-keys"]));
+    const id = new URL(page.url()).pathname.split("/").pop();
+    assert.match(String(run(["erasure", "verify", file, "--trust", trust])), new RegExp(id));
+    writeFileSync(pki("forged.json"), readFileSync(file, "utf8").replace(id, crypto.randomUUID()));
+    assert.throws(() => run(["erasure", "verify", pki("forged.json"), "--trust", trust]), (error) => /does not match/.test(error.stdout));
+});
+
+test("the audit filter takes what the list prints, and users' text stays text in the CSV export", async () => {
+    person("@sum", [["Writer", "instance:finance"]]);
+    cli("--token-file", tokenFile("@sum"), "--instance", "finance", "key", "create", "bonus");
+    const page = await visitor();
+    await signIn(page, audrey);
+    await page.goto(`${here}/console/audit?key=bonus`);
+    const time = await page.locator("tbody time").innerText();
+    assert.match(time, /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC$/);
+    const printed = { Key: await page.locator("tbody a").innerText(), Action: "Create key", "From (UTC)": time, "Until (UTC)": time };
+    for (const [label, text] of Object.entries(printed)) await page.getByLabel(label, { exact: true }).fill(text);
+    await press(page, "Show");
+    await page.waitForURL(/finance%2Fbonus/);
+    assert.equal(await page.locator("tbody tr").count(), 1);
+    const [header, record, end] = readFileSync(await download(page, "Export as CSV"), "utf8").split("\r\n");
+    const cells = (line) => line.slice(1, -1).split('","');
+    assert.deepEqual([cells(header).slice(0, 4), cells(record).length, end], [["at", "principal", "action", "key"], cells(header).length, ""]);
+    assert.deepEqual(cells(record).slice(1, 4), ["'@sum", "CreateKey", "finance/bonus"]);
 });
 
 test("whoever goes back and sends a form again is told that nothing has changed", async () => {
@@ -356,7 +569,7 @@ test("whoever goes back and sends a form again is told that nothing has changed"
     }
 });
 
-test("every page can be read by everybody, in light, in the dark and on a phone", async () => {
+test("every kind of page can be read by everybody, in light, in the dark and on a phone", async () => {
     const description = scripts.join(" ");
     cli("key", "create", "hostile", "--description", description, "--label", `team=${scripts[1]}`);
     cli("key", "register", "hostile", `urn:${scripts[0]}`, "--description", description);
@@ -367,35 +580,26 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
     use("hostile");
     const pages = {
         sign: "/keys/signer/sign", "public-key": "/keys/signer/public-key",
-        edit: `/keys/${id}/edit`, encrypt: `/keys/${id}/encrypt`, "new-instance": "/new-instance", erasures: "/erasures",
+        edit: `/keys/${id}/edit`, encrypt: `/keys/${id}/encrypt`, "new-instance": "/new-instance",
         overview: "", keys: "/keys", "no-keys": "/keys?search=nothing", "new-key": "/keys/new", key: `/keys/${id}`,
-        disable: `/keys/${id}/disable`, delete: `/keys/${id}/delete`, approvals: "/approvals",
+        delete: `/keys/${id}/delete`, approvals: "/approvals",
         approval: `/approvals/${asked}`, instances: "/instances", instance: "/instances/vault", access: "/access",
-        audit: "/audit", cluster: "/cluster", seal: "/cluster/seal", missing: "/nothing-here",
+        audit: "/audit?who=mary", cluster: "/cluster", seal: "/cluster/seal", missing: "/nothing-here",
+        "new-principal": "/access/new-principal", principal: "/access/principal?principal=mary", grant: "/access/grant",
+        "disable-principal": "/access/disable?principal=admin", roles: "/access/roles?search=finance", tokens: "/access/tokens?skip=70",
+        policies: "/policies", policy: "/policies/edit?scope=instance:vault", "remove-policy": "/policies/remove?scope=instance:vault",
     };
-    const looks = {
-        light: { colorScheme: "light", viewport: { width: 1280, height: 860 } },
-        dark: { colorScheme: "dark", viewport: { width: 1280, height: 860 } },
-        narrow: { colorScheme: "light", viewport: PHONE },
-    };
-    for (const [look, options] of Object.entries(looks)) {
-        const page = await visitor(options);
-        const check = async (name) => {
-            await picture(page, `${name}-${look}`);
-            // Every rule runs, but only the elements that violate one are described, which is the slow part.
-            const found = await page.evaluate(`${axe}; axe.run(document, { resultTypes: ["violations"] })`);
-            const wrong = found.violations.map((it) => `${it.id}: ${it.nodes.map((node) => node.html).join(" ")}`);
-            assert.deepEqual(wrong, [], `${name}, ${look}`);
-            assert.ok(!(await isTooWide(page)), `${name}, ${look}: wider than the window`);
-            const hidden = await page.locator("nav a").evaluateAll((all) => all.filter((it) => it.getBoundingClientRect().right > innerWidth).length);
-            assert.equal(hidden, 0, `${name}, ${look}: a menu item is out of sight`);
-        };
-        await page.goto(`${sso}/console`);
-        await check("sign-in");
-        await signIn(page, admin);
-        for (const [name, path] of Object.entries(pages)) {
-            await page.goto(`${here}/console${path}`);
-            await check(name);
+    const ofAuditor = { "auditor-overview": "", "auditor-key": `/keys/${id}`, erasures: "/erasures" };
+    const page = await visitor();
+    await page.goto(`${sso}/console`);
+    await checkAccessibility(page, "sign-in");
+    for (const [token, paths] of [[admin, pages], [audrey, ofAuditor]]) {
+        await page.context().clearCookies();
+        await signIn(page, token);
+        for (const [name, path] of Object.entries(paths)) {
+            const response = await page.goto(`${here}/console${path}`);
+            assert.equal(response.status(), name === "missing" ? 404 : 200, path);
+            await checkAccessibility(page, name);
         }
     }
 });
@@ -467,19 +671,6 @@ test("forms of another site, and of another person, change nothing", async () =>
     await press(administrator, "Disable");
     await administrator.getByRole("alert").filter({ hasText: "belongs to another session" }).waitFor();
     assert.equal(cli("key", "show", "target").key.state, "Enabled");
-});
-
-test("people see only what their roles allow", async () => {
-    const reader = await visitor();
-    await signIn(reader, person("rita", [["Reader", "instance:default"]]));
-    const places = await reader.getByRole("navigation").getByRole("link").allTextContents();
-    assert.deepEqual(places, ["Overview", "Keys", "Approvals", "Instances", "Cluster"]);
-    await open(reader, "target");
-    assert.equal(await reader.getByRole("list", { name: "Key actions" }).count(), 0);
-    for (const path of ["/access", "/audit"]) {
-        const answer = await reader.goto(`${here}/console${path}`);
-        assert.equal(answer.status(), 403);
-    }
 });
 
 test("while the cluster is sealed, the console says who has to do what", async () => {

@@ -1,5 +1,5 @@
-// Makes the pictures of docs/guide/console.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
-import { asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
+// Makes the pictures of docs/guide/console*.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
+import { admin, asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
 
 cli("key", "create", "orders", "--description", "Orders of the web shop", "--rotate-every", "90d");
 cli("key", "create", "payments", "--description", "Card data", "--rotate-every", "30d");
@@ -16,6 +16,7 @@ asks("key", "delete", "old-backups", "--yes");
 
 /** A picture without an end of the menu in it. */
 async function show(name) {
+    await page.setViewportSize({ width: 1120, height: 560 });
     const height = await page.evaluate("document.querySelector('main').scrollHeight");
     await page.setViewportSize({ width: 1120, height });
     await picture(page, name);
@@ -32,4 +33,12 @@ await show("key");
 await press(page, "Disable…");
 await page.getByLabel("Type orders to confirm").waitFor();
 await show("disable");
+await page.goto(`${here}/console/audit?key=old-backups`);
+await show("audit");
+await page.goto(`${here}/console/policies/edit?scope=instance:default`);
+await show("policy");
+await page.context().clearCookies();
+await signIn(page, admin);
+await page.goto(`${here}/console/access/principal?principal=rita`);
+await show("principal");
 await stop();

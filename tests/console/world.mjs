@@ -15,8 +15,10 @@ export const PROVIDER_HOST = "127.0.0.2";
 export const pki = (name) => `${dir}/pki/${name}`;
 export const admin = readFileSync(`${dir}/admin.token`, "utf8").trim();
 
+export const isFullScale = process.env.CONCLAVE_TEST_SCALE === "full";
+
 /** Runs the command line as the administrator. */
-function run(args) {
+export function run(args) {
     const env = {
         ...process.env,
         CONCLAVE_ADDR: nodes.map((node) => node.api).join(","),
@@ -42,13 +44,16 @@ export function asks(...args) {
 /** Encrypts something under a key. */
 export const use = (key) => run(["encrypt", key]);
 
-/** Somebody with roles, each in a scope; gives their token. */
+/** Where the token of a person is. `conclave dev` has token files of its own in this folder. */
+export const tokenFile = (name) => `${dir}/person-${name}.token`;
+
+/** Somebody with roles, each with a scope and further options of `role bind`; gives their token. */
 export function person(name, roles) {
     cli("principal", "create", name);
-    for (const [role, scope] of roles) {
-        cli("role", "bind", role, "--principal", name, "--scope", scope);
+    for (const [role, scope, ...options] of roles) {
+        cli("role", "bind", role, "--principal", name, "--scope", scope, ...options);
     }
-    const file = `${dir}/${name}.token`;
+    const file = tokenFile(name);
     cli("token", "create", name, "--token-out", file);
     return readFileSync(file, "utf8").trim();
 }

@@ -13,15 +13,19 @@ class Access(Service):
     """Manages principals, groups, credentials and role bindings."""
 
     def create_principal(self, *, request_id: str = "", name: str = "", cert_san: str = "", email: str = "") -> v1.PrincipalAnswer:
+        """Creates a principal: a person or an application that can hold credentials and roles. It starts with no role."""
         return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
 
     def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
+        """Returns a principal with its groups and credentials."""
         return self._call("Access/GetPrincipal", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.PrincipalAnswer)
 
     def list_principals(self, *, limit: int = 0, cursor: str = "") -> v1.ListPrincipalsAnswer:
+        """Lists all principals, including disabled ones."""
         return self._call("Access/ListPrincipals", Effect.NONE, v1.ListPrincipalsRequest(limit=limit, cursor=cursor), v1.ListPrincipalsAnswer)
 
     def update_principal(self, *, request_id: str = "", principal: str = "", email: str = "") -> v1.PrincipalAnswer:
+        """Sets or removes a principal's email address."""
         return self._call("Access/UpdatePrincipal", Effect.CHANGE, v1.UpdatePrincipalRequest(request_id=request_id, principal=principal, email=email), v1.PrincipalAnswer)
 
     def disable_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
@@ -29,17 +33,19 @@ class Access(Service):
         return self._call("Access/DisablePrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
 
     def add_to_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        """Adds a principal to a group, which gives it the roles of that group. A group does not have to be created first."""
         return self._call("Access/AddToGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
 
     def remove_from_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        """Removes a principal from a group. The principal loses the roles of that group immediately."""
         return self._call("Access/RemoveFromGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
 
     def set_home_ring(self, *, request_id: str = "", principal: str = "", ring: str = "") -> v1.HomeRingAnswer:
-        """Sets or clears a principal's home ring in the call's instance: the key ring of its new keys that name none. It grants nothing. Requires the permission `BindRole` on that ring, and on the ring in which the principal creates keys now."""
+        """Sets or clears a principal's home ring in the call's instance. When the principal creates a key without naming a key ring, the key goes into its home ring. A home ring grants no rights. The caller needs the action `BindRole` both on the new home ring and on the ring in which the principal creates keys now."""
         return self._call("Access/SetHomeRing", Effect.CHANGE, v1.SetHomeRingRequest(request_id=request_id, principal=principal, ring=ring), v1.HomeRingAnswer)
 
     def get_home_ring(self, *, principal: str = "") -> v1.HomeRingAnswer:
-        """Returns a principal's home ring in the call's instance. Requires the permission `ListAccess` in that ring."""
+        """Returns a principal's home ring in the call's instance. The caller needs the action `ListAccess` on that ring."""
         return self._call("Access/GetHomeRing", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.HomeRingAnswer)
 
     def add_credential(self, *, request_id: str = "", principal: str = "", cert_san: str | None = None, jwt_subject: str | None = None, signing_key: builtins.bytes | None = None, jwt_subject_pattern: str | None = None) -> v1.PrincipalAnswer:
@@ -51,13 +57,15 @@ class Access(Service):
         return self._call("Access/RevokeCredential", Effect.CHANGE, v1.RevokeCredentialRequest(request_id=request_id, id=id), v1.PrincipalAnswer)
 
     def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "") -> v1.IssuerAnswer:
-        """Adds an issuer whose JWTs the cluster trusts, or replaces the issuer with this name. Issuers may have the same URL if they have no signing key in common. Their logins then count for no approval."""
+        """Adds an issuer whose JWTs the cluster trusts, or replaces the issuer with this name. Two issuers may have the same URL if they have no signing key in common. A caller that authenticates through one of those two cannot approve requests."""
         return self._call("Access/AddIssuer", Effect.CHANGE, v1.AddIssuerRequest(request_id=request_id, name=name, url=url, audience=audience, algorithms=algorithms or [], jwks=jwks), v1.IssuerAnswer)
 
     def list_issuers(self) -> v1.ListIssuersAnswer:
+        """Lists the issuers whose JWTs the cluster trusts."""
         return self._call("Access/ListIssuers", Effect.NONE, v1.ListIssuersRequest(), v1.ListIssuersAnswer)
 
     def remove_issuer(self, *, request_id: str = "", name: str = "") -> v1.IssuerAnswer:
+        """Removes an issuer. The cluster no longer accepts its JWTs."""
         return self._call("Access/RemoveIssuer", Effect.CHANGE, v1.RemoveIssuerRequest(request_id=request_id, name=name), v1.IssuerAnswer)
 
     def sign_in(self, *, request_id: str = "", ttl_s: int = 0) -> v1.CreateTokenAnswer:
@@ -65,7 +73,7 @@ class Access(Service):
         return self._call("Access/SignIn", Effect.CHANGE, v1.SignInRequest(request_id=request_id, ttl_s=ttl_s), v1.CreateTokenAnswer)
 
     def log_in(self, *, ttl_s: int = 0, child: bool = False, aws_account: str = "") -> v1.LogInAnswer:
-        """Issues a short-lived credential that the cluster does not store or list: a login token, a child token or temporary AWS credentials. It has the caller's roles, ends with the caller's credential, and cannot be used to create credentials other than child tokens. Each call issues a new one."""
+        """Issues a short-lived credential: a login token, a child token or temporary AWS credentials. The cluster neither stores nor lists it, and each call issues a new one. The new credential has the caller's roles, and stops working when the caller's own credential does. It cannot create further credentials, except child tokens."""
         return self._call("Access/LogIn", Effect.NONE, v1.LogInRequest(ttl_s=ttl_s, child=child, aws_account=aws_account), v1.LogInAnswer)
 
     def sign_out(self, *, request_id: str = "", token_id: str = "", revoke_own_token: bool = False) -> v1.TokenAnswer:
@@ -85,7 +93,7 @@ class Access(Service):
         return self._call("Access/CreateToken", Effect.CHANGE, v1.CreateTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256), v1.CreateTokenAnswer)
 
     def create_limited_token(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0, bind_certificate_sha256: builtins.bytes = b"", max_ttl_s: int = 0) -> v1.CreateTokenAnswer:
-        """Like `CreateToken`, with a maximum lifetime. It is a call of its own because a node of an earlier release would ignore a new field, and create a token that can be renewed for a year."""
+        """Like `CreateToken`, with a maximum lifetime that renewals cannot exceed. This is a separate call because a node of an earlier release would ignore a new field of `CreateToken`, and create a token that can be renewed for a year."""
         return self._call("Access/CreateLimitedToken", Effect.CHANGE, v1.CreateLimitedTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256, max_ttl_s=max_ttl_s), v1.CreateTokenAnswer)
 
     def create_access_key(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0) -> v1.CreateAccessKeyAnswer:
@@ -93,9 +101,11 @@ class Access(Service):
         return self._call("Access/CreateAccessKey", Effect.CHANGE, v1.CreateAccessKeyRequest(request_id=request_id, principal=principal, ttl_s=ttl_s), v1.CreateAccessKeyAnswer)
 
     def list_tokens(self, *, principal: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListTokensAnswer:
+        """Lists tokens, sessions and access keys, without their secrets."""
         return self._call("Access/ListTokens", Effect.NONE, v1.ListTokensRequest(principal=principal, limit=limit, cursor=cursor), v1.ListTokensAnswer)
 
     def revoke_token(self, *, request_id: str = "", token_id: str = "") -> v1.TokenAnswer:
+        """Revokes a token, a session or an access key immediately. Revoking it a second time is not an error."""
         return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
 
     def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False) -> v1.CreateTokenAnswer:
@@ -107,7 +117,7 @@ class Access(Service):
         return self._call("Access/BindRole", Effect.CHANGE, v1.BindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until), v1.BindingAnswer)
 
     def bind_narrowed_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None, restriction: v1.Restriction | None = None) -> v1.BindingAnswer:
-        """Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own because a node of an earlier release would ignore a new field, and grant the whole role."""
+        """Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts. This is a separate call because a node of an earlier release would ignore a new field of `BindRole`, and grant the whole role."""
         return self._call("Access/BindNarrowedRole", Effect.CHANGE, v1.BindNarrowedRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until, restriction=restriction), v1.BindingAnswer)
 
     def unbind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "") -> v1.BindingAnswer:
@@ -115,10 +125,11 @@ class Access(Service):
         return self._call("Access/UnbindRole", Effect.CHANGE, v1.UnbindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope), v1.BindingAnswer)
 
     def list_bindings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+        """Lists all role bindings of the cluster."""
         return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor), v1.ListBindingsAnswer)
 
     def list_key_bindings(self, *, key: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
-        """Lists the role bindings that apply to a key, from the scopes in which the caller may list access."""
+        """Lists the role bindings that apply to a key: those on the key, its key ring, its instance and the cluster. It omits the bindings of scopes in which the caller lacks the action `ListAccess`."""
         return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
 
     def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None) -> v1.CheckRoleAnswer:
@@ -126,27 +137,27 @@ class Access(Service):
         return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or []), v1.CheckRoleAnswer)
 
     def create_grant(self, *, request_id: str = "", key: str = "", text: str = "", allowance: v1.Allowance | None = None, retiring_principal: str = "", grantee_may_retire: bool = False, name: str = "") -> v1.AccessDocumentAnswer:
-        """Creates a grant, as in AWS KMS: a narrowed binding on a key that exists beside the grantee's other bindings."""
+        """Creates a grant, as in AWS KMS. A grant is a narrowed role binding on one key. It does not replace the grantee's other bindings."""
         return self._call("Access/CreateGrant", Effect.CHANGE, v1.CreateGrantRequest(request_id=request_id, key=key, text=text, allowance=allowance, retiring_principal=retiring_principal, grantee_may_retire=grantee_may_retire, name=name), v1.AccessDocumentAnswer)
 
     def list_grants(self, *, key: str = "", id: str = "", grantee: str = "", retirer: str = "", limit: int = 0, cursor: str = "") -> v1.ListGrantsAnswer:
-        """Lists the grants on a key, or those in the call's instance that the caller may list or retire."""
+        """Lists the grants on a key. Without `key`, it lists the grants in the call's instance that the caller may list or retire."""
         return self._call("Access/ListGrants", Effect.NONE, v1.ListGrantsRequest(key=key, id=id, grantee=grantee, retirer=retirer, limit=limit, cursor=cursor), v1.ListGrantsAnswer)
 
     def revoke_grant(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
-        """Removes a grant and its binding. Requires the action BindRole."""
+        """Removes a grant and its role binding."""
         return self._call("Access/RevokeGrant", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
 
     def retire_grant(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
-        """Like `RevokeGrant`, but the principals that the grant names for this purpose need no role and no approvals."""
+        """Like `RevokeGrant`, but the grant's retiring principal can call it without a role and without approvals. So can the grantee, if the grant was created with `grantee_may_retire`."""
         return self._call("Access/RetireGrant", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
 
     def put_access_policy(self, *, request_id: str = "", key: str = "", policy: v1.AccessPolicy | None = None) -> v1.AccessDocumentAnswer:
-        """Replaces a key's access policy, which AWS KMS calls its key policy, and the bindings of that policy. Other bindings stay."""
+        """Replaces a key's access policy, which AWS KMS calls its key policy, and the role bindings that the policy created. The key's other bindings are unchanged."""
         return self._call("Access/PutAccessPolicy", Effect.CHANGE, v1.PutAccessPolicyRequest(request_id=request_id, key=key, policy=policy), v1.AccessDocumentAnswer)
 
     def get_access_policy(self, *, key: str = "") -> v1.GetAccessPolicyAnswer:
-        """Returns a key's access policy. Requires the action ListAccess, or GetKey if the policy names no principal."""
+        """Returns a key's access policy. If the policy names a principal, the caller needs the action `ListAccess`. Otherwise `GetKey` is enough."""
         return self._call("Access/GetAccessPolicy", Effect.NONE, v1.GetAccessPolicyRequest(key=key), v1.GetAccessPolicyAnswer)
 
     def remove_access_policy(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
@@ -154,7 +165,7 @@ class Access(Service):
         return self._call("Access/RemoveAccessPolicy", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
 
     def suggest_roles(self, *, principal: str = "") -> v1.SuggestRolesAnswer:
-        """Proposes the narrowest bindings that allow what a principal was recorded doing. It changes nothing. The call first waits up to six seconds for the nodes' latest usage counts, and then reads records until shortly before its deadline. Requires `ListAccess` on the cluster, and `GetHistory` or `ReadAudit` there."""
+        """Proposes the narrowest role bindings that still allow everything a principal was recorded doing. It changes nothing. The call first waits up to six seconds for the nodes' latest usage counts, and then reads records until shortly before its deadline. Besides `ListAccess`, the caller needs the action `GetHistory` or `ReadAudit` on the cluster."""
         return self._call("Access/SuggestRoles", Effect.NONE, v1.SuggestRolesRequest(principal=principal), v1.SuggestRolesAnswer)
 
 
@@ -166,7 +177,7 @@ class Keys(Service):
         return self._call("Keys/CreateKey", Effect.CHANGE, v1.CreateKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, rotate_every_s=rotate_every_s, exportable=exportable, options=options), v1.KeyAnswer)
 
     def import_key(self, *, request_id: str = "", alias: str = "", algorithm: str = "", description: str = "", labels: dict[str, str] | None = None, ring: str = "", expires_at: datetime.datetime | None = None, exportable: bool = False, into: str = "", plain: builtins.bytes | None = None, wrapped: v1.WrappedMaterial | None = None, literal: bool = False, options: v1.KeyOptions | None = None, mac_key: builtins.bytes = b"", version: int = 0, min_length: int = 0, max_length: int = 0) -> v1.KeyAnswer:
-        """Creates a key from external key material, or adds a version to an imported key."""
+        """Creates a key from external key material, or adds a version to an imported key. Adding a version also requires the action `RotateKey`."""
         return self._call("Keys/ImportKey", Effect.CHANGE, v1.ImportKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, exportable=exportable, into=into, plain=plain, wrapped=wrapped, literal=literal, options=options, mac_key=mac_key, version=version, min_length=min_length, max_length=max_length), v1.KeyAnswer)
 
     def import_public_key(self, *, request_id: str = "", alias: str = "", algorithm: str = "", description: str = "", labels: dict[str, str] | None = None, ring: str = "", expires_at: datetime.datetime | None = None, exportable: bool = False, into: str = "", public_key: builtins.bytes = b"", options: v1.KeyOptions | None = None, mac_key: builtins.bytes = b"", version: int = 0) -> v1.KeyAnswer:
@@ -174,11 +185,11 @@ class Keys(Service):
         return self._call("Keys/ImportPublicKey", Effect.CHANGE, v1.ImportPublicKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, exportable=exportable, into=into, public_key=public_key, options=options, mac_key=mac_key, version=version), v1.KeyAnswer)
 
     def check_key_changes(self, *, changes: list[v1.KeyChange] | None = None, key: str = "", actions: list[str] | None = None) -> v1.CheckKeyChangesAnswer:
-        """Checks whether a sequence of changes would succeed, and makes none of them. It fails as the first failing change would, with the index of that change in the metadata `change`. A change that needs approval fails with APPROVAL_REQUIRED, and opens no request."""
+        """Checks whether a sequence of changes would succeed, without making any of them. The caller needs the actions of those changes. The call fails with the error of the first change that would fail, and the metadata `change` holds the index of that change. A change that needs approval fails with `APPROVAL_REQUIRED`, but no approval request is created."""
         return self._call("Keys/CheckKeyChanges", Effect.NONE, v1.CheckKeyChangesRequest(changes=changes or [], key=key, actions=actions or []), v1.CheckKeyChangesAnswer)
 
     def create_import_params(self, *, request_id: str = "", valid_s: int = 0, retrievals: int = 0) -> v1.ImportParamsAnswer:
-        """Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter sets of an instance are valid. A caller that may create keys only in a key ring, or has such a role on one key, gets parameters of that ring or key, which count separately."""
+        """Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter sets of an instance are valid. If the caller's role covers only one key ring or one key, the parameters belong to that ring or key, and do not count toward the ten."""
         return self._call("Keys/CreateImportParams", Effect.CHANGE, v1.CreateImportParamsRequest(request_id=request_id, valid_s=valid_s, retrievals=retrievals), v1.ImportParamsAnswer)
 
     def get_import_params(self, *, request_id: str = "") -> v1.ImportParamsAnswer:
@@ -194,7 +205,7 @@ class Keys(Service):
         return self._call("Keys/ListKeys", Effect.NONE, v1.ListKeysRequest(states=states or [], limit=limit, cursor=cursor, ring=ring, search=search, text=text, order=order), v1.ListKeysAnswer)
 
     def list_upcoming(self, *, limit: int = 0) -> v1.ListUpcomingAnswer:
-        """Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first. Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see."""
+        """Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first. It returns only keys on which the caller has the action `ListKeys`. Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see."""
         return self._call("Keys/ListUpcoming", Effect.NONE, v1.ListUpcomingRequest(limit=limit), v1.ListUpcomingAnswer)
 
     def rotate_key(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
@@ -214,7 +225,7 @@ class Keys(Service):
         return self._call("Keys/UpdateKey", Effect.CHANGE, v1.UpdateKeyRequest(request_id=request_id, key=key, description=description, set_labels=set_labels or {}, remove_labels=remove_labels or [], ring=ring), v1.KeyAnswer)
 
     def set_version_enabled(self, *, request_id: str = "", key: str = "", version: int = 0, enabled: bool = False) -> v1.KeyAnswer:
-        """Enables or disables one key version. An enabled version is usable only if its key is usable."""
+        """Enables or disables one key version. An enabled version is usable only if its key is usable. Enabling a version requires the action `EnableKey` instead of `DisableKey`."""
         return self._call("Keys/SetVersionEnabled", Effect.CHANGE, v1.SetVersionEnabledRequest(request_id=request_id, key=key, version=version, enabled=enabled), v1.KeyAnswer)
 
     def delete_key(self, *, request_id: str = "", key: str = "", force: bool = False, free_aliases: bool = False, move_aliases_to: str = "", min_grace_s: int = 0) -> v1.KeyAnswer:
@@ -222,7 +233,7 @@ class Keys(Service):
         return self._call("Keys/DeleteKey", Effect.CHANGE, v1.DeleteKeyRequest(request_id=request_id, key=key, force=force, free_aliases=free_aliases, move_aliases_to=move_aliases_to, min_grace_s=min_grace_s), v1.KeyAnswer)
 
     def replace_key(self, *, request_id: str = "", key: str = "", successor: str = "") -> v1.KeyAnswer:
-        """Like `DeleteKey` with `move_aliases_to`, but the other key also gets the role bindings on the key and its lock against export. Moving bindings requires the permission and the approvals of `BindRole`. Returns the deleted key."""
+        """Requests deletion of a key, and hands its aliases, its role bindings and its lock against export to another key. Moving the aliases also requires the action `ManageAliases`. Moving the bindings requires the action `BindRole` and any approvals that it needs. Moving the lock requires `SetKeyPolicy` on the other key. Returns the deleted key."""
         return self._call("Keys/ReplaceKey", Effect.CHANGE, v1.ReplaceKeyRequest(request_id=request_id, key=key, successor=successor), v1.KeyAnswer)
 
     def cancel_deletion(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
@@ -238,13 +249,15 @@ class Keys(Service):
         return self._call("Keys/RestoreKey", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
 
     def purge_key(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
-        """Permanently removes a destroyed key, leaving only a tombstone. Requires the KeyPurge role."""
+        """Permanently removes a destroyed key, leaving only a tombstone."""
         return self._call("Keys/PurgeKey", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
 
     def add_alias(self, *, request_id: str = "", key: str = "", alias: str = "", force: bool = False, move_to: str = "") -> v1.KeyAnswer:
+        """Gives a key another alias. An alias is unique within its instance."""
         return self._call("Keys/AddAlias", Effect.CHANGE, v1.AliasRequest(request_id=request_id, key=key, alias=alias, force=force, move_to=move_to), v1.KeyAnswer)
 
     def remove_alias(self, *, request_id: str = "", key: str = "", alias: str = "", force: bool = False, move_to: str = "") -> v1.KeyAnswer:
+        """Removes an alias from a key, or moves it to another key."""
         return self._call("Keys/RemoveAlias", Effect.CHANGE, v1.AliasRequest(request_id=request_id, key=key, alias=alias, force=force, move_to=move_to), v1.KeyAnswer)
 
     def set_key_policy(self, *, request_id: str = "", key: str = "", rotate_every_s: int | None = None, windows: v1.PolicyChange | None = None, usage_limit: v1.UsageLimit | None = None, extras: v1.PolicyExtras | None = None, transit: v1.TransitChange | None = None) -> v1.KeyAnswer:
@@ -252,23 +265,23 @@ class Keys(Service):
         return self._call("Keys/SetKeyPolicy", Effect.CHANGE, v1.SetKeyPolicyRequest(request_id=request_id, key=key, rotate_every_s=rotate_every_s, windows=windows, usage_limit=usage_limit, extras=extras, transit=transit), v1.KeyAnswer)
 
     def lock_key_export(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
-        """Locks a key against export, permanently: it is no longer exportable, and cannot be made so. Requires the permission `SetKeyPolicy`. A secret cannot be locked."""
+        """Permanently locks a key against export: it is no longer exportable, and cannot be made exportable again. A secret cannot be locked."""
         return self._call("Keys/LockKeyExport", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
 
     def set_key_expiry(self, *, request_id: str = "", key: str = "", expires_at: datetime.datetime | None = None) -> v1.KeyAnswer:
-        """Changes or removes the expiry time of a key that has not expired. An earlier time needs approval by a second principal if it comes before a deletion's restore window would end, because an expired key cannot be restored."""
+        """Changes or removes the expiry time of a key that has not expired. An expired key cannot be restored, so an early expiry could replace a deletion. Moving the expiry earlier therefore needs approval by a second principal if the key would then expire sooner than a deletion requested now would become irreversible."""
         return self._call("Keys/SetKeyExpiry", Effect.CHANGE, v1.SetKeyExpiryRequest(request_id=request_id, key=key, expires_at=expires_at), v1.KeyAnswer)
 
     def set_version_limit(self, *, request_id: str = "", key: str = "", max_versions: int = 0) -> v1.KeyAnswer:
-        """Changes how many versions a key may have. Requires the permission `SetKeyPolicy`. A rotation schedule that has stopped at the former limit resumes."""
+        """Changes how many versions a key may have. If the key's rotation schedule had stopped at the former limit, it resumes."""
         return self._call("Keys/SetVersionLimit", Effect.CHANGE, v1.SetVersionLimitRequest(request_id=request_id, key=key, max_versions=max_versions), v1.KeyAnswer)
 
     def trim_key(self, *, request_id: str = "", key: str = "", min_available_version: int = 0) -> v1.KeyAnswer:
-        """Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased after the key's grace period and restore window; until then, a lower number takes the call back."""
+        """Deletes a key's oldest versions. They must be below both `min_encryption_version` and `min_decryption_version` of the key's `TransitSettings`. The versions are erased after the key's grace period and restore window. Until then, another call with a lower `min_available_version` restores them."""
         return self._call("Keys/TrimKey", Effect.CHANGE, v1.TrimKeyRequest(request_id=request_id, key=key, min_available_version=min_available_version), v1.KeyAnswer)
 
     def sync_key(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
-        """Notifies the key's subscribers of its present state again. Possible one hour after its last change of state, rotation or such notification."""
+        """Sends the key's subscribers another notification of its current state. The call fails with `TOO_EARLY` within one hour of the key's last change of state, rotation or such notification."""
         return self._call("Keys/SyncKey", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
 
     def register_resource(self, *, request_id: str = "", key: str = "", resource: str = "", description: str = "", prevent_deletion: bool = False) -> v1.KeyAnswer:
@@ -276,6 +289,7 @@ class Keys(Service):
         return self._call("Keys/RegisterResource", Effect.CHANGE, v1.RegisterResourceRequest(request_id=request_id, key=key, resource=resource, description=description, prevent_deletion=prevent_deletion), v1.KeyAnswer)
 
     def unregister_resource(self, *, request_id: str = "", key: str = "", resource: str = "") -> v1.KeyAnswer:
+        """Removes the registration of a resource. If the registration prevents deletion, only the principal that created it can remove it alone. Any other caller needs approval by a second principal."""
         return self._call("Keys/UnregisterResource", Effect.CHANGE, v1.UnregisterResourceRequest(request_id=request_id, key=key, resource=resource), v1.KeyAnswer)
 
     def get_history(self, *, key: str = "") -> v1.HistoryAnswer:
@@ -291,7 +305,7 @@ class Keys(Service):
         return self._call("Keys/GetImpact", Effect.NONE, v1.GetKeyRequest(key=key), v1.ImpactAnswer)
 
     def get_erasure(self, *, key: str = "", wrapping_key: int = 0) -> v1.ErasureAnswer:
-        """Returns the signed receipts of the nodes that have erased a key or a wrapping key from their files. Requires the Auditor or KeyPurge role."""
+        """Returns the signed receipts of the nodes that have erased a key or a wrapping key from their files."""
         return self._call("Keys/GetErasure", Effect.NONE, v1.GetErasureRequest(key=key, wrapping_key=wrapping_key), v1.ErasureAnswer)
 
     def list_erasures(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListErasuresAnswer:
@@ -303,9 +317,11 @@ class Instances(Service):
     """Manages instances (tenants) and their key rings. An `instance` field is an ID (UUID) or a name. The metadata `x-conclave-instance` (ID or name; default: `default`) selects the instance in which key rings are resolved."""
 
     def create_instance(self, *, request_id: str = "", name: str = "", policy: v1.PolicyChange | None = None, annotations: dict[str, str] | None = None) -> v1.InstanceAnswer:
+        """Creates an instance, with the key ring `default`."""
         return self._call("Instances/CreateInstance", Effect.CHANGE, v1.CreateInstanceRequest(request_id=request_id, name=name, policy=policy, annotations=annotations or {}), v1.InstanceAnswer)
 
     def get_instance(self, *, instance: str = "") -> v1.InstanceAnswer:
+        """Returns an instance with its deletion policy, rules, quota and key counts."""
         return self._call("Instances/GetInstance", Effect.NONE, v1.GetInstanceRequest(instance=instance), v1.InstanceAnswer)
 
     def list_instances(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListInstancesAnswer:
@@ -321,7 +337,7 @@ class Instances(Service):
         return self._call("Instances/SetInstancePolicy", Effect.CHANGE, v1.SetInstancePolicyRequest(request_id=request_id, instance=instance, policy=policy, rules=rules, extras=extras, name=name), v1.InstanceAnswer)
 
     def set_quota(self, *, request_id: str = "", instance: str = "", keys: int | None = None, calls_per_second: int | None = None) -> v1.InstanceAnswer:
-        """Sets an instance's quota. Requires permission to create instances."""
+        """Sets an instance's quota: how many keys it may have, and how many requests per second each node serves for it."""
         return self._call("Instances/SetQuota", Effect.CHANGE, v1.SetQuotaRequest(request_id=request_id, instance=instance, keys=keys, calls_per_second=calls_per_second), v1.InstanceAnswer)
 
     def delete_instance(self, *, request_id: str = "", instance: str = "") -> v1.DeletedAnswer:
@@ -333,7 +349,7 @@ class Instances(Service):
         return self._call("Instances/CloseInstance", Effect.CHANGE, v1.InstanceRequest(request_id=request_id, instance=instance), v1.InstanceAnswer)
 
     def retire_instance(self, *, request_id: str = "", instance: str = "") -> v1.InstanceAnswer:
-        """Closes an instance whose keys are all destroyed, at most 256. It is removed after the last of them has been purged as planned, and can be reopened until then. Requires no second principal."""
+        """Closes an instance whose keys are all destroyed. It may have at most 256 such keys. Each key is purged at its planned time, and the instance is removed after the last one. Until then, it can be reopened. Unlike `CloseInstance`, this call requires no second principal."""
         return self._call("Instances/RetireInstance", Effect.CHANGE, v1.InstanceRequest(request_id=request_id, instance=instance), v1.InstanceAnswer)
 
     def reopen_instance(self, *, request_id: str = "", instance: str = "") -> v1.InstanceAnswer:
@@ -341,9 +357,11 @@ class Instances(Service):
         return self._call("Instances/ReopenInstance", Effect.CHANGE, v1.InstanceRequest(request_id=request_id, instance=instance), v1.InstanceAnswer)
 
     def create_key_ring(self, *, request_id: str = "", name: str = "") -> v1.KeyRingAnswer:
+        """Creates a key ring in the call's instance."""
         return self._call("Instances/CreateKeyRing", Effect.CHANGE, v1.KeyRingRequest(request_id=request_id, name=name), v1.KeyRingAnswer)
 
     def list_key_rings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListKeyRingsAnswer:
+        """Lists the key rings of the call's instance that the caller may read."""
         return self._call("Instances/ListKeyRings", Effect.NONE, v1.ListKeyRingsRequest(limit=limit, cursor=cursor), v1.ListKeyRingsAnswer)
 
     def delete_key_ring(self, *, request_id: str = "", ring: str = "", force: bool = False) -> v1.DeletedAnswer:
@@ -355,6 +373,7 @@ class Instances(Service):
         return self._call("Instances/SetDeletionFloor", Effect.CHANGE, v1.SetDeletionFloorRequest(request_id=request_id, floor_s=floor_s), v1.DeletionFloorAnswer)
 
     def get_deletion_floor(self) -> v1.DeletionFloorAnswer:
+        """Returns the cluster's deletion floor. See `SetDeletionFloor`."""
         return self._call("Instances/GetDeletionFloor", Effect.NONE, v1.GetDeletionFloorRequest(), v1.DeletionFloorAnswer)
 
 
@@ -378,7 +397,7 @@ class Crypto(Service):
         return self._call("Crypto/Rewrap", Effect.NONE, v1.RewrapRequest(ciphertext=ciphertext, associated_data=associated_data, key=key, context=context), v1.RewrapAnswer)
 
     def export_key(self, *, key: str = "", version: int = 0) -> v1.ExportKeyAnswer:
-        """Returns the key material of an exportable key. Requires the ReaderPlus, Writer or Manager role."""
+        """Returns the key material of an exportable key."""
         return self._call("Crypto/ExportKey", Effect.NONE, v1.ExportKeyRequest(key=key, version=version), v1.ExportKeyAnswer)
 
     def random(self, *, bytes: int = 0) -> v1.RandomAnswer:
@@ -398,7 +417,7 @@ class Crypto(Service):
         return self._call("Crypto/Sign", Effect.NONE, v1.SignRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, jws=jws), v1.SignAnswer)
 
     def verify(self, *, key: str = "", message: builtins.bytes = b"", digest: builtins.bytes | None = None, hash: str = "", padding: str = "", signature: builtins.bytes = b"", version: int = 0, raw_only: bool = False) -> v1.VerifyAnswer:
-        """Verifies a signature or a MAC. One that does not match is no error: `valid` is false. Without a version, it tries every usable one, and fails with `VERSION_STATE` if none matches while the key has versions that it cannot try."""
+        """Verifies a signature or a MAC. A signature that does not match is not an error: `valid` is false. Without a version, the node tries every usable version. If none matches and the key has other versions that the node cannot try, the call fails with `VERSION_STATE`."""
         return self._call("Crypto/Verify", Effect.NONE, v1.VerifyRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, signature=signature, version=version, raw_only=raw_only), v1.VerifyAnswer)
 
     def mac(self, *, key: str = "", message: builtins.bytes = b"") -> v1.MacAnswer:
@@ -414,7 +433,7 @@ class Crypto(Service):
         return self._call("Crypto/DecryptAsymmetric", Effect.NONE, v1.DecryptAsymmetricRequest(key=key, ciphertext=ciphertext, version=version, hash=hash, label=label), v1.SecretAnswer)
 
     def derive_shared_secret(self, *, key: str = "", peer_public_key: builtins.bytes = b"", version: int = 0) -> v1.SecretAnswer:
-        """Returns the raw ECDH or X25519 secret that a key shares with a peer. Pass it through a key derivation function. Name the `version`: another one yields an unrelated secret without an error."""
+        """Returns the raw ECDH or X25519 secret that a key shares with a peer. Pass it through a key derivation function before you use it. Always set `version`: after a rotation, the default version yields an unrelated secret without an error."""
         return self._call("Crypto/DeriveSharedSecret", Effect.NONE, v1.DeriveSharedSecretRequest(key=key, peer_public_key=peer_public_key, version=version), v1.SecretAnswer)
 
     def encapsulate(self, *, key: str = "") -> v1.EncapsulateAnswer:
@@ -442,7 +461,7 @@ class Crypto(Service):
         return self._call("Crypto/BatchMac", Effect.NONE, v1.BatchMacRequest(items=items or []), v1.BatchMacAnswer)
 
     def use_transit_key(self, *, key: str = "", operation: v1.TransitOperation = v1.TransitOperation.default(), items: list[v1.TransitItem] | None = None, hash: str = "", prehashed: bool = False, signature_algorithm: str = "", salt_length: str = "", jws: bool = False) -> v1.TransitAnswer:
-        """Runs an operation on up to 1000 items, in the formats of Vault's transit engine and with the rules of `BatchEncrypt`. An item is authorized and audited as the call that `TransitOperation` names."""
+        """Runs one operation on up to 1000 items, in the formats of Vault's transit engine and with the rules of `BatchEncrypt`. Each item is authorized and audited as the call that `TransitOperation` names, so the action depends on `operation`."""
         return self._call("Crypto/UseTransitKey", Effect.NONE, v1.TransitRequest(key=key, operation=operation, items=items or [], hash=hash, prehashed=prehashed, signature_algorithm=signature_algorithm, salt_length=salt_length, jws=jws), v1.TransitAnswer)
 
 
@@ -538,6 +557,7 @@ class Operator(Service):
         return self._call("Operator/ScheduleBackups", Effect.CHANGE, v1.ScheduleBackupsRequest(request_id=request_id, schedule=schedule), v1.BackupScheduleAnswer)
 
     def get_backup_schedule(self) -> v1.BackupScheduleAnswer:
+        """Returns the backup schedule, and the responding node's newest scheduled backup."""
         return self._call("Operator/GetBackupSchedule", Effect.NONE, v1.GetBackupScheduleRequest(), v1.BackupScheduleAnswer)
 
     def preview_backup_schedule(self, *, schedule: v1.BackupSchedule | None = None) -> v1.PreviewBackupScheduleAnswer:
@@ -558,7 +578,7 @@ class Operator(Service):
 
 
 class Approvals(Service):
-    """Manages approval policies and approval requests. A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. The last required approval executes the call. The metadata `x-conclave-reason` of the original call is shown to approvers: one line of at most 500 bytes, as percent-encoded UTF-8. A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name."""
+    """Manages approval policies and approval requests. A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. If the call is a change, the last required approval executes it. If it uses a key, as `Decrypt` and `Sign` do, the requester must repeat the call after the last approval. The metadata `x-conclave-reason` of the original call is shown to approvers: one line of at most 500 bytes, as percent-encoded UTF-8. A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name."""
 
     def list_approval_policies(self) -> v1.ListApprovalPoliciesAnswer:
         """Lists the policies of the cluster and of the instances that the caller may read."""
@@ -569,6 +589,7 @@ class Approvals(Service):
         return self._call("Approvals/ListKeyApprovalPolicies", Effect.NONE, v1.ListKeyApprovalPoliciesRequest(limit=limit, cursor=cursor), v1.ListKeyApprovalPoliciesAnswer)
 
     def get_approval_policy(self, *, scope: str = "") -> v1.ApprovalPolicyAnswer:
+        """Returns the approval policy of the cluster, an instance or a key. The policy of an instance needs the action `GetInstance` instead, and any role can read the policy of the cluster."""
         return self._call("Approvals/GetApprovalPolicy", Effect.NONE, v1.GetApprovalPolicyRequest(scope=scope), v1.ApprovalPolicyAnswer)
 
     def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False) -> v1.ApprovalPolicyAnswer:
@@ -576,6 +597,7 @@ class Approvals(Service):
         return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys), v1.ApprovalPolicyAnswer)
 
     def remove_approval_policy(self, *, request_id: str = "", scope: str = "") -> v1.ApprovalPolicyAnswer:
+        """Removes the approval policy of the cluster or an instance. A key's policy cannot be removed, so existing keys keep theirs."""
         return self._call("Approvals/RemoveApprovalPolicy", Effect.CHANGE, v1.RemoveApprovalPolicyRequest(request_id=request_id, scope=scope), v1.ApprovalPolicyAnswer)
 
     def list_unaccepted_approvers(self, *, scope: str = "", limit: int = 0, cursor: str = "") -> v1.ListUnacceptedApproversAnswer:
@@ -583,7 +605,7 @@ class Approvals(Service):
         return self._call("Approvals/ListUnacceptedApprovers", Effect.NONE, v1.ListUnacceptedApproversRequest(scope=scope, limit=limit, cursor=cursor), v1.ListUnacceptedApproversAnswer)
 
     def accept_approvers(self, *, request_id: str = "", scope: str = "", principals: list[str] | None = None, indexes: list[int] | None = None) -> v1.ApprovalPolicyAnswer:
-        """Makes such roles and credentials count. Requires approval under the same policies."""
+        """Accepts the roles and credentials that `ListUnacceptedApprovers` lists, so that their holders can approve requests. The call itself requires approval under the same policies."""
         return self._call("Approvals/AcceptApprovers", Effect.CHANGE, v1.AcceptApproversRequest(request_id=request_id, scope=scope, principals=principals or [], indexes=indexes or []), v1.ApprovalPolicyAnswer)
 
     def list_approvals(self, *, state: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalsAnswer:
@@ -591,6 +613,7 @@ class Approvals(Service):
         return self._call("Approvals/ListApprovals", Effect.NONE, v1.ListApprovalsRequest(state=state, limit=limit, cursor=cursor), v1.ListApprovalsAnswer)
 
     def get_approval(self, *, id: str = "") -> v1.ApprovalAnswer:
+        """Returns one approval request. The caller must be able to see it in `ListApprovals`."""
         return self._call("Approvals/GetApproval", Effect.NONE, v1.GetApprovalRequest(id=id), v1.ApprovalAnswer)
 
     def approve(self, *, request_id: str = "", id: str = "", signature: v1.Signature | None = None) -> v1.ApprovalAnswer:
@@ -622,6 +645,7 @@ class Events(Service):
     """Manages subscriptions to event notifications. A subscription delivers only events that its owner may see. A principal with an email address needs no subscription: it receives email about all events that concern it."""
 
     def add_subscription(self, *, request_id: str = "", name: str = "", webhook: v1.Webhook | None = None, email: str | None = None, events: list[str] | None = None) -> v1.SubscriptionAnswer:
+        """Subscribes a webhook or an email address to events. The caller owns the subscription."""
         return self._call("Events/AddSubscription", Effect.CHANGE, v1.AddSubscriptionRequest(request_id=request_id, name=name, webhook=webhook, email=email, events=events or []), v1.SubscriptionAnswer)
 
     def list_subscriptions(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListSubscriptionsAnswer:
@@ -629,6 +653,7 @@ class Events(Service):
         return self._call("Events/ListSubscriptions", Effect.NONE, v1.ListSubscriptionsRequest(limit=limit, cursor=cursor), v1.ListSubscriptionsAnswer)
 
     def remove_subscription(self, *, request_id: str = "", name: str = "") -> v1.SubscriptionAnswer:
+        """Removes one of the caller's subscriptions. A caller with the action `ManagePrincipals` can remove any subscription."""
         return self._call("Events/RemoveSubscription", Effect.CHANGE, v1.RemoveSubscriptionRequest(request_id=request_id, name=name), v1.SubscriptionAnswer)
 
     def test_subscription(self, *, name: str = "") -> v1.TestSubscriptionAnswer:

@@ -13,27 +13,37 @@ from ._codec import OpenEnum
 
 class KeyState(OpenEnum):
     UNSPECIFIED = "KEY_STATE_UNSPECIFIED"
+    """No state, for example before a key was created."""
     ENABLED = "KEY_STATE_ENABLED"
+    """The key can be used."""
     DISABLED = "KEY_STATE_DISABLED"
+    """The key cannot be used until it is enabled again."""
     DEACTIVATED = "KEY_STATE_DEACTIVATED"
     """The key has expired and can only decrypt."""
     PENDING_DELETION = "KEY_STATE_PENDING_DELETION"
+    """The key cannot be used, and will be destroyed when its grace period ends. The deletion can still be cancelled."""
     DESTROYED = "KEY_STATE_DESTROYED"
+    """The key cannot be used. It can be restored until its restore window ends."""
 
 
 class KeyOrigin(OpenEnum):
     UNSPECIFIED = "KEY_ORIGIN_UNSPECIFIED"
+    """Not used in responses."""
     GENERATED = "KEY_ORIGIN_GENERATED"
+    """The cluster generated the key material."""
     IMPORTED = "KEY_ORIGIN_IMPORTED"
+    """A caller supplied the key material."""
 
 
 class RestoreTo(OpenEnum):
     """The state to which a restored key returns."""
 
     UNSPECIFIED = "RESTORE_TO_UNSPECIFIED"
+    """Not used in responses."""
     PRIOR = "RESTORE_TO_PRIOR"
     """The state that the key had when its deletion was requested."""
     ENABLED = "RESTORE_TO_ENABLED"
+    """Enabled, whichever state the key had before."""
 
 
 class ImportScheme(OpenEnum):
@@ -49,7 +59,9 @@ class KeyOrder(OpenEnum):
     UNSPECIFIED = "KEY_ORDER_UNSPECIFIED"
     """By alias when searching a whole instance, and otherwise oldest first."""
     OLDEST_FIRST = "KEY_ORDER_OLDEST_FIRST"
+    """By creation time, oldest first."""
     NEWEST_FIRST = "KEY_ORDER_NEWEST_FIRST"
+    """By creation time, newest first."""
     ALIAS = "KEY_ORDER_ALIAS"
     """By alias, upper case first, followed by the keys without one. Requires a role on the whole instance."""
 
@@ -81,29 +93,44 @@ class TransitOperation(OpenEnum):
 
 class MemberChange(OpenEnum):
     UNSPECIFIED = "MEMBER_CHANGE_UNSPECIFIED"
+    """Not valid in requests."""
     VOTER = "MEMBER_CHANGE_VOTER"
+    """Promote the node to voter."""
     REMOVED = "MEMBER_CHANGE_REMOVED"
+    """Remove the node from the cluster permanently."""
     LEADER = "MEMBER_CHANGE_LEADER"
+    """Transfer leadership to the node."""
 
 
 class FindingLevel(OpenEnum):
     UNSPECIFIED = "FINDING_LEVEL_UNSPECIFIED"
+    """Not used in responses."""
     OK = "FINDING_LEVEL_OK"
+    """The check found no problem."""
     WARNING = "FINDING_LEVEL_WARNING"
+    """The check found something that needs attention."""
     ERROR = "FINDING_LEVEL_ERROR"
+    """The check found a problem that must be fixed."""
 
 
 class NodeState(OpenEnum):
     UNREACHABLE = "NODE_STATE_UNREACHABLE"
+    """The node did not respond."""
     LEADER = "NODE_STATE_LEADER"
+    """The node is the Raft leader."""
     FOLLOWER = "NODE_STATE_FOLLOWER"
+    """The node is a voter that follows the leader."""
     CANDIDATE = "NODE_STATE_CANDIDATE"
+    """The node is standing for election."""
     LEARNER = "NODE_STATE_LEARNER"
+    """The node receives the log but does not vote."""
 
 
 class AuditVerdict(OpenEnum):
     UNSPECIFIED = "AUDIT_VERDICT_UNSPECIFIED"
+    """Not used in responses."""
     OK = "AUDIT_VERDICT_OK"
+    """The request succeeded."""
     REFUSED = "AUDIT_VERDICT_REFUSED"
     """The request was understood and rejected."""
     FAILED = "AUDIT_VERDICT_FAILED"
@@ -113,10 +140,15 @@ class AuditVerdict(OpenEnum):
 @dataclasses.dataclass(kw_only=True)
 class Principal:
     id: str = ""
+    """ID of the principal, a UUID."""
     name: str = ""
+    """Name of the principal."""
     disabled: bool = False
+    """True if the principal is disabled, so that none of its credentials works."""
     groups: list[str] = dataclasses.field(default_factory=list)
+    """Names of the groups to which the principal belongs."""
     credentials: list[Credential] = dataclasses.field(default_factory=list)
+    """The principal's credentials, without any secret."""
     email: str = ""
     """The address for notifications. Empty if there is none."""
     home_rings: list[HomeRing] = dataclasses.field(default_factory=list)
@@ -132,7 +164,7 @@ class HomeRing:
     ring: str = ""
     """Name of the key ring, or its ID if it was deleted."""
     deleted: bool = False
-    """Whether the key ring was deleted. The principal then creates no key without naming a ring."""
+    """Whether the key ring was deleted. If so, the principal must name a key ring to create a key."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -140,7 +172,7 @@ class SetHomeRingRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
     ring: str = ""
     """Name or ID of the key ring. Empty to clear the home ring."""
 
@@ -150,8 +182,9 @@ class HomeRingAnswer:
     principal: str = ""
     """Name of the principal."""
     home_ring: HomeRing | None = None
-    """Unset if the principal has none in the instance."""
+    """The home ring. Unset if the principal has none in the instance."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -163,9 +196,9 @@ class Credential:
     id: str = ""
     """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `ed25519:KEY` with the key in hex."""
     expires_at: datetime.datetime | None = None
-    """Unset if the credential does not expire. Certificates and JWTs carry their own expiry times."""
+    """When the credential expires. Unset if it does not expire. Certificates and JWTs carry their own expiry times."""
     last_used_at: datetime.datetime | None = None
-    """As in `Token`. Always unset for a signing key, which authenticates no call."""
+    """When the credential last authenticated a call; see `Token.last_used_at`. Always unset for a signing key, which authenticates no call."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -173,7 +206,7 @@ class CreatePrincipalRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
+    """Name of the principal: 1 to 64 characters from `a-z 0-9 . _ @ -`."""
     cert_san: str = ""
     """Optional SAN URI of the client certificates that authenticate as this principal."""
     email: str = ""
@@ -185,7 +218,7 @@ class UpdatePrincipalRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
     email: str = ""
     """The address for notifications. An empty string removes the address."""
 
@@ -195,7 +228,7 @@ class AddCredentialRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
     cert_san: str | None = None
     """SAN URI of client certificates."""
     jwt_subject: str | None = None
@@ -219,6 +252,7 @@ class Issuer:
     """A trusted issuer of JWTs."""
 
     name: str = ""
+    """Name of the issuer, which is the `ISSUER` in `ISSUER:SUBJECT` and `ISSUER:GROUP`."""
     url: str = dataclasses.field(default="", repr=False)
     """The `iss` claim. If the cluster stores no keys for the issuer, nodes fetch them from the `jwks_uri` in `URL/.well-known/openid-configuration`."""
     audience: str = ""
@@ -234,7 +268,7 @@ class AddIssuerRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
+    """Name of the issuer: 1 to 64 characters from `a-z 0-9 . _ @ -`."""
     url: str = dataclasses.field(default="", repr=False)
     """An HTTPS URL, as it appears in the `iss` claim. HTTP is accepted only for loopback addresses."""
     audience: str = ""
@@ -253,8 +287,9 @@ class ListIssuersRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListIssuersAnswer:
     issuers: list[Issuer] = dataclasses.field(default_factory=list)
-    """Sorted by name."""
+    """The issuers, sorted by name."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -262,13 +297,15 @@ class RemoveIssuerRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
+    """Name of the issuer."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class IssuerAnswer:
     issuer: Issuer | None = None
-    """Unset if the issuer was removed."""
+    """The issuer. Unset if it was removed."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -278,12 +315,13 @@ class PrincipalRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class GetPrincipalRequest:
     principal: str = ""
+    """Name or ID of the principal."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -297,8 +335,9 @@ class ListPrincipalsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListPrincipalsAnswer:
     principals: list[Principal] = dataclasses.field(default_factory=list)
+    """One page of principals."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -306,13 +345,17 @@ class GroupRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     group: str = ""
+    """Name of the group: 1 to 64 characters from `a-z 0-9 . _ @ -`."""
     principal: str = ""
+    """Name or ID of the principal."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class PrincipalAnswer:
     principal: Principal | None = None
+    """The principal, including any change that the call has made."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -320,12 +363,15 @@ class PrincipalAnswer:
 @dataclasses.dataclass(kw_only=True)
 class Token:
     id: str = ""
+    """ID of the token, a UUID. It is not secret."""
     principal: str = ""
     """Name of the principal."""
     created_at: datetime.datetime | None = None
+    """When the token was created."""
     expires_at: datetime.datetime | None = None
-    """Unset if the token does not expire."""
+    """When the token expires. Unset if it does not expire."""
     revoked: bool = False
+    """True if the token was revoked."""
     bound_certificate: str = ""
     """The SHA-256 hash, in hex, of the client certificate to which the token is bound. Empty if the token is not bound."""
     session: bool = False
@@ -333,13 +379,13 @@ class Token:
     access_key_id: str = ""
     """Set if this is an access key, created by `CreateAccessKey`."""
     instance: str = ""
-    """Name of an access key's instance. Empty if that was deleted."""
+    """For an access key, the name of its instance. Empty if that instance was deleted."""
     max_expires_at: datetime.datetime | None = None
     """The time beyond which no renewal extends the token. Unset if only the limit of one year applies."""
     child: bool = False
     """Whether this is a child token, created by `LogIn`."""
     last_used_at: datetime.datetime | None = None
-    """When it last authenticated a call on any node, itself or through a session begun with it. Nodes report this every few seconds. Unset if no use is recorded; releases before 0.2.0 recorded none."""
+    """When the token last authenticated a call on any node. Calls in a session that was started with the token count too. Nodes report this every few seconds. Unset if no use is recorded; releases before 0.2.0 recorded none."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -347,6 +393,7 @@ class CreateAccessKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
+    """Name or ID of the principal as which the access key authenticates."""
     ttl_s: int = 0
     """Lifetime in seconds, 60 to 31536000. Default: the longest."""
 
@@ -354,12 +401,13 @@ class CreateAccessKeyRequest:
 @dataclasses.dataclass(kw_only=True)
 class CreateAccessKeyAnswer:
     token: Token | None = None
-    """Unset while the access key waits for approval."""
+    """The record of the access key. Unset while the access key waits for approval."""
     access_key_id: str = ""
-    """Empty in the response to a retry, like `secret`."""
+    """The access key ID. Empty in the response to a retry, like `secret`."""
     secret: str = dataclasses.field(default="", repr=False)
     """The secret access key. Returned only once."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
     approval: str = ""
@@ -371,6 +419,7 @@ class CreateTokenRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
+    """Name or ID of the principal as which the token authenticates."""
     ttl_s: int = 0
     """Lifetime in seconds, 60 to 31536000. Default: 30 days."""
     bind_certificate_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -382,6 +431,7 @@ class CreateLimitedTokenRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     principal: str = ""
+    """Name or ID of the principal as which the token authenticates."""
     ttl_s: int = 0
     """Lifetime in seconds, from 60 to `max_ttl_s`. Default: 30 days, or `max_ttl_s` if that is shorter."""
     bind_certificate_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -393,9 +443,11 @@ class CreateLimitedTokenRequest:
 @dataclasses.dataclass(kw_only=True)
 class CreateTokenAnswer:
     token: Token | None = None
+    """The record of the token, without its secret."""
     secret: str = dataclasses.field(default="", repr=False)
     """The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
     approval: str = ""
@@ -425,7 +477,7 @@ class LogInRequest:
     ttl_s: int = 0
     """Lifetime in seconds, 1 to 28800. Default: 28800. For AWS credentials 1 to 43200, and by default 3600. The result never outlives the caller's credential."""
     child: bool = False
-    """Issue a child token, which works from any network unless its parent does not, and never counts for an approval."""
+    """Issues a child token. A child token works from any network, unless its parent is tied to one. It cannot approve requests."""
     aws_account: str = ""
     """Issue temporary AWS credentials for the instance with this account ID or name. The caller must present a JWT, and have a role in that instance."""
 
@@ -433,6 +485,7 @@ class LogInRequest:
 @dataclasses.dataclass(kw_only=True)
 class LogInAnswer:
     token: Token | None = None
+    """The ID and expiry time of the new credential."""
     secret: str = dataclasses.field(default="", repr=False)
     """The bearer token (`cncls_…`), or the session token of AWS credentials."""
     secret_access_key: str = dataclasses.field(default="", repr=False)
@@ -446,7 +499,7 @@ class SignOutRequest:
     token_id: str = ""
     """ID of the session token."""
     revoke_own_token: bool = False
-    """If `token_id` is no session, but the API token that authenticates this call, revoke it."""
+    """Set this to also accept, as `token_id`, the ID of the API token that authenticates this call. That token is then revoked."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -459,8 +512,9 @@ class CallerAnswer:
     principal: str = ""
     """Name of the caller."""
     principal_id: str = ""
+    """ID of the caller."""
     token: Token | None = None
-    """Unset if the caller has presented a JWT or a certificate."""
+    """The token that the caller has presented. Unset if the caller has presented a JWT or a certificate."""
     expires_at: datetime.datetime | None = None
     """When the token or the JWT expires. A session ends no later than the credential that started it."""
     feature_level: int = 0
@@ -482,6 +536,7 @@ class ListPermissionsAnswer:
     allowed: list[str] = dataclasses.field(default_factory=list)
     """For a key: the operations that its current state allows, regardless of the caller. For example \"Encrypt\", \"Disable\" or \"CancelDeletion\"."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -505,8 +560,9 @@ class ListTokensRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListTokensAnswer:
     tokens: list[Token] = dataclasses.field(default_factory=list)
+    """One page of tokens, sessions and access keys."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -520,7 +576,9 @@ class RevokeTokenRequest:
 @dataclasses.dataclass(kw_only=True)
 class TokenAnswer:
     token: Token | None = None
+    """The token after the change."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -530,6 +588,7 @@ class Binding:
     """A role granted to a principal or group in a scope."""
 
     id: str = ""
+    """ID of the role binding."""
     role: str = ""
     """Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, or one of the narrow roles: Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier or Rotator."""
     subject: str = ""
@@ -539,7 +598,7 @@ class Binding:
     until: datetime.datetime | None = None
     """When the binding expires. Unset if it does not expire."""
     restriction: Restriction | None = None
-    """What the binding permits less than its role. Unset if it permits the whole role."""
+    """Limits the binding to some actions of the role, or to some encryption contexts. Unset if the binding permits the whole role."""
     source: str = ""
     """`aws-grant:ID` or `aws-policy:ID` if the binding belongs to a grant or an access policy. `UnbindRole` never removes such a binding; use `RevokeGrant` or `RemoveAccessPolicy`."""
 
@@ -561,7 +620,9 @@ class ContextPair:
     """One pair of an encryption context. Names and values are compared exactly."""
 
     name: str = ""
+    """The name, such as \"tenant\"."""
     value: str = ""
+    """The value, such as \"acme\"."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -569,7 +630,9 @@ class BindNarrowedRoleRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
+    """The role to grant, as in `Binding.role`."""
     principal: str | None = None
+    """Name or ID of the principal that gets the role."""
     group: str | None = None
     """As in `BindRoleRequest`."""
     scope: str = ""
@@ -577,7 +640,7 @@ class BindNarrowedRoleRequest:
     until: datetime.datetime | None = None
     """Optional expiry time of the binding."""
     restriction: Restriction | None = None
-    """Required."""
+    """Required. The actions and encryption contexts to which the binding is limited."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -585,7 +648,9 @@ class BindRoleRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
+    """The role to grant, as in `Binding.role`."""
     principal: str | None = None
+    """Name or ID of the principal that gets the role."""
     group: str | None = None
     """A group name, or `ISSUER:GROUP` for a group asserted by an issuer's JWTs. The roles of an issuer's group apply to all calls except approvals."""
     scope: str = ""
@@ -599,15 +664,21 @@ class UnbindRoleRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     role: str = ""
+    """The role of the binding to remove."""
     principal: str | None = None
+    """Name or ID of the principal that has the binding."""
     group: str | None = None
+    """The group that has the binding, as in `BindRoleRequest`."""
     scope: str = ""
+    """The scope of the binding, as in `BindRoleRequest`. Default: `cluster`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class BindingAnswer:
     binding: Binding | None = None
+    """The role binding that the call has created or removed."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
     loosened: bool = False
@@ -635,13 +706,15 @@ class ListKeyBindingsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListBindingsAnswer:
     bindings: list[Binding] = dataclasses.field(default_factory=list)
+    """One page of role bindings."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class CheckRoleRequest:
     principal: str = ""
+    """Name or ID of the principal whose roles are checked."""
     action: str = ""
     """An action, for example \"Encrypt\" or \"DisableKey\"."""
     key: str = ""
@@ -653,6 +726,7 @@ class CheckRoleRequest:
 @dataclasses.dataclass(kw_only=True)
 class CheckRoleAnswer:
     allowed: bool = False
+    """True if one of the principal's role bindings permits the action."""
     because: str = ""
     """A human-readable explanation of the result."""
 
@@ -660,7 +734,7 @@ class CheckRoleAnswer:
 @dataclasses.dataclass(kw_only=True)
 class SuggestRolesRequest:
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -670,6 +744,7 @@ class SuggestRolesAnswer:
     changes: list[SuggestedChange] = dataclasses.field(default_factory=list)
     """Make these changes in this order, and stop at the first that fails or waits for approval. The principal then never lacks a right that it has used, and never gains one."""
     unused: list[UnusedRights] = dataclasses.field(default_factory=list)
+    """The rights that the principal has but was not recorded using."""
     kept: list[KeptBinding] = dataclasses.field(default_factory=list)
     """The bindings that are left as they are although they may permit more than was used."""
     warnings: list[SuggestionWarning] = dataclasses.field(default_factory=list)
@@ -685,13 +760,17 @@ class SuggestedChange:
     """The arguments of a call of `UnbindRole`, of `BindNarrowedRole` if there is a restriction, or else of `BindRole`."""
 
     unbind: bool = False
+    """True to remove a role binding, and false to create one."""
     role: str = ""
+    """The role of the binding."""
     scope: str = ""
     """As in `BindRoleRequest`."""
     instance: str = ""
     """If the scope is a key ring: the instance that the call must select."""
     until: datetime.datetime | None = None
+    """When the new binding expires. Unset if it does not expire."""
     restriction: Restriction | None = None
+    """The restriction of the new binding. Unset if it permits the whole role."""
     key_alias: str = ""
     """If the scope is a key: one of its aliases, for display."""
 
@@ -701,12 +780,15 @@ class UnusedRights:
     """The key uses and changes that a binding permits, and of which there is no record in its scope."""
 
     binding: Binding | None = None
+    """The role binding."""
     actions: list[str] = dataclasses.field(default_factory=list)
+    """The actions that the binding permits but that the principal has not used, such as \"Decrypt\"."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class KeptBinding:
     binding: Binding | None = None
+    """The role binding that the suggestion leaves unchanged."""
     cause: str = ""
     """For example \"group\" or \"approver\". Later releases may add causes."""
     description: str = ""
@@ -726,7 +808,7 @@ class Allowance:
     """What a grant or an access policy allows one principal to do with its key."""
 
     principal: str = ""
-    """Name or ID."""
+    """Name or ID of the principal."""
     actions: list[str] = dataclasses.field(default_factory=list)
     """Actions of the role Manager other than BindRole. Empty for none."""
     context: list[ContextPair] = dataclasses.field(default_factory=list)
@@ -750,10 +832,13 @@ class AccessDocument:
     """A stored grant or access policy. `ListKeyBindings` returns what it allows."""
 
     id: str = ""
+    """ID of the grant or the access policy."""
     key_id: str = ""
+    """ID of the key."""
     text: str = ""
     """The text that its author gave."""
     created_at: datetime.datetime | None = None
+    """When the grant or the access policy was stored."""
     names_principals: bool = False
     """Whether it has any allowance."""
 
@@ -767,7 +852,7 @@ class CreateGrantRequest:
     text: str = ""
     """The grant as its author wrote it, at most 32768 bytes. It is stored and returned, but not interpreted."""
     allowance: Allowance | None = None
-    """Required, with at least one action."""
+    """Required. The grantee and what it may do, with at least one action."""
     retiring_principal: str = ""
     """Optional name or ID of a principal that may retire the grant."""
     grantee_may_retire: bool = False
@@ -783,7 +868,7 @@ class PutAccessPolicyRequest:
     key: str = ""
     """Key ID or alias."""
     policy: AccessPolicy | None = None
-    """Required."""
+    """Required. The new access policy."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -801,6 +886,7 @@ class AccessDocumentAnswer:
     id: str = ""
     """ID of the grant or the access policy."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if an earlier request has made this change."""
 
@@ -824,8 +910,9 @@ class ListGrantsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListGrantsAnswer:
     grants: list[AccessDocument] = dataclasses.field(default_factory=list)
+    """One page of grants."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -837,36 +924,49 @@ class GetAccessPolicyRequest:
 @dataclasses.dataclass(kw_only=True)
 class GetAccessPolicyAnswer:
     policy: AccessDocument | None = None
-    """Unset if the key has no access policy."""
+    """The access policy. Unset if the key has none."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class Key:
     id: str = ""
+    """ID of the key, a UUID. It never changes."""
     aliases: list[str] = dataclasses.field(default_factory=list)
+    """The names by which requests can refer to the key within its instance."""
     instance: str = ""
+    """Name of the instance that contains the key."""
     ring: str = ""
+    """Name of the key ring that contains the key."""
     algorithm: str = ""
-    """For example \"aes-256-gcm-siv\"."""
+    """The key's algorithm, for example \"aes-256-gcm-siv\"."""
     state: KeyState = KeyState.default()
+    """The key's lifecycle state, which decides what the key can do."""
     origin: KeyOrigin = KeyOrigin.default()
+    """Whether the key was generated or imported."""
     primary_version: int = 0
+    """The version that encrypts and signs."""
     description: str = ""
+    """Free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Names and values that users have attached to the key."""
     created_at: datetime.datetime | None = None
+    """When the key was created."""
     created_by: str = ""
     """Name of the principal that created the key."""
     versions: list[KeyVersion] = dataclasses.field(default_factory=list)
-    """Sorted by version number, ascending. `GetKey` returns all versions, and every other call the newest 100."""
+    """The key's versions, oldest first. `GetKey` returns all versions, and every other call the newest 100."""
     revision: int = 0
     """Increases by one with every change to the key."""
     expires_at: datetime.datetime | None = None
+    """When the key expires. Unset if it does not expire."""
     rotation: Rotation | None = None
+    """The key's rotation schedule. Unset if it has none."""
     deletion_policy: DeletionPolicy | None = None
+    """The key's lifecycle rules, such as its grace period and restore window."""
     deletion: Deletion | None = None
-    """Set while a deletion is in progress."""
+    """The dates of the key's deletion. Set only while a deletion is in progress."""
     registrations: list[Registration] = dataclasses.field(default_factory=list)
-    """Sorted by resource."""
+    """The resources that are registered as protected by the key, sorted by resource."""
     dual_auth: bool = False
     """Whether deleting the key requires approval by several principals. Once set, this is permanent."""
     exportable: bool = False
@@ -876,11 +976,13 @@ class Key:
     backup: Backup | None = None
     """The responding node's newest scheduled backup, if it includes the latest change to the key. Returned only by `GetKey`, `ListKeys` and `ListUpcoming`."""
     last_used_at: datetime.datetime | None = None
-    """Unset if no use was counted. `UsageAnswer.usage_gaps` says whether uses may be missing."""
+    """When the key was last used. Unset if no use was counted. `UsageAnswer.usage_gaps` says whether uses may be missing."""
     usage_limit: UsageLimit | None = None
+    """The limit on uses of each version. Unset if the key has none."""
     annotations: dict[str, Annotation] = dataclasses.field(default_factory=dict)
+    """Short texts that clients have stored on the key, by name."""
     transit: TransitSettings | None = None
-    """Unset if the key is no transit key, and none of these settings was changed."""
+    """The key's settings for Vault's transit engine. Unset if the key is not a transit key and none of these settings was changed."""
     awaits_import: bool = False
     """True while the key is unusable because it has no material yet. See `KeyOptions.awaits_import`."""
     export_locked: bool = False
@@ -898,8 +1000,9 @@ class AliasDates:
     """When an alias was created, and when it was last moved to another key."""
 
     created_at: datetime.datetime | None = None
+    """When the alias was created."""
     updated_at: datetime.datetime | None = None
-    """Equal to `created_at` if the alias has never moved."""
+    """When the alias last moved to another key. Equal to `created_at` if it has never moved."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -907,7 +1010,7 @@ class TransitSettings:
     """The settings that keys have in Vault's transit engine."""
 
     features: TransitFeatures | None = None
-    """Set if the key was created as a transit key."""
+    """The permanent properties of a transit key. Set only if the key was created as one."""
     deletion_allowed: bool = False
     """Whether Vault clients may delete the key. `DeleteKey` ignores it."""
     allow_plaintext_backup: bool = False
@@ -915,9 +1018,9 @@ class TransitSettings:
     min_encryption_version: int = 0
     """The oldest version that a caller may select to encrypt or sign. 0 means any."""
     min_decryption_version: int = 0
-    """Older versions cannot be used. 0 means none."""
+    """The oldest version that can decrypt or verify. 0 means that all versions can."""
     min_available_version: int = 0
-    """Older versions are trimmed. 0 means none."""
+    """The oldest version that is not trimmed. 0 means that no version is trimmed."""
     trim_erases_at: datetime.datetime | None = None
     """When trimmed versions will be erased. Unset if none are waiting for that."""
     has_generated_version: bool = False
@@ -943,9 +1046,11 @@ class TransitFeatures:
 @dataclasses.dataclass(kw_only=True)
 class NewTransitKey:
     features: TransitFeatures | None = None
+    """The permanent properties of the key."""
     first_version: int = 0
     """The number of an imported key's first version. Default: 1."""
     allow_plaintext_backup: bool = False
+    """Whether Vault clients may download a backup of the key, if it is exportable."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -953,12 +1058,15 @@ class TransitChange:
     """A partial update of `TransitSettings`. Unset fields keep their values."""
 
     deletion_allowed: bool | None = None
+    """Whether Vault clients may delete the key."""
     allow_plaintext_backup: bool = False
-    """Only `LockKeyExport` takes it back."""
+    """Lets Vault clients download a backup of an exportable key. False changes nothing; only `LockKeyExport` turns it off again."""
     exportable: bool = False
-    """Makes a transit key exportable. Only `LockKeyExport` takes it back."""
+    """Makes a transit key exportable. False changes nothing; only `LockKeyExport` turns it off again."""
     min_encryption_version: int | None = None
+    """See `TransitSettings.min_encryption_version`."""
     min_decryption_version: int | None = None
+    """See `TransitSettings.min_decryption_version`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -966,8 +1074,9 @@ class SetKeyExpiryRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     expires_at: datetime.datetime | None = None
-    """If unset, the key never expires."""
+    """The new expiry time. If unset, the key never expires."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -975,8 +1084,9 @@ class SetVersionLimitRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     max_versions: int = 0
-    """From the key's `version_count` to 10000."""
+    """The new limit, from the key's `version_count` to 10000."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -984,6 +1094,7 @@ class TrimKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     min_available_version: int = 0
     """The oldest version to keep."""
 
@@ -993,11 +1104,15 @@ class Annotation:
     """A short text that a client has stored on a key or an instance. Names and values have the limits of labels."""
 
     value: str = ""
+    """The text."""
     created_at: datetime.datetime | None = None
+    """When the annotation was first written."""
     created_by: str = ""
-    """Name of the principal."""
+    """Name of the principal that first wrote the annotation."""
     updated_at: datetime.datetime | None = None
+    """When the annotation was last written."""
     updated_by: str = ""
+    """Name of the principal that last wrote the annotation."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1017,8 +1132,9 @@ class KeyOptions:
     more_aliases: list[str] = dataclasses.field(default_factory=list)
     """The aliases after the first."""
     no_default_rotation: bool = False
-    """Do without the rotation period in the instance's rules."""
+    """Creates the key without the default rotation period of the instance's rules."""
     extras: PolicyExtras | None = None
+    """The key's approval policy and annotations."""
     transit: NewTransitKey | None = None
     """Makes the key a transit key."""
     awaits_import: bool = False
@@ -1056,7 +1172,9 @@ class Rotation:
     """A key's rotation schedule."""
 
     every_s: int = 0
+    """The rotation period in seconds."""
     next_at: datetime.datetime | None = None
+    """When the next scheduled rotation is due."""
     on: bool = False
     """False if scheduled rotation has stopped at the version limit. It resumes when the key has room for a version."""
 
@@ -1064,15 +1182,21 @@ class Rotation:
 @dataclasses.dataclass(kw_only=True)
 class Deletion:
     requested_at: datetime.datetime | None = None
+    """When the deletion was requested."""
     requested_by: str = ""
     """Name of the principal that requested the deletion."""
     destroys_at: datetime.datetime | None = None
     """When the grace period ends."""
     destroyed_at: datetime.datetime | None = None
+    """When the key was destroyed. Unset during the grace period."""
     restore_until: datetime.datetime | None = None
+    """When the restore window ends. After that, `RestoreKey` fails."""
     purge_from: datetime.datetime | None = None
+    """The earliest time at which `PurgeKey` is allowed."""
     purge_at: datetime.datetime | None = None
+    """When the cluster will purge the key automatically."""
     material_erases_at: datetime.datetime | None = None
+    """When the key material is erased, which is the end of the restore window."""
     held: bool = False
     """True after the cluster was restored from a backup. The key is neither erased nor purged until `ConfirmRestore` is called, so those times are unset."""
 
@@ -1082,12 +1206,17 @@ class Registration:
     """A resource that a key protects."""
 
     resource: str = ""
+    """The resource's URI, ARN, CRN or similar identifier."""
     description: str = ""
+    """Free text about the resource."""
     prevent_deletion: bool = False
+    """True if the registration blocks deletion of the key, even with `force`."""
     version: int = 0
     """The key's primary version at the time of registration."""
     registered_at: datetime.datetime | None = None
+    """When the resource was registered."""
     registered_by: str = ""
+    """Name of the principal that registered the resource."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1111,6 +1240,7 @@ class DeletionPolicy:
     rotate_while_pending: bool = False
     """Whether scheduled rotation continues while the key is pending deletion."""
     restore_to: RestoreTo = RestoreTo.default()
+    """The state to which `RestoreKey` returns the key."""
     disable_deactivated: bool = False
     """Whether an expired (Deactivated) key can be disabled."""
     enable_cooldown_s: int = 0
@@ -1134,31 +1264,47 @@ class PolicyChange:
     preset: str = ""
     """If set, the changes apply to this preset instead of the current policy."""
     grace_s: int | None = None
+    """See `DeletionPolicy.grace_s`."""
     restore_window_s: int | None = None
+    """See `DeletionPolicy.restore_window_s`."""
     purge_floor_s: int | None = None
+    """See `DeletionPolicy.purge_floor_s`."""
     auto_purge_s: int | None = None
+    """See `DeletionPolicy.auto_purge_s`."""
     delete_now: bool | None = None
+    """See `DeletionPolicy.delete_now`."""
     rotate_while_disabled: bool | None = None
+    """See `DeletionPolicy.rotate_while_disabled`."""
     rotate_while_pending: bool | None = None
+    """See `DeletionPolicy.rotate_while_pending`."""
     restore_to: RestoreTo | None = None
+    """See `DeletionPolicy.restore_to`."""
     disable_deactivated: bool | None = None
+    """See `DeletionPolicy.disable_deactivated`."""
     enable_cooldown_s: int | None = None
+    """See `DeletionPolicy.enable_cooldown_s`."""
     restore_cooldown_s: int | None = None
+    """See `DeletionPolicy.restore_cooldown_s`."""
     rotate_cooldown_s: int | None = None
+    """See `DeletionPolicy.rotate_cooldown_s`."""
     rotation_restarts: bool | None = None
+    """See `DeletionPolicy.rotation_restarts`."""
     history: str = ""
     """\"keep\" or \"drop\". If empty, it is unchanged."""
     lock_grants: bool | None = None
+    """See `DeletionPolicy.lock_grants`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class KeyVersion:
     version: int = 0
+    """The version number. Each rotation adds one."""
     enabled: bool = False
     """Whether this version is enabled, regardless of the key's state."""
     usable: bool = False
     """True if the key is usable and this version is enabled."""
     created_at: datetime.datetime | None = None
+    """When the version was created."""
     erased: bool = False
     """Whether the key material has been permanently erased."""
     uses: int | None = None
@@ -1172,11 +1318,13 @@ class CreateKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     alias: str = ""
-    """Optional. 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
+    """Optional name of the key: 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
     algorithm: str = ""
     """Optional. Default: \"aes-256-gcm-siv\". \"secret\" creates 32 random bytes that Conclave stores but does not encrypt with; a secret is always exportable. Others include \"ed25519\", \"ecdsa-p256\", \"rsa-2048\", \"ml-dsa-65\" and \"hmac-sha256\"; the error for an unknown name lists all."""
     description: str = ""
+    """Optional free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Optional names and values to attach to the key."""
     ring: str = ""
     """Optional key ring. Default: the caller's home ring (see `Access.SetHomeRing`), or else \"default\"."""
     expires_at: datetime.datetime | None = None
@@ -1186,6 +1334,7 @@ class CreateKeyRequest:
     exportable: bool = False
     """Whether `ExportKey` can return the key material. Only a transit key can be made exportable later."""
     options: KeyOptions | None = None
+    """Less common settings, such as further aliases and the version limit."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1195,29 +1344,37 @@ class ImportKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     alias: str = ""
+    """Optional name of the new key, as in `CreateKeyRequest`."""
     algorithm: str = ""
     """Optional. Default: \"aes-256-gcm-siv\", which requires 16, 24 or 32 bytes. \"secret\" accepts 1 to 7500 bytes that Conclave stores but does not encrypt with. An unencrypted key in PEM, DER, OpenSSH or JWK format, also inside JSON or YAML, gets its own algorithm by default; if that can sign, it does. A raw Ed25519, X25519 or ML-DSA seed needs its algorithm."""
     description: str = ""
+    """Optional free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Optional names and values to attach to the key."""
     ring: str = ""
+    """Optional key ring, as in `CreateKeyRequest`."""
     expires_at: datetime.datetime | None = None
+    """Optional expiry time, after which the key can only decrypt."""
     exportable: bool = False
+    """Whether `ExportKey` can return the key material."""
     into: str = ""
     """ID or alias of an imported key that receives the material as its newest version. Use instead of the fields that describe a new key."""
     plain: builtins.bytes | None = dataclasses.field(default=None, repr=False)
     """Unwrapped key material, visible to anyone who can read the request. A retry of a successful import fails with REQUEST_ID_REUSED if its material differs."""
     wrapped: WrappedMaterial | None = None
-    """Once it has been imported into a key that is not exportable, no exportable key can receive it under the same import parameters."""
+    """Key material that is wrapped under import parameters. If you import it into a key that is not exportable, you cannot import it into an exportable key under the same import parameters afterwards."""
     literal: bool = False
     """Material for a cipher or a MAC that looks like text is ambiguous, and is rejected. Set this field to use its characters as the bytes of the key."""
     options: KeyOptions | None = None
+    """Less common settings, such as further aliases and the version limit."""
     mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """For a transit key with `plain` material: the key of this version's HMACs. Default: derived from the material."""
     version: int = 0
-    """With `into`: the number that the new version must get, which is the key's next one or one that a restore lost. Default: the next. If this version, or by default the primary one, is the public key of the material, it receives the private key, and no version is added."""
+    """With `into`: the number that the new version must get. That is either the key's next number, which is the default, or the number of a version that a restore from a backup has lost. If the named version (by default the primary one) holds only the public key of this material, it receives the private key, and no version is added."""
     min_length: int = 0
-    """Rejects material with fewer or more bytes, after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore both fields."""
+    """Rejects material that has fewer bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore this field."""
     max_length: int = 0
+    """Rejects material that has more bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1227,12 +1384,17 @@ class ImportPublicKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     alias: str = ""
+    """Optional name of the new key, as in `CreateKeyRequest`."""
     algorithm: str = ""
     """Optional. Default: the algorithm of the public key."""
     description: str = ""
+    """Optional free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Optional names and values to attach to the key."""
     ring: str = ""
+    """Optional key ring, as in `CreateKeyRequest`."""
     expires_at: datetime.datetime | None = None
+    """Optional expiry time of the key."""
     exportable: bool = False
     """Whether private keys that are imported later can be exported."""
     into: str = ""
@@ -1240,6 +1402,7 @@ class ImportPublicKeyRequest:
     public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """An Ed25519, ECDSA, RSA or ML-DSA public key, as PEM, DER, a JWK, an OpenSSH line or a certificate. Only the key is taken from a certificate; its signature and validity are not checked."""
     options: KeyOptions | None = None
+    """Less common settings, such as further aliases and the version limit."""
     mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """For a transit key: the key of this version's HMACs. Default: a random one."""
     version: int = 0
@@ -1253,7 +1416,7 @@ class CheckKeyChangesRequest:
     key: str = ""
     """Optional ID or alias of a key on which the caller must have `actions` after the changes, without needing approval."""
     actions: list[str] = dataclasses.field(default_factory=list)
-    """For example \"Encrypt\"."""
+    """The actions that the caller must have on `key`, for example \"Encrypt\"."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1261,9 +1424,13 @@ class KeyChange:
     """The request of the call with the same name."""
 
     import_key: ImportKeyRequest | None = None
+    """The request of `ImportKey`."""
     import_public_key: ImportPublicKeyRequest | None = None
+    """The request of `ImportPublicKey`."""
     lock_key_export: KeyRequest | None = None
+    """The request of `LockKeyExport`."""
     set_key_policy: SetKeyPolicyRequest | None = None
+    """The request of `SetKeyPolicy`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1276,7 +1443,9 @@ class WrappedMaterial:
     params: str = ""
     """ID of the import parameters. Default: all of the instance's unexpired parameters are tried."""
     scheme: ImportScheme = ImportScheme.default()
+    """How the material was wrapped."""
     material: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The wrapped key material."""
     nonce: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """Optional. The nonce of the import parameters, encrypted with AES-GCM under the key material being imported. Lets the node verify that it unwrapped the intended material."""
     iv: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -1304,15 +1473,21 @@ class GetImportParamsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ImportParamsAnswer:
     id: str = ""
+    """ID of the import parameters, for `WrappedMaterial.params`."""
     public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """An RSA-4096 public key, as a DER-encoded SubjectPublicKeyInfo."""
     nonce: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """A random value for `WrappedMaterial.nonce`."""
     created_at: datetime.datetime | None = None
+    """When the parameters were created."""
     expires_at: datetime.datetime | None = None
+    """When the parameters expire. Material that is wrapped under them must be imported before then."""
     retrievals: int = 0
     """How many times `GetImportParams` may return the parameters. 0 means no limit."""
     retrievals_left: int = 0
+    """How many more times `GetImportParams` will return the parameters, if `retrievals` limits that."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1320,8 +1495,11 @@ class SetVersionEnabledRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     version: int = 0
+    """The number of the version. The primary version cannot be disabled."""
     enabled: bool = False
+    """True to enable the version, and false to disable it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1329,12 +1507,13 @@ class DeleteKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     force: bool = False
     """Delete the key even if it has registrations. A registration with `prevent_deletion` still blocks the deletion."""
     free_aliases: bool = False
     """Also remove the key's aliases, so that other keys can have them."""
     move_aliases_to: str = ""
-    """Instead, move them to the key with this ID, which must be usable and in the same instance."""
+    """Moves the key's aliases to the key with this ID instead of removing them. That key must be usable and in the same instance."""
     min_grace_s: int = 0
     """Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one. Earlier releases ignore this field, so set it only once the cluster's feature level is 12."""
 
@@ -1344,6 +1523,7 @@ class ReplaceKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     successor: str = ""
     """ID of the key that takes its place, which must be usable and in the same instance."""
 
@@ -1353,9 +1533,11 @@ class AliasRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     alias: str = ""
+    """The alias: 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
     force: bool = False
-    """For `RemoveAlias`: also if the key is pending deletion or destroyed."""
+    """For `RemoveAlias`: removes the alias even if the key is pending deletion or destroyed."""
     move_to: str = ""
     """For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance. Earlier releases ignore both fields, so set them only once the cluster's feature level is 12."""
 
@@ -1365,14 +1547,17 @@ class SetKeyPolicyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     rotate_every_s: int | None = None
     """Rotation period in seconds. 0 removes the schedule. If unset, the schedule is unchanged."""
     windows: PolicyChange | None = None
-    """Lengthens the key's deletion windows, or keeps its history. Any other change requires approval."""
+    """Changes to the key's deletion policy. Lengthening a window, or changing `history` to \"keep\", takes effect at once. Any other change requires approval."""
     usage_limit: UsageLimit | None = None
-    """If unset, the limit is unchanged."""
+    """The new limit on uses of each version. If unset, the limit is unchanged."""
     extras: PolicyExtras | None = None
+    """Changes to the key's approval policy and annotations."""
     transit: TransitChange | None = None
+    """Changes to the key's settings for Vault's transit engine."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1380,11 +1565,13 @@ class RegisterResourceRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     resource: str = ""
     """A URI, ARN, CRN or similar identifier, 1 to 512 bytes."""
     description: str = ""
+    """Optional free text about the resource, at most 240 characters."""
     prevent_deletion: bool = False
-    """Blocks deletion of the key, even with `force`. Only the principal that registered the resource can lift the block."""
+    """Blocks deletion of the key, even with `force`. The principal that registered the resource can lift the block. Any other principal needs approval by a second one."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1392,22 +1579,29 @@ class UnregisterResourceRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     resource: str = ""
+    """The resource, exactly as it was registered."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class HistoryEntry:
     at: datetime.datetime | None = None
+    """When the command ran."""
     principal: str = ""
     """Name of the principal. Empty if the cluster itself acted."""
     action: str = ""
+    """The name of the command, such as \"RotateKey\"."""
     refused: str = ""
     """The reason code if the command was rejected. Empty if it succeeded."""
     from_: KeyState = KeyState.default()
+    """The key's state before the command."""
     to: KeyState = KeyState.default()
+    """The key's state after the command."""
     version: int = 0
     """The primary version after the command."""
     request_id: str = ""
+    """The request ID of the command. Empty if it had none."""
     approvals: list[str] = dataclasses.field(default_factory=list)
     """Names of the principals that approved the command."""
 
@@ -1415,9 +1609,11 @@ class HistoryEntry:
 @dataclasses.dataclass(kw_only=True)
 class HistoryAnswer:
     entries: list[HistoryEntry] = dataclasses.field(default_factory=list)
-    """Oldest first."""
+    """The entries of the history, oldest first."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     key_id: str = ""
+    """ID of the key."""
     aliases: list[str] = dataclasses.field(default_factory=list)
     """The key's current aliases."""
 
@@ -1425,12 +1621,13 @@ class HistoryAnswer:
 @dataclasses.dataclass(kw_only=True)
 class UsageAnswer:
     last_used_at: datetime.datetime | None = None
-    """Unset if no use was counted."""
+    """When the key was last used. Unset if no use was counted."""
     days: list[DayUsage] = dataclasses.field(default_factory=list)
-    """Sorted by date."""
+    """The counts of each day, sorted by date."""
     data_keys: int = 0
     """The number of data keys issued in the last 24 hours. Disabling or deleting the key does not affect plaintext data keys that clients already hold."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     usage_gaps: list[UsageGap] = dataclasses.field(default_factory=list)
     """The periods in which uses may be missing: within the last 90 days or, if no use was counted, since the key's creation. If this is empty, only the uses of the last few seconds may be missing."""
 
@@ -1442,8 +1639,9 @@ class UsageGap:
     cause: str = ""
     """One of \"overflow\", \"node_lost\", \"restore\", \"earlier_release\" and \"delayed\". Later releases may add causes."""
     since: datetime.datetime | None = None
+    """When the period began."""
     until: datetime.datetime | None = None
-    """Unset while the period lasts."""
+    """When the period ended. Unset while it lasts."""
     description: str = ""
     """The period and its cause as a sentence for people."""
 
@@ -1457,9 +1655,11 @@ class DayUsage:
     operation: str = ""
     """The name of a call of `Crypto`, such as \"Encrypt\" or \"Sign\"."""
     version: int = 0
+    """The key version that was used."""
     principal: str = ""
     """Name of the principal. Empty for the combined count of principals that were too many to list individually."""
     count: int = 0
+    """The number of uses."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1469,22 +1669,29 @@ class RecentUse:
     principal: str = ""
     """Name of the principal. Empty for the combined count of principals that were too many to list individually."""
     operation: str = ""
+    """The name of a call of `Crypto`, such as \"Encrypt\" or \"Sign\"."""
     last_at: datetime.datetime | None = None
+    """When the principal last performed the operation."""
     count: int = 0
+    """The number of uses."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class ImpactAnswer:
     key_id: str = ""
+    """ID of the key."""
     registrations: list[Registration] = dataclasses.field(default_factory=list)
+    """The resources that are registered as protected by the key."""
     blocked_by: list[str] = dataclasses.field(default_factory=list)
     """What currently blocks deletion: any of \"state\", \"retention\" (a registration with `prevent_deletion`) and \"registrations\"."""
     destroys_at: datetime.datetime | None = None
     """The destruction time of the requested deletion or, if there is none, of a deletion requested now. In the second case, this field and `purge_at` are unset if the step would happen immediately."""
     purge_at: datetime.datetime | None = None
+    """When the same deletion would purge the key."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     recent: list[RecentUse] = dataclasses.field(default_factory=list)
-    """Most recent use first."""
+    """Who has used the key in the last 30 days, most recent use first."""
     data_keys: int = 0
     """See `UsageAnswer.data_keys`."""
     usage_gaps: list[UsageGap] = dataclasses.field(default_factory=list)
@@ -1496,6 +1703,7 @@ class KeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1503,8 +1711,9 @@ class UpdateKeyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     key: str = ""
+    """Key ID (UUID) or alias."""
     description: str | None = None
-    """If unset, the description is unchanged."""
+    """The new description. If unset, the description is unchanged."""
     set_labels: dict[str, str] = dataclasses.field(default_factory=dict)
     """Labels to set. Other labels are unchanged."""
     remove_labels: list[str] = dataclasses.field(default_factory=list)
@@ -1516,6 +1725,7 @@ class UpdateKeyRequest:
 @dataclasses.dataclass(kw_only=True)
 class GetKeyRequest:
     key: str = ""
+    """Key ID (UUID) or alias."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1533,6 +1743,7 @@ class ListKeysRequest:
     text: str = ""
     """Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier releases ignore this field and `order`."""
     order: KeyOrder = KeyOrder.default()
+    """The order in which keys are returned."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1544,21 +1755,25 @@ class ListUpcomingRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListUpcomingAnswer:
     keys: list[Key] = dataclasses.field(default_factory=list)
+    """The keys, in the order of their next scheduled change."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class ListKeysAnswer:
     keys: list[Key] = dataclasses.field(default_factory=list)
+    """One page of keys."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class KeyAnswer:
     key: Key | None = None
-    """Unset if the key was purged."""
+    """The key, including any change that the call has made. Unset if the key was purged."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
@@ -1578,6 +1793,7 @@ class GetErasureRequest:
 @dataclasses.dataclass(kw_only=True)
 class ErasureAnswer:
     erasure: Erasure | None = None
+    """What was erased, and the receipts of the nodes."""
     statement: SignedText | None = None
     """The responding node's statement of what was erased at which log index, and which nodes have to attest it."""
     passes: list[ErasurePass] = dataclasses.field(default_factory=list)
@@ -1589,6 +1805,7 @@ class ErasurePass:
     """The progress of the pass in which a node erases its files, as the node reports it."""
 
     node: int = 0
+    """ID of the node."""
     step: str = ""
     """\"waiting\" if no pass is running. Otherwise, in the order of a pass: \"search_history\", \"remove_history\", \"copy_state\", \"overwrite_state\", \"purge_log\", \"overwrite_log\", \"erase_snapshots\", \"check_other_files\", \"write_backup\", \"overwrite_backups\" or \"commit_receipt\". \"unknown\" stands for a step of a later release."""
     percent: int | None = None
@@ -1598,7 +1815,7 @@ class ErasurePass:
     log_index: int = 0
     """The pass covers the erasures up to this log index; later ones need the next pass. 0 if no pass is running."""
     started_at: datetime.datetime | None = None
-    """Unset if no pass is running."""
+    """When the pass started. Unset if no pass is running."""
     idle_s: int = 0
     """Seconds since the pass last advanced. 0 if no pass is running."""
 
@@ -1614,19 +1831,25 @@ class Erasure:
     wrapping_key: int = 0
     """The generation of the wrapping key, or 0."""
     at: datetime.datetime | None = None
+    """When the data was removed from the state."""
     log_index: int = 0
+    """Log index of that removal."""
     attested: list[int] = dataclasses.field(default_factory=list)
     """IDs of the nodes that have a receipt, ascending."""
     open: list[int] = dataclasses.field(default_factory=list)
-    """IDs of the nodes that may hold the data and have no receipt, ascending."""
+    """IDs of the nodes that may still hold the data and have no receipt yet, ascending."""
     removed: list[int] = dataclasses.field(default_factory=list)
-    """The open nodes that were removed from the cluster, and so will never attest."""
+    """The nodes in `open` that were removed from the cluster, and so will never sign a receipt."""
     receipts: list[ErasureReceipt] = dataclasses.field(default_factory=list)
     """One for each node in `attested`. Returned only by `GetErasure`."""
     replaced: list[int] = dataclasses.field(default_factory=list)
-    """The open nodes that were replaced before they attested. Their former disks may hold the data."""
+    """The nodes in `open` that were replaced before they signed a receipt. Their former disks may hold the data."""
     versions_below: int = 0
     """For a trim, the version below which all are erased. Returned only by `GetErasure`; otherwise 0."""
+    instance: str = ""
+    """Name of the key's instance. Empty if the erasure is not that of a key, or if the instance was deleted."""
+    key_aliases: list[str] = dataclasses.field(default_factory=list)
+    """The key's current aliases. Empty if the key was purged, or if the caller may read neither the key nor its history."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1634,8 +1857,11 @@ class ErasureReceipt:
     """A node's statement that its files hold nothing more of the erasures up to a log index."""
 
     node: int = 0
+    """ID of the node."""
     attested_at: datetime.datetime | None = None
+    """When the node signed the receipt."""
     log_index: int = 0
+    """The receipt covers all erasures up to this log index."""
     erased: list[str] = dataclasses.field(default_factory=list)
     """The files that the node replaced or removed."""
     kept: list[KeptFile] = dataclasses.field(default_factory=list)
@@ -1647,6 +1873,7 @@ class ErasureReceipt:
 @dataclasses.dataclass(kw_only=True)
 class KeptFile:
     name: str = ""
+    """Name of the file."""
     expires_at: datetime.datetime | None = None
     """When the backup schedule will delete the file. Unset if nothing will."""
 
@@ -1654,6 +1881,7 @@ class KeptFile:
 @dataclasses.dataclass(kw_only=True)
 class SignedText:
     text: str = ""
+    """The statement that was signed."""
     node_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The node's Ed25519 public key."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -1671,8 +1899,9 @@ class ListErasuresRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListErasuresAnswer:
     erasures: list[Erasure] = dataclasses.field(default_factory=list)
+    """One page of erasures, newest first."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
     node_keys: list[NodeKey] = dataclasses.field(default_factory=list)
     """The keys with which the present members sign, ascending by node ID."""
     passes: list[ErasurePass] = dataclasses.field(default_factory=list)
@@ -1682,6 +1911,7 @@ class ListErasuresAnswer:
 @dataclasses.dataclass(kw_only=True)
 class NodeKey:
     node: int = 0
+    """ID of the node."""
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """An Ed25519 public key."""
 
@@ -1689,20 +1919,25 @@ class NodeKey:
 @dataclasses.dataclass(kw_only=True)
 class Instance:
     id: str = ""
+    """ID of the instance, a UUID."""
     name: str = ""
+    """Name of the instance."""
     deletion_policy: DeletionPolicy | None = None
+    """The deletion policy that each new key of the instance copies."""
     counts: list[StateCount] = dataclasses.field(default_factory=list)
     """The number of keys and key versions in each state, for example for billing. Includes every state, unless the caller may not see the counts."""
     created_at: datetime.datetime | None = None
+    """When the instance was created."""
     created_by: str = ""
     """Name of the principal that created the instance."""
     closing: Closing | None = None
-    """Unset if the instance is open."""
+    """Who closed the instance, and until when it can be reopened. Unset if the instance is open."""
     quota: Quota | None = None
-    """Unset if no quota is set."""
+    """The instance's limits on keys and requests. Unset if no quota is set."""
     rules: InstanceRules | None = None
-    """Unset if no rule was ever set."""
+    """The instance's rules for new keys and for client addresses. Unset if no rule was ever set."""
     annotations: dict[str, Annotation] = dataclasses.field(default_factory=dict)
+    """Short texts that clients have stored on the instance, by name."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1710,14 +1945,15 @@ class InstanceRules:
     """The rules of an instance. In a request, unset fields keep their values."""
 
     rotate_every_s: int | None = None
-    """The rotation period of generated ciphers, except AES-SIV, that are created without one. 0 means none."""
+    """The default rotation period in seconds. It applies to new generated keys for symmetric encryption, except AES-SIV keys, whose request sets no period. 0 means none."""
     admission: KeyAdmission | None = None
+    """The ways of creating or importing a key that the instance forbids."""
     metrics: bool | None = None
     """Whether the nodes export the metric `conclave_instance_requests_total` for the instance."""
     networks: Networks | None = None
     """The networks from which keys can be used and managed. Calls that an Administrator may make are exempt."""
     private_only: bool | None = None
-    """Whether that is possible only from private, link-local and loopback addresses."""
+    """Whether keys can be used and managed only from private, link-local and loopback addresses."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1725,11 +1961,15 @@ class KeyAdmission:
     """The ways of getting a key that an instance forbids."""
 
     no_generated_keys: bool = False
+    """Forbids generating keys, other than secrets."""
     no_generated_secrets: bool = False
+    """Forbids generating secrets (the algorithm \"secret\")."""
     no_imported_keys: bool = False
+    """Forbids importing keys, other than secrets."""
     no_imported_secrets: bool = False
+    """Forbids importing secrets."""
     no_plain_imports: bool = False
-    """Material must be wrapped under import parameters, for new versions too."""
+    """Forbids importing unwrapped material, both for new keys and for new versions. Material must be wrapped under import parameters."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1753,6 +1993,7 @@ class Closing:
     """Details of a closed instance."""
 
     closed_at: datetime.datetime | None = None
+    """When the instance was closed."""
     closed_by: str = ""
     """Name of the principal that closed the instance."""
     ends_at: datetime.datetime | None = None
@@ -1764,8 +2005,11 @@ class Closing:
 @dataclasses.dataclass(kw_only=True)
 class StateCount:
     state: KeyState = KeyState.default()
+    """The state that is counted."""
     keys: int = 0
+    """The number of keys in that state."""
     versions: int = 0
+    """The number of versions that those keys have."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1773,10 +2017,11 @@ class CreateInstanceRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """2 to 63 characters from `a-z 0-9 -`. Must not be a UUID."""
+    """Name of the instance: 2 to 63 characters from `a-z 0-9 -`. Must not be a UUID, or begin with `-`."""
     policy: PolicyChange | None = None
     """The deletion policy, as changes to the `layered` preset."""
     annotations: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Short texts to store on the instance, by name. Names and values have the limits of labels."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1784,11 +2029,13 @@ class InstanceRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
+    """Name or ID of the instance."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class GetInstanceRequest:
     instance: str = ""
+    """Name or ID of the instance."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1800,7 +2047,7 @@ class ListInstanceSummariesRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListInstanceSummariesAnswer:
     summaries: list[InstanceSummary] = dataclasses.field(default_factory=list)
-    """Sorted by name."""
+    """The instances, sorted by name."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1822,10 +2069,11 @@ class ListInstancesRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListInstancesAnswer:
     instances: list[Instance] = dataclasses.field(default_factory=list)
-    """Sorted by name."""
+    """One page of instances, sorted by name."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1833,9 +2081,13 @@ class SetInstancePolicyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
+    """Name or ID of the instance."""
     policy: PolicyChange | None = None
+    """Changes to the deletion policy that new keys copy."""
     rules: InstanceRules | None = None
+    """Changes to the instance's rules."""
     extras: PolicyExtras | None = None
+    """Changes to the instance's approval policy and annotations."""
     name: str = ""
     """A new name for the instance, which keeps its ID, keys and role bindings. Requires permission to create instances. The instance `default` keeps its name. If empty, the name is unchanged."""
 
@@ -1845,6 +2097,7 @@ class SetQuotaRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     instance: str = ""
+    """Name or ID of the instance."""
     keys: int | None = None
     """See `Quota.keys`. If unset, the limit is unchanged."""
     calls_per_second: int | None = None
@@ -1854,7 +2107,9 @@ class SetQuotaRequest:
 @dataclasses.dataclass(kw_only=True)
 class InstanceAnswer:
     instance: Instance | None = None
+    """The instance, including any change that the call has made."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -1864,6 +2119,7 @@ class DeletedAnswer:
     id: str = ""
     """ID of the deleted instance or key ring."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -1871,12 +2127,17 @@ class DeletedAnswer:
 @dataclasses.dataclass(kw_only=True)
 class KeyRing:
     id: str = ""
+    """ID of the key ring, a UUID."""
     name: str = ""
+    """Name of the key ring."""
     instance: str = ""
+    """Name of the instance that contains the key ring."""
     keys: int = 0
     """The number of keys in the key ring, including destroyed keys."""
     created_at: datetime.datetime | None = None
+    """When the key ring was created."""
     created_by: str = ""
+    """Name of the principal that created the key ring."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1884,7 +2145,7 @@ class KeyRingRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     name: str = ""
-    """2 to 100 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
+    """Name of the key ring: 2 to 100 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1892,14 +2153,17 @@ class DeleteKeyRingRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     ring: str = ""
-    """Name or ID."""
+    """Name or ID of the key ring."""
     force: bool = False
+    """Deletes the key ring even if it contains destroyed keys. They move to the key ring `default`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class KeyRingAnswer:
     ring: KeyRing | None = None
+    """The new key ring."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -1915,10 +2179,11 @@ class ListKeyRingsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListKeyRingsAnswer:
     rings: list[KeyRing] = dataclasses.field(default_factory=list)
-    """Sorted by name."""
+    """One page of key rings, sorted by name."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1926,6 +2191,7 @@ class SetDeletionFloorRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     floor_s: int = 0
+    """The new deletion floor, in seconds."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1936,7 +2202,9 @@ class GetDeletionFloorRequest:
 @dataclasses.dataclass(kw_only=True)
 class DeletionFloorAnswer:
     floor_s: int = 0
+    """The deletion floor, in seconds."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -1958,7 +2226,9 @@ class EncryptAnswer:
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext, in binary. Its text form is `conclave:v1:` followed by unpadded base64url."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that encrypted the data."""
     derived: bool = False
     """True if a key derived from `context` was used."""
 
@@ -1980,7 +2250,9 @@ class DecryptAnswer:
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The decrypted data."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that had encrypted the data."""
     primary_version: int = 0
     """The key's current primary version. If it differs from `version`, use `Rewrap` to update the ciphertext."""
 
@@ -2000,7 +2272,9 @@ class RewrapRequest:
 @dataclasses.dataclass(kw_only=True)
 class RewrapAnswer:
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The new ciphertext, in binary."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
     """The key version of the new ciphertext."""
     from_version: int = 0
@@ -2012,7 +2286,7 @@ class ExportKeyRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
-    """Default: the newest version."""
+    """The key version. Default: the newest version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2020,7 +2294,9 @@ class ExportKeyAnswer:
     material: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The raw key or, for a key pair, the private key as PKCS #8 in DER."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that was exported."""
     algorithm: str = ""
     """For example \"aes-256-gcm-siv\", or \"secret\"."""
 
@@ -2044,7 +2320,9 @@ class GenerateDataKeyAnswer:
     wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The encrypted data key, as a ciphertext. Pass it to `Decrypt` to recover the plaintext."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that encrypted the data key."""
     derived: bool = False
     """True if a key derived from `context` was used."""
 
@@ -2058,11 +2336,13 @@ class RandomRequest:
 @dataclasses.dataclass(kw_only=True)
 class RandomAnswer:
     bytes: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The random bytes."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class BatchEncryptRequest:
     items: list[EncryptRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2082,6 +2362,7 @@ class EncryptResult:
 @dataclasses.dataclass(kw_only=True)
 class BatchDecryptRequest:
     items: list[DecryptRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2119,10 +2400,13 @@ class SignAnswer:
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The signature. For ECDSA it is in DER, as OpenSSL verifies it, unless `jws` is set."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that made the signature."""
     hash: str = ""
-    """The hash and the padding that were used; empty if the algorithm has none."""
+    """The hash that was used. Empty if the algorithm has no choice of hash."""
     padding: str = ""
+    """The padding that was used. Empty unless the key is an RSA key."""
     jws: bool = False
     """True if the signature is in the form of JWS, as requested."""
 
@@ -2150,7 +2434,9 @@ class VerifyRequest:
 @dataclasses.dataclass(kw_only=True)
 class VerifyAnswer:
     valid: bool = False
+    """True if the signature or MAC matches. Always check this field, because a mismatch is not an error."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
     """The version that matched or, if none did, the first one that was tried."""
     versions_tried: int = 0
@@ -2162,14 +2448,17 @@ class MacRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """At most 512 KiB."""
+    """The message, at most 512 KiB."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class MacAnswer:
     mac: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The message authentication code."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that made the MAC."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2177,17 +2466,21 @@ class GetPublicKeyRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
-    """Default: the primary version."""
+    """The key version. Default: the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class PublicKeyAnswer:
     der: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The SubjectPublicKeyInfo."""
+    """The public key as a SubjectPublicKeyInfo, in DER."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version to which the public key belongs."""
     algorithm: str = ""
+    """The key's algorithm, for example \"ecdsa-p256\"."""
     pem: str = ""
+    """The same as `der`, in PEM."""
     jwk: str = ""
     """A JSON Web Key whose `kid` is `KEY_ID:VERSION`. Empty for ML-KEM."""
     openssh: str = ""
@@ -2199,8 +2492,9 @@ class DecryptAsymmetricRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The RSA-OAEP ciphertext."""
     version: int = 0
-    """Default: the primary version."""
+    """The key version. Default: the primary version."""
     hash: str = ""
     """The hash of OAEP and MGF1: \"sha256\" (the default), \"sha384\", \"sha512\" or \"sha1\"."""
     label: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -2214,7 +2508,7 @@ class DeriveSharedSecretRequest:
     peer_public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """A public key in DER, PEM, OpenSSH or JWK format, a certificate, or a bare point."""
     version: int = 0
-    """Default: the primary version."""
+    """The key version. Default: the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2222,8 +2516,9 @@ class DecapsulateRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The ML-KEM ciphertext, such as `EncapsulateAnswer.ciphertext`."""
     version: int = 0
-    """Default: the primary version."""
+    """The key version. Default: the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2231,6 +2526,7 @@ class SecretAnswer:
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The plaintext or the shared secret."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
     """The version that was used."""
 
@@ -2246,8 +2542,11 @@ class EncapsulateAnswer:
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The shared secret. Use it, then discard it; store `ciphertext` and `version`."""
     ciphertext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The ML-KEM ciphertext. Pass it to `Decapsulate` to recover the secret."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that `Decapsulate` must use."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2269,15 +2568,19 @@ class GenerateDataKeyPairAnswer:
     wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The encrypted private key, as a ciphertext for `Decrypt`."""
     key_id: str = ""
+    """ID of the key."""
     version: int = 0
+    """The key version that encrypted the private key."""
     public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The SubjectPublicKeyInfo, in DER and in PEM."""
+    """The public key as a SubjectPublicKeyInfo, in DER."""
     public_key_pem: str = ""
+    """The same as `public_key`, in PEM."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class BatchSignRequest:
     items: list[SignRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2289,12 +2592,15 @@ class BatchSignAnswer:
 @dataclasses.dataclass(kw_only=True)
 class SignResult:
     done: SignAnswer | None = None
+    """Set if the item succeeded."""
     refused: ItemRefusal | None = None
+    """Set if the item failed."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class BatchVerifyRequest:
     items: list[VerifyRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2306,12 +2612,15 @@ class BatchVerifyAnswer:
 @dataclasses.dataclass(kw_only=True)
 class VerifyResult:
     done: VerifyAnswer | None = None
+    """Set if the item succeeded."""
     refused: ItemRefusal | None = None
+    """Set if the item failed."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class BatchMacRequest:
     items: list[MacRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2323,7 +2632,9 @@ class BatchMacAnswer:
 @dataclasses.dataclass(kw_only=True)
 class MacResult:
     done: MacAnswer | None = None
+    """Set if the item succeeded."""
     refused: ItemRefusal | None = None
+    """Set if the item failed."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2345,7 +2656,9 @@ class TransitRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     operation: TransitOperation = TransitOperation.default()
+    """What to do with each item."""
     items: list[TransitItem] = dataclasses.field(default_factory=list)
+    """1 to 1000 items. Each succeeds or fails by itself."""
     hash: str = ""
     """Vault's name of the hash for signatures and HMACs. Default: \"sha2-256\"."""
     prehashed: bool = False
@@ -2361,12 +2674,13 @@ class TransitRequest:
 @dataclasses.dataclass(kw_only=True)
 class TransitItem:
     version: int = 0
-    """Default: the primary version."""
+    """The key version. Default: the primary version."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The plaintext, ciphertext or message, at most 512 KiB."""
     context: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Required for a derived key, and otherwise ignored."""
+    """The context from which a derived key is derived. Required for such a key, and otherwise ignored."""
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Authenticated, but neither encrypted nor stored. Decryption requires the same bytes."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The signature or HMAC to verify."""
     bytes: int = 0
@@ -2382,17 +2696,21 @@ class TransitAnswer:
 @dataclasses.dataclass(kw_only=True)
 class TransitResult:
     done: TransitOutput | None = None
+    """Set if the item succeeded."""
     refused: ItemRefusal | None = None
+    """Set if the item failed."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class TransitOutput:
     version: int = 0
+    """The key version that was used."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The ciphertext, signature or HMAC."""
     plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The decrypted data, the data key, or the material as `ExportKey` returns it."""
     valid: bool = False
+    """For a verification: true if the signature or HMAC matches."""
     public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The SubjectPublicKeyInfo, if it was asked for, or the key pair is exported or derived."""
     mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -2418,22 +2736,31 @@ class InitRequest:
 @dataclasses.dataclass(kw_only=True)
 class InitAnswer:
     cluster_id: str = ""
+    """ID of the cluster."""
     keyspace_id: str = ""
+    """ID of the keyspace: the set of keys that the cluster's shares unlock. A restored cluster keeps it."""
     epoch: int = 0
+    """The epoch of the shares. Each rekey starts a new epoch."""
     threshold: int = 0
+    """The number of shares required to unseal."""
     shares: list[DealtShare] = dataclasses.field(default_factory=list)
-    """Sorted by index. Each is a share in text form, or an age file if recipients were given."""
+    """The shares, sorted by index. Each is a share in text form, or an age file if recipients were given."""
     admin_token: str = dataclasses.field(default="", repr=False)
     """The token of the principal \"admin\". Returned only once."""
     admin_expires_at: datetime.datetime | None = None
+    """When `admin_token` expires. Unset if it does not expire."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class DealtShare:
     index: int = 0
+    """The number of the share, starting at 1."""
     text: str = ""
+    """The share in text form, or an age file that contains it."""
     encrypted: bool = False
+    """True if `text` is an age file."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2449,6 +2776,7 @@ class SubmitShareAnswer:
     accepted: bool = False
     """False if the share is valid but no reachable node is sealed."""
     index: int = 0
+    """Index of the submitted share."""
     have: int = 0
     """The number of shares collected so far."""
     needed: int = 0
@@ -2456,6 +2784,7 @@ class SubmitShareAnswer:
     node_unsealed: bool = False
     """Whether the responding node is now unsealed."""
     members: list[MemberSeal] = dataclasses.field(default_factory=list)
+    """Whether each member is sealed."""
     restarted: str = ""
     """If the ceremony had to restart because the node collecting the shares was lost: the reason."""
     new_shares: list[DealtShare] = dataclasses.field(default_factory=list)
@@ -2471,8 +2800,9 @@ class GetChallengeRequest:
 @dataclasses.dataclass(kw_only=True)
 class GetChallengeAnswer:
     keyspace_id: str = ""
+    """ID of the keyspace: the set of keys that the cluster's shares unlock. A restored cluster keeps it."""
     challenge: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Valid for five minutes, and only on the responding node."""
+    """The bytes to sign. Valid for five minutes, and only on the responding node."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2482,16 +2812,21 @@ class DrillRequest:
     index: int = 0
     """The share's index, from its first line."""
     challenge: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The challenge from `GetChallenge`."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """An Ed25519 signature by the key derived from the share. See `docs/reference/formats.md`."""
+    """An Ed25519 signature by the key derived from the share. See `conclave manual reference/formats`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class DrillAnswer:
     index: int = 0
+    """Index of the share that made the signature."""
     epoch: int = 0
+    """Epoch of that share."""
     proven_at: datetime.datetime | None = None
+    """When the cluster verified the signature."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2531,6 +2866,7 @@ class VoteAutoUnsealRequest:
     proof: DrillRequest | None = None
     """The same proof as for `SubmitProofRequest.enable_auto_unseal`."""
     device: UnsealDevice | None = None
+    """The device for which the custodian votes."""
     allow_failing_nodes: bool = False
     """Counts the vote although some nodes would lose their stored keys, because they are down or cannot use the device."""
 
@@ -2540,6 +2876,7 @@ class VoteAutoUnsealAnswer:
     index: int = 0
     """Index of the share."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     trials: list[DeviceTrial] = dataclasses.field(default_factory=list)
     """One result for each member, ascending by node ID."""
 
@@ -2549,13 +2886,15 @@ class DeviceTrial:
     """A node's attempt to encrypt and decrypt with a device."""
 
     node: int = 0
+    """ID of the node."""
     works: bool | None = None
-    """Unset if the node did not try the device, or did not finish in time."""
+    """Whether the device works on the node. Unset if the node did not try the device, or did not finish in time."""
     problem: str = ""
-    """Unless the device works: the cause."""
+    """Why the device does not work. Empty if it works."""
     next: str = ""
-    """Unless the device works: what to do."""
+    """What to do about `problem`. Empty if the device works."""
     warnings: list[DeviceWarning] = dataclasses.field(default_factory=list)
+    """What an operator should know although the device works."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2563,6 +2902,7 @@ class DeviceWarning:
     """Something that an operator should know about a device that works, such as a key that needs no PIN."""
 
     text: str = ""
+    """The warning, for people."""
     next: str = ""
     """What to do."""
 
@@ -2576,15 +2916,17 @@ class DisableAutoUnsealRequest:
 @dataclasses.dataclass(kw_only=True)
 class DisableAutoUnsealAnswer:
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class RecoveryToken:
-    """A token that the caller generated and keeps. See `docs/reference/formats.md` for the format."""
+    """A token that the caller generated and keeps. See `conclave manual reference/formats` for the format."""
 
     id: str = ""
+    """ID of the token, a UUID."""
     sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The SHA-256 hash of the token's secret."""
 
@@ -2626,12 +2968,15 @@ class StopRecoveryRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     id: str = ""
+    """ID of the recovery, from `SealStatus.recoveries`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class CeremonyAnswer:
     id: str = ""
+    """ID of the rekey, the wrapping key rotation or the recovery."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2639,8 +2984,9 @@ class CeremonyAnswer:
 @dataclasses.dataclass(kw_only=True)
 class MemberSeal:
     id: int = 0
+    """ID of the node."""
     sealed: bool | None = None
-    """Unset if the member was unreachable."""
+    """Whether the member is sealed. Unset if the member was unreachable."""
     why: str = ""
     """After the last share of an unseal: why the member is still sealed."""
 
@@ -2654,7 +3000,9 @@ class SealRequest:
 @dataclasses.dataclass(kw_only=True)
 class SealAnswer:
     members: list[MemberSeal] = dataclasses.field(default_factory=list)
+    """Whether each member is sealed."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2670,9 +3018,11 @@ class AddMemberRequest:
 @dataclasses.dataclass(kw_only=True)
 class AddMemberAnswer:
     node: int = 0
+    """ID of the node."""
     member_id: str = ""
     """The node's member ID, which the node also prints in its log. A node that rejoins with an empty data directory gets a new member ID."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2688,10 +3038,13 @@ class InviteMemberRequest:
 @dataclasses.dataclass(kw_only=True)
 class InviteMemberAnswer:
     node: int = 0
+    """ID of the node."""
     token: str = dataclasses.field(default="", repr=False)
     """The join token, to be saved in the file that `cluster.join_token_file` names. Returned only once: empty in the response to a retry."""
     expires_at: datetime.datetime | None = None
+    """When the join token expires."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2703,15 +3056,19 @@ class ChangeMemberRequest:
     node: int = 0
     """The node ID. For a leadership transfer, 0 selects the most up-to-date voter."""
     to: MemberChange = MemberChange.default()
+    """The change to make."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class ChangeMemberAnswer:
     node: int = 0
+    """ID of the node."""
     member_id: str = ""
+    """The node's member ID, 16 hex digits."""
     done: bool = False
     """Whether the change is complete. If false, the leader will complete it as soon as possible."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2724,14 +3081,19 @@ class FindMembersRequest:
 @dataclasses.dataclass(kw_only=True)
 class FindMembersAnswer:
     cluster_id: str = ""
+    """ID of the cluster."""
     members: list[MemberAddress] = dataclasses.field(default_factory=list)
+    """The addresses of all members."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class MemberAddress:
     id: int = 0
+    """ID of the node."""
     api: str = ""
+    """The address at which clients reach the node, `HOST:PORT`."""
     peer: str = ""
+    """The address at which the other members reach the node, `HOST:PORT`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2747,6 +3109,7 @@ class RevokeCertificateRequest:
 @dataclasses.dataclass(kw_only=True)
 class RevokeCertificateAnswer:
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2764,6 +3127,7 @@ class AcceptTimeAnswer:
     cluster_time: datetime.datetime | None = None
     """The new cluster time, which follows the nodes' clocks again."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2777,6 +3141,7 @@ class ConfirmRestoreRequest:
 @dataclasses.dataclass(kw_only=True)
 class ConfirmRestoreAnswer:
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2807,13 +3172,15 @@ class ReadBackupRequest:
 @dataclasses.dataclass(kw_only=True)
 class ReadBackupAnswer:
     id: str = ""
+    """ID of the backup. Pass it in the next request."""
     length: int = 0
     """Total size of the backup in bytes. 0 while the backup is still being created: call again."""
     log_index: int = 0
     """Index of the last log entry in the backup."""
     made_at: datetime.datetime | None = None
+    """When the backup was created."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """At most 1 MiB."""
+    """The next chunk of the backup, at most 1 MiB."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2831,7 +3198,7 @@ class ScheduleBackupsRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     schedule: BackupSchedule | None = None
-    """If unset, scheduled backups are disabled."""
+    """The new schedule. If unset, scheduled backups are disabled."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2842,9 +3209,11 @@ class GetBackupScheduleRequest:
 @dataclasses.dataclass(kw_only=True)
 class BackupScheduleAnswer:
     schedule: BackupSchedule | None = None
+    """The backup schedule. Unset if scheduled backups are disabled."""
     newest: Backup | None = None
     """The responding node's newest scheduled backup."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -2852,6 +3221,7 @@ class BackupScheduleAnswer:
 @dataclasses.dataclass(kw_only=True)
 class PreviewBackupScheduleRequest:
     schedule: BackupSchedule | None = None
+    """The schedule to try out."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2889,6 +3259,7 @@ class Deadline:
     """The date at which something expires or runs out."""
 
     at: datetime.datetime | None = None
+    """When the item expires or runs out."""
     kind: str = ""
     """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\" and \"audit_space\". Later releases may add kinds."""
     subject: str = ""
@@ -2917,6 +3288,7 @@ class DiagnoseAnswer:
     node: int = 0
     """ID of the node that ran the checks."""
     findings: list[Finding] = dataclasses.field(default_factory=list)
+    """The result of each check."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2924,7 +3296,9 @@ class Finding:
     what: str = ""
     """The name of the check, such as \"disk_sync\", or an alarm kind."""
     level: FindingLevel = FindingLevel.default()
+    """How serious the finding is."""
     text: str = ""
+    """The finding, for people."""
     next: str = ""
     """The suggested next step. Empty if no action is needed."""
 
@@ -2938,9 +3312,11 @@ class StatusRequest:
 @dataclasses.dataclass(kw_only=True)
 class StatusAnswer:
     cluster: ClusterStatus | None = None
+    """The state of the cluster as a whole."""
     seal: SealStatus | None = None
+    """The shares, and any ceremony in progress."""
     nodes: list[NodeStatus] = dataclasses.field(default_factory=list)
-    """Empty for unauthenticated clients."""
+    """The state of each node. Empty for unauthenticated clients."""
     short_form: bool = False
     """True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`, `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `seal.epoch`, `seal.threshold`, `seal.ceremony`, `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`."""
 
@@ -2948,27 +3324,37 @@ class StatusAnswer:
 @dataclasses.dataclass(kw_only=True)
 class ClusterStatus:
     initialized: bool = False
+    """Whether the cluster has been initialized."""
     sealed: bool = False
     """True if no reachable node is unsealed."""
     id: str = ""
+    """ID of the cluster."""
     keyspace_id: str = ""
+    """ID of the keyspace: the set of keys that the cluster's shares unlock. A restored cluster keeps it."""
     name: str = ""
+    """Name of the cluster, as in its certificates."""
     failures_survivable: int = 0
     """How many more nodes can fail before the cluster stops serving requests."""
     leader: int | None = None
     """Node ID of the leader, if a leader responds and has a quorum."""
     term: int = 0
+    """The current Raft term."""
     voters: list[int] = dataclasses.field(default_factory=list)
+    """IDs of the nodes that vote in elections and count toward the quorum."""
     learners: list[int] = dataclasses.field(default_factory=list)
+    """IDs of the nodes that receive the log but do not vote."""
     cluster_time: datetime.datetime | None = None
+    """The time by which the cluster runs deletions, expiry and rotations."""
     feature_level: int = 0
+    """The feature level in effect. It rises once every node runs a release that supports a higher one."""
     alarms: list[Alarm] = dataclasses.field(default_factory=list)
+    """The active alarms."""
     quorum: bool = False
     """Whether a leader that reaches a majority of the voters responded. Without a quorum, the cluster serves no requests."""
     waits_for: list[int] = dataclasses.field(default_factory=list)
     """Before the cluster first forms: IDs of the nodes that do not respond. The cluster forms when all its initial nodes are running."""
     time_jump: TimeJump | None = None
-    """Unset while cluster time follows the clocks of a majority of nodes."""
+    """The clock jump that has paused cluster time. Unset while cluster time follows the clocks of a majority of nodes."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2978,17 +3364,21 @@ class TimeJump:
     held_s: int = 0
     """How far ahead the clocks currently are, in seconds."""
     since: datetime.datetime | None = None
+    """When the jump was detected."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class Alarm:
-    """A problem with a node or the cluster. `docs/operations/monitoring.md` lists the alarm kinds."""
+    """A problem with a node or the cluster. `conclave manual operations/alarms` lists the alarm kinds."""
 
     kind: str = ""
+    """The kind of problem, such as \"node_unreachable\"."""
     node: int = 0
     """ID of the affected node. 0 if the alarm concerns the whole cluster."""
     since: datetime.datetime | None = None
+    """When the alarm was raised."""
     text: str = ""
+    """The problem, for people."""
     next: str = ""
     """The suggested next step."""
 
@@ -2996,14 +3386,23 @@ class Alarm:
 @dataclasses.dataclass(kw_only=True)
 class SealStatus:
     epoch: int = 0
+    """The epoch of the current shares. Each rekey starts a new epoch."""
     shares: int = 0
+    """The number of shares."""
     threshold: int = 0
+    """The number of shares required to unseal."""
     wrapping_generation: int = 0
+    """The generation of the current wrapping key. Each rekey or wrapping key rotation starts a new one."""
     ceremony: Ceremony | None = None
+    """The ceremony that is collecting shares. Unset if there is none."""
     custodians: list[Custodian] = dataclasses.field(default_factory=list)
+    """When each share was last verified."""
     renewal: Renewal | None = None
+    """The rekey or wrapping key rotation in progress. Unset if there is none."""
     rewrap: RewrapProgress | None = None
+    """The progress of rewrapping key versions under a new wrapping key. Unset if no rewrap is running."""
     recoveries: list[Recovery] = dataclasses.field(default_factory=list)
+    """The recoveries in progress."""
     sealed_nodes: int = 0
     """The number of reachable nodes that are sealed."""
     auto_unseal: UnsealDevice | None = None
@@ -3019,7 +3418,9 @@ class AutoUnsealVote:
     index: int = 0
     """Index of the share."""
     device: UnsealDevice | None = None
+    """The device for which the custodian has voted."""
     expires_at: datetime.datetime | None = None
+    """When the vote expires unless enough other custodians have voted."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3027,6 +3428,7 @@ class Renewal:
     """A rekey or wrapping key rotation in progress."""
 
     id: str = ""
+    """ID of the rekey or wrapping key rotation."""
     kind: str = ""
     """\"rekey\" or \"rotate\"."""
     stage: str = ""
@@ -3052,7 +3454,9 @@ class RewrapProgress:
     """How many key versions have been rewrapped under the new wrapping key."""
 
     done: int = 0
+    """The number of key versions that have been rewrapped."""
     total: int = 0
+    """The number of key versions to rewrap."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3060,6 +3464,7 @@ class Recovery:
     """A recovery, in which custodians restore administrator access or replace missing approvals."""
 
     id: str = ""
+    """ID of the recovery."""
     approval: str = ""
     """ID of the approval request whose missing approvals the recovery replaces. Empty if the recovery creates an Administrator token."""
     started_by: int = 0
@@ -3077,6 +3482,7 @@ class Recovery:
 @dataclasses.dataclass(kw_only=True)
 class Ceremony:
     id: str = ""
+    """ID of the ceremony."""
     kind: str = ""
     """\"init\", \"unseal\", \"rekey\" or \"rotate\"."""
     collector: int = 0
@@ -3084,7 +3490,9 @@ class Ceremony:
     accepted: list[int] = dataclasses.field(default_factory=list)
     """Indexes of the shares accepted so far, ascending."""
     needed: int = 0
+    """The number of shares required."""
     expires_at: datetime.datetime | None = None
+    """When the ceremony expires unless enough shares have been submitted."""
     collector_lost: bool = False
     """True if the collector is unreachable or has restarted. The shares must then be submitted again."""
 
@@ -3092,6 +3500,7 @@ class Ceremony:
 @dataclasses.dataclass(kw_only=True)
 class Custodian:
     index: int = 0
+    """Index of the share."""
     last_proven_at: datetime.datetime | None = None
     """When the share was last verified. Unset if it never was."""
 
@@ -3099,22 +3508,33 @@ class Custodian:
 @dataclasses.dataclass(kw_only=True)
 class NodeStatus:
     id: int = 0
+    """ID of the node."""
     api: str = ""
+    """The address at which clients reach the node, `HOST:PORT`."""
     peer: str = ""
+    """The address at which the other members reach the node, `HOST:PORT`."""
     voter: bool = False
+    """Whether the node votes in elections and counts toward the quorum."""
     state: NodeState = NodeState.default()
+    """The node's role in Raft, or that it is unreachable."""
     sealed: bool | None = None
-    """Unset if the node is unreachable, as are the other fields that the node itself reports."""
+    """Whether the node is sealed. Unset if the node is unreachable, as are the other fields that the node itself reports."""
     version: str | None = None
+    """The release that the node runs."""
     last_log_index: int | None = None
+    """Index of the last entry in the node's log."""
     commit_index: int | None = None
+    """Index of the last entry that the node knows to be committed."""
     applied_index: int | None = None
+    """Index of the last entry that the node has applied to its state."""
     state_digest: str | None = None
     """Digest of the state, in hex, at exactly `applied_index`, or at `at_index` if the request set it."""
     clock_skew_ms: int | None = None
+    """How far the node's clock is ahead of the clocks of the majority, in milliseconds. Negative if it is behind."""
     member_id: str = ""
-    """16 hex digits."""
+    """The node's member ID, 16 hex digits."""
     certificate_expires_at: datetime.datetime | None = None
+    """When the node's certificate expires."""
     can_auto_unseal: bool | None = None
     """Whether the node has stored the current wrapping keys under a device that works."""
     erasure_pass: ErasurePass | None = None
@@ -3128,9 +3548,11 @@ class NodeStatus:
 @dataclasses.dataclass(kw_only=True)
 class ApprovalPolicy:
     scope: str = ""
+    """What the policy protects: `cluster`, `instance:INSTANCE` or `key:KEY`."""
     preset: str = ""
     """`dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly."""
     actions: list[str] = dataclasses.field(default_factory=list)
+    """The actions that require approval, such as \"DeleteKey\"."""
     approvers: int = 0
     """The number of principals that must approve, including the requester."""
     role: str = ""
@@ -3140,7 +3562,7 @@ class ApprovalPolicy:
     signed: bool = False
     """Whether approvals must be signed."""
     missing_approvers: int = 0
-    """How many more principals need the role and a valid credential, both accepted, before the policy can be met. Set only in list responses."""
+    """How many approvers are lacking before the policy can be met. An approver needs the role and a valid credential, and the policy must have accepted both. Set only in list responses."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3151,7 +3573,9 @@ class ListApprovalPoliciesRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListApprovalPoliciesAnswer:
     policies: list[ApprovalPolicy] = dataclasses.field(default_factory=list)
+    """The policies of the cluster and of instances."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3165,8 +3589,9 @@ class ListKeyApprovalPoliciesRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListKeyApprovalPoliciesAnswer:
     policies: list[ApprovalPolicy] = dataclasses.field(default_factory=list)
+    """One page of policies of keys."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3182,8 +3607,9 @@ class ListUnacceptedApproversRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListUnacceptedApproversAnswer:
     entitlements: list[Entitlement] = dataclasses.field(default_factory=list)
+    """One page of the roles and credentials that the policies have not accepted."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3195,6 +3621,7 @@ class Entitlement:
     index: int = 0
     """Log index of the change that granted the entitlement."""
     description: str = ""
+    """The entitlement in words, for people."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3212,6 +3639,7 @@ class AcceptApproversRequest:
 @dataclasses.dataclass(kw_only=True)
 class GetApprovalPolicyRequest:
     scope: str = ""
+    """`cluster`, `instance:INSTANCE` or `key:KEY`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3219,9 +3647,11 @@ class SetApprovalPolicyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     scope: str = ""
+    """`cluster`, `instance:INSTANCE` or `key:KEY`."""
     preset: str = ""
-    """Set either `preset`, or `actions` and `approvers`."""
+    """`dual-delete` or `dual-destructive`. Set either `preset`, or `actions` and `approvers`."""
     actions: list[str] = dataclasses.field(default_factory=list)
+    """The actions that require approval, such as \"DeleteKey\" or \"Sign\"."""
     approvers: int = 0
     """The number of principals that must approve, 2 to 8. Default: the preset's number."""
     role: str = ""
@@ -3239,13 +3669,15 @@ class RemoveApprovalPolicyRequest:
     request_id: str = ""
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     scope: str = ""
+    """`cluster` or `instance:INSTANCE`."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class ApprovalPolicyAnswer:
     policy: ApprovalPolicy | None = None
-    """Unset if the scope has no policy."""
+    """The policy. Unset if the scope has none."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
     uncovered_keys: int | None = None
@@ -3257,6 +3689,7 @@ class Approval:
     """An approval request, open or closed."""
 
     id: str = ""
+    """ID of the approval request, a UUID."""
     command: str = ""
     """The name of the call, as it appears in audit records."""
     target: str = ""
@@ -3266,6 +3699,7 @@ class Approval:
     requested_by: str = ""
     """Name of the requester."""
     requested_at: datetime.datetime | None = None
+    """When the request was created."""
     agreements: list[Agreement] = dataclasses.field(default_factory=list)
     """The approvals given since the request was created."""
     needed: int = 0
@@ -3273,6 +3707,7 @@ class Approval:
     state: str = ""
     """\"open\", \"granted\", \"executed\", \"failed\", \"rejected\", \"withdrawn\", \"expired\" or \"void\". An approved request to use a key becomes \"granted\": the requester then repeats the call, which succeeds once."""
     expires_at: datetime.datetime | None = None
+    """When the request expires if it is still open."""
     executed_index: int | None = None
     """Log index at which the call was executed."""
     failure: str = ""
@@ -3305,6 +3740,8 @@ class Approval:
     """True if the request does not count as the requester's approval, because it was made with an access key, temporary credentials, a child token, or a login through a subject pattern or an issuer that shares its URL."""
     irreversible: str = ""
     """What the call would do that cannot be undone, in whole sentences. Empty if it has no such effect, or if the request is no longer open. Show it to approvers, and ask them to confirm."""
+    credential_problem: str = ""
+    """Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for example because it is newer than the request. Empty if it can. Returned only by `GetApproval`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3322,8 +3759,11 @@ class Agreement:
     """One principal's approval of a request."""
 
     principal: str = ""
+    """Name of the approver."""
     at: datetime.datetime | None = None
+    """When the principal approved."""
     signature: Signature | None = None
+    """The approver's signature. Unset if the approval was not signed."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3349,7 +3789,9 @@ class Signature:
     """An Ed25519 signature over the string \"conclave approval v1\", a line feed and the 32 bytes of the digest."""
 
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The approver's Ed25519 public key, 32 bytes."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The signature, 64 bytes."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3365,14 +3807,15 @@ class ListApprovalsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListApprovalsAnswer:
     approvals: list[Approval] = dataclasses.field(default_factory=list)
-    """Oldest first."""
+    """One page of approval requests, oldest first."""
     next_cursor: str = ""
-    """Empty on the last page."""
+    """The `cursor` for the next page. Empty on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)
 class GetApprovalRequest:
     id: str = ""
+    """ID of the approval request."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3396,7 +3839,9 @@ class DecideRequest:
 @dataclasses.dataclass(kw_only=True)
 class ApprovalAnswer:
     approval: Approval | None = None
+    """The approval request, including any change that the call has made."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -3428,6 +3873,7 @@ class ListAuditRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListAuditAnswer:
     records: list[AuditRecord] = dataclasses.field(default_factory=list)
+    """The matching records, newest first."""
     looked_back_to: datetime.datetime | None = None
     """The search covered the range from this time onward. If this time is after `from`, older records remain to be searched."""
     missing_nodes: list[int] = dataclasses.field(default_factory=list)
@@ -3475,7 +3921,9 @@ class AuditRecord:
     prev: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """Hash of the previous record in the chain."""
     hash: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Hash of this record. It also covers `prev`."""
     at: datetime.datetime | None = None
+    """When the change or the use happened."""
     node: int = 0
     """ID of the node that wrote a use record. 0 for a change record."""
     thread: int = 0
@@ -3485,10 +3933,13 @@ class AuditRecord:
     principal: str = ""
     """Name of the caller. Empty for a custodian, a timer or an unidentified client."""
     action: str = ""
+    """The name of the command or operation, such as \"DisableKey\" or \"Decrypt\"."""
     key_id: str = ""
+    """ID of the key. Empty if the record concerns no key."""
     version: int = 0
     """The key version. 0 if none applies."""
     verdict: AuditVerdict = AuditVerdict.default()
+    """Whether the call succeeded, was rejected or failed."""
     reason: str = ""
     """The reason code, if the call was rejected or failed."""
     request_id: str = ""
@@ -3530,7 +3981,9 @@ class AuditChainEnd:
     member: int = 0
     """ID of the member that writes the chain."""
     node: int = 0
+    """ID of the node that writes the chain."""
     thread: int = 0
+    """The thread that writes the chain, as in `AuditRecord.thread`."""
     records: int = 0
     """The number of records in the chain."""
     hash: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -3544,7 +3997,9 @@ class AddSubscriptionRequest:
     name: str = ""
     """1 to 64 characters from `a-z 0-9 . _ @ -`. Must be unique among the caller's subscriptions."""
     webhook: Webhook | None = None
+    """The webhook that receives the notifications."""
     email: str | None = None
+    """The email address that receives the notifications. The nodes' configuration must allow its domain."""
     events: list[str] = dataclasses.field(default_factory=list)
     """The event types to deliver, such as \"key.state_changed\". Default: all."""
 
@@ -3560,13 +4015,17 @@ class Webhook:
 @dataclasses.dataclass(kw_only=True)
 class Subscription:
     name: str = ""
+    """Name of the subscription."""
     owner: str = ""
     """Name of the principal that created the subscription."""
     webhook: str = ""
     """Host of the webhook. Empty for an email subscription."""
     email: str = ""
+    """The email address. Empty for a webhook subscription."""
     events: list[str] = dataclasses.field(default_factory=list)
+    """The event types that the subscription delivers."""
     created_at: datetime.datetime | None = None
+    """When the subscription was created."""
     waiting: int = 0
     """The number of undelivered events, up to 1000."""
     missed_at: datetime.datetime | None = None
@@ -3580,8 +4039,9 @@ class Subscription:
 @dataclasses.dataclass(kw_only=True)
 class SubscriptionAnswer:
     subscription: Subscription | None = None
-    """Unset if the subscription was removed."""
+    """The subscription. Unset if it was removed."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
 
@@ -3597,9 +4057,11 @@ class ListSubscriptionsRequest:
 @dataclasses.dataclass(kw_only=True)
 class ListSubscriptionsAnswer:
     subscriptions: list[Subscription] = dataclasses.field(default_factory=list)
+    """One page of subscriptions."""
     log_index: int = 0
+    """Log index of the change, or of the state that was read."""
     next_cursor: int | None = None
-    """Unset on the last page."""
+    """The `cursor` for the next page. Unset on the last page."""
 
 
 @dataclasses.dataclass(kw_only=True)

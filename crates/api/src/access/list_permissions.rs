@@ -29,6 +29,7 @@ impl AccessService {
         let who = point.authenticate(call)?;
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
+        point.report_roles(call, &who, &state);
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let place = Resource::of_scope(&state, scope);
         on.note(call, Some(place));

@@ -184,6 +184,25 @@ async fn people_get_one_mail_about_all_that_has_happened() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_approval_request_leads_a_mail_about_several_events() {
+    let (cluster, admin, _) = unsealed().await;
+    admin.colleague("mary", "Manager").await;
+    let (principal, email) = ("mary".to_owned(), "mary@shop.example".to_owned());
+    let request = v1::UpdatePrincipalRequest { principal, email, ..Default::default() };
+    admin.update_principal(request).await.unwrap();
+    admin.guard("DeleteKey").await;
+    admin.key("orders").await;
+    run_for(&cluster, 10).await;
+    toggle(&admin, "orders", 1).await;
+    admin.delete("orders", false).await.unwrap_err();
+    run_for(&cluster, 60).await;
+    let mail = BOX.with(|it| it.mails.lock().last().cloned()).unwrap();
+    assert!(mail.subject.ends_with("needs your approval, and 2 more"), "{}", mail.subject);
+    let places = ["approval approve", "was disabled", "was enabled"].map(|it| mail.text.find(it));
+    assert!(places[0].is_some() && places.is_sorted(), "{}", mail.text);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
     let (cluster, admin, _) = unsealed().await;
     let transport = BOX.with(Arc::clone);

@@ -1,10 +1,10 @@
 //! RPCs that read erasures, their receipts, and the progress of the nodes that have none yet.
 
 use super::KeysService;
-use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
+use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::erasure::statement;
-use conclave_core::erasure::status::Erasure;
+use conclave_core::erasure::status::{Erasure, ErasureStatus};
 use conclave_core::machine::outcome::Refusal;
 use conclave_core::state::State;
 use conclave_formats::Reason;
@@ -96,8 +96,9 @@ impl KeysService {
         let key = &self.ceremonies.node_key;
         let (node_key, signature) = (key.public_key().to_vec(), key.sign_text(&text).to_vec());
         let receipts = status.receipts.iter().map(render::receipt).collect();
+        let held = point.held(&point.authenticate(call)?);
         Ok(v1::ErasureAnswer {
-            erasure: Some(v1::Erasure { receipts, ..render::erasure(&erasure, &status) }),
+            erasure: Some(v1::Erasure { receipts, ..named(&state, &held, &erasure, &status) }),
             statement: Some(v1::SignedText { text, node_key, signature }),
             passes: Vec::new(),
         })
@@ -129,7 +130,8 @@ impl KeysService {
             .filter(|(_, it)| {
                 is_selected(it.resource) && held.permit(Action::ReadErasure, it.resource).is_ok()
             });
-        let shown = |(_, it): (u64, Erasure)| render::erasure(&it, &it.status(&state, &members));
+        let shown =
+            |(_, it): (u64, Erasure)| named(&state, &held, &it, &it.status(&state, &members));
         let erasures = found.by_ref().take(limit).map(shown).collect();
         let next_cursor = found.next().map(|(number, _)| number + 1);
         members.sort_by_key(|member| member.node_id);
@@ -141,6 +143,24 @@ impl KeysService {
             node_keys: node_keys.collect(),
             passes: Vec::new(),
         })
+    }
+}
+
+/// Renders an erasure with the names that still exist. A role that only purges keys does not reveal their aliases.
+fn named(
+    state: &State<'_>,
+    held: &HeldRoles,
+    erasure: &Erasure,
+    status: &ErasureStatus,
+) -> v1::Erasure {
+    let instance = erasure.resource.instance().and_then(|id| state.instance(id));
+    let permits = |action| held.permit(action, erasure.resource).is_ok();
+    let key = erasure.subject.key().and_then(|id| state.key(id));
+    let key = key.filter(|_| permits(Action::GetKey) || permits(Action::GetHistory));
+    v1::Erasure {
+        instance: instance.map(|it| it.name).unwrap_or_default(),
+        key_aliases: key.map(|it| it.aliases).unwrap_or_default(),
+        ..render::erasure(erasure, status)
     }
 }
 

@@ -267,6 +267,11 @@ impl HeldRoles {
         Ok(())
     }
 
+    /// Whether an Administrator binding permits `action`. The network rules of an instance spare such a call.
+    pub fn administers(&self, action: Action) -> bool {
+        self.on(Resource::Cluster).any(|it| it.role == Role::Administrator && it.permits(action))
+    }
+
     /// Whether the principal holds no role.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -59,8 +59,8 @@ impl LookupPurpose {
 #[derive(Clone, Copy, Debug)]
 pub struct OpaqueAssociatedData;
 
-/// The reasons for which a front end expects a key use to be refused, and then goes on in another way. Such a use is
-/// audited as a lookup. They must be reasons that a node finds before it touches the key.
+/// The reasons for which a front end expects a read or a key use to be refused, and then goes on in another way. Such a
+/// refusal is audited only if the request fails. For a key use, a node must find them before it touches the key.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpectedRefusals(pub &'static [Reason]);
 

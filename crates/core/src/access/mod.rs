@@ -5,6 +5,7 @@ mod audit_credential;
 mod authorization;
 pub(crate) mod binding_limits_and_gc;
 pub(crate) mod caller;
+pub mod caller_roles;
 pub(crate) mod commands;
 pub mod credentials;
 pub mod document;

@@ -35,7 +35,7 @@ pub(crate) use dry_run::dry_run_command;
 pub use privilege_impact::{ImpliedAction, PrivilegeImpact};
 pub use request_record::{Approval, ApprovalRecord, ApprovalState};
 pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers, in_force_within};
-pub use votes::awaits;
+pub use votes::{awaits, check_vote};
 pub(crate) use votes::{
     awaits_requester, check_approver, check_requester, check_signature, has_enough_approvals,
 };

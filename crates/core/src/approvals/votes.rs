@@ -171,13 +171,27 @@ pub(crate) fn check_approver(
     request: &ApprovalRecord,
     signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
-    let state = &step.read();
+    check_vote(&step.read(), step.time, step.principal, caller, request, signature)
+}
+
+/// Checks that the credential with which `principal` calls lets it approve or reject a request at `now`.
+///
+/// # Errors
+/// [`Refusal::NoApprover`] or [`Refusal::NotAccepted`].
+pub fn check_vote(
+    state: &State<'_>,
+    now: EntryTime,
+    principal: PrincipalId,
+    caller: &Authenticated,
+    request: &ApprovalRecord,
+    signature: Option<&ApproverSignature>,
+) -> Result<(), Refusal> {
     check_voter(state, caller)?;
     let needs = request.needs(state);
     let role = needs.first().map_or(Role::Manager, |need| need.policy.role);
     let refused = || Refusal::NoApprover { role };
     let credential = caller.credential().ok_or_else(refused)?;
-    let who = &state.principal(step.principal).ok_or_else(refused)?;
+    let who = &state.principal(principal).ok_or_else(refused)?;
     let since = match credential {
         CredentialRef::Token(id) => state.token(*id).and_then(|token| token.since),
         CredentialRef::Certificate(uri, _) => who.added_at(uri),
@@ -192,14 +206,7 @@ pub(crate) fn check_approver(
     if since.is_some_and(|since| since >= request.requested_index) {
         return Err(refused());
     }
-    let vote = ApprovalVote {
-        state,
-        now: step.time,
-        request,
-        who,
-        credential: Some(credential),
-        signature,
-    };
+    let vote = ApprovalVote { state, now, request, who, credential: Some(credential), signature };
     match needs.iter().map(|need| vote.as_approver(need)).min() {
         Some(VoteValidity::Counts) => Ok(()),
         Some(VoteValidity::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),

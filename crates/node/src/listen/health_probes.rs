@@ -2,12 +2,15 @@
 //! also serves `/metrics` (Prometheus) and, in a development cluster, the web console.
 
 use std::io;
+use std::net::SocketAddr;
 
-use axum::extract::State;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::middleware::map_request;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
+use conclave_service::access::client_identity::PeerIdentity;
 use conclave_service::health::readiness::NotReady;
 use conclave_service::node::Services;
 use http::StatusCode;
@@ -51,8 +54,17 @@ pub async fn serve(
         .route(READINESS, get(ready))
         .with_state(services.clone())
         .merge(super::metrics::open_router(services))
-        .merge(console.unwrap_or_default());
-    axum::serve(listener, router).await
+        .merge(console.map(|it| it.layer(map_request(with_source))).unwrap_or_default());
+    axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
+}
+
+/// Gives a request its client's address, which audit records and network rules need.
+async fn with_source(
+    ConnectInfo(source): ConnectInfo<SocketAddr>,
+    mut request: Request,
+) -> Request {
+    request.extensions_mut().insert(PeerIdentity { source: Some(source), ..Default::default() });
+    request
 }
 
 async fn ready(State(services): State<Services>) -> impl IntoResponse {

@@ -4,7 +4,7 @@ use askama::filters::{Html, HtmlSafe};
 use conclave_formats::names::escape_hidden_chars;
 pub(crate) use conclave_formats::values::counted;
 use conclave_formats::values::time::UtcTime;
-use conclave_proto::v1::{Key, KeyState};
+use conclave_proto::v1::{ApprovalPolicy, Key, KeyState};
 use prost_types::Timestamp;
 use std::fmt;
 
@@ -41,7 +41,7 @@ impl HtmlTime {
 impl fmt::Display for HtmlTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let exact = self.0.format("%Y-%m-%dT%H:%M:%SZ");
-        write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, self.0.format("%Y-%m-%d %H:%M"))
+        write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, self.0.format("%Y-%m-%d %H:%M:%S"))
     }
 }
 
@@ -83,11 +83,16 @@ impl fmt::Display for HtmlDescription {
 /// Safe without further escaping: `fmt` escapes every word.
 impl HtmlSafe for HtmlDescription {}
 
+/// Rounds a duration. A few days keep their hours, because a grace period of 72 hours must not read as 2 days.
 fn rough(seconds: u64) -> String {
-    match seconds {
-        0..HOUR => counted(seconds.div_ceil(MINUTE), "minute"),
-        HOUR..DAY => counted(seconds / HOUR, "hour"),
-        _ => counted(seconds / DAY, "day"),
+    let hours = (seconds + HOUR / 2) / HOUR;
+    match (hours / 24, hours % 24) {
+        _ if seconds < HOUR => counted(seconds.div_ceil(MINUTE), "minute"),
+        (0, hours) => counted(hours, "hour"),
+        (days @ 1..7, hours @ 1..) => {
+            format!("{} {}", counted(days, "day"), counted(hours, "hour"))
+        }
+        _ => counted((hours + 12) / 24, "day"),
     }
 }
 
@@ -187,10 +192,41 @@ pub(crate) fn labels_of(key: &Key) -> Vec<String> {
     key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect()
 }
 
+/// Says what an approval policy covers, such as "deleting keys".
+pub(crate) fn covered_by(policy: &ApprovalPolicy) -> String {
+    match policy.preset.as_str() {
+        "" => policy.actions.join(", "),
+        "dual-delete" => "deleting keys".to_owned(),
+        "dual-destructive" => {
+            "any action that destroys keys or weakens their protection".to_owned()
+        }
+        other => other.to_owned(),
+    }
+}
+
+/// Says for how long a request under an approval policy stays open.
+pub(crate) fn life_of(policy: &ApprovalPolicy) -> String {
+    span(policy.life_s)
+}
+
+/// Lists the first few names, such as "default, shop and 3 more".
+pub(crate) fn some_names(names: &[&str]) -> String {
+    const SHOWN: usize = 5;
+    match names.split_at_checked(SHOWN) {
+        Some((shown, rest @ [_, ..])) => format!("{} and {} more", shown.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
 /// Encodes the fields that are not empty as a URL query.
 pub(crate) fn query_string(fields: &[(&str, &str)]) -> String {
     let given = fields.iter().filter(|(_, value)| !value.is_empty());
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+}
+
+/// Like [`query_string`], for one field.
+pub(crate) fn query_string_of(name: &str, value: &str) -> String {
+    query_string(&[(name, value)])
 }
 
 /// Replaces backticked API names in advice with readable labels: `EnableKey` becomes "Enable key".
@@ -238,6 +274,9 @@ mod tests {
             (3_600, "in 1 hour"),
             (-7_300, "2 hours ago"),
             (3 * 86_400, "in 3 days"),
+            (3 * 86_400 - 5, "in 3 days"),
+            (71 * 3_600, "in 2 days 23 hours"),
+            (90 * 86_400 - 5, "in 90 days"),
             (-86_400, "1 day ago"),
         ] {
             let at = HtmlTime::ms(NOW.saturating_add_signed(seconds * 1_000)).unwrap();
@@ -248,7 +287,7 @@ mod tests {
     #[test]
     fn what_is_described_is_escaped_and_its_times_are_the_readers() {
         let text = "delete <b>, destroyed 2030-01-02T03:04:05.678Z at the earliest";
-        let time = r#"<time datetime="2030-01-02T03:04:05Z">2030-01-02 03:04 UTC</time>"#;
+        let time = r#"<time datetime="2030-01-02T03:04:05Z">2030-01-02 03:04:05 UTC</time>"#;
         let expected = format!("Delete &#60;b&#62;, destroyed {time} at the earliest.");
         assert_eq!(HtmlDescription::new(text).to_string(), expected);
     }

@@ -55,6 +55,11 @@ impl PageError {
         PageError::new(StatusCode::FORBIDDEN, message, "Check who is signed in and try again.")
     }
 
+    pub(crate) fn other_principal() -> PageError {
+        let message = "This credential belongs to another principal. Nothing was changed.";
+        PageError::new(StatusCode::FORBIDDEN, message, "Use a credential of your own.")
+    }
+
     pub(crate) fn wrong_name(name: &str) -> PageError {
         let message = format!("The name does not match. Type {name} to confirm.");
         PageError::new(StatusCode::BAD_REQUEST, &message, "")
@@ -137,13 +142,5 @@ impl From<CallError> for ConsoleError {
             }
             _ => ConsoleError::Refused(error.into()),
         }
-    }
-}
-
-/// Maps "forbidden" and "not found" to a default value, so a page omits the parts that the user may not see.
-pub(crate) fn if_permitted<T: Default>(found: Result<T, CallError>) -> Result<T, ConsoleError> {
-    match found {
-        Err(it) if matches!(it.code(), Code::PermissionDenied | Code::NotFound) => Ok(T::default()),
-        found => Ok(found?),
     }
 }

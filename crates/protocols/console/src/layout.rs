@@ -2,66 +2,61 @@
 
 use crate::error::{ConsoleError, PageError};
 use crate::request::ConsoleRequest;
+use crate::viewer::{Section, UserPermissions, Viewer};
 use askama::filters::HtmlSafe;
-use conclave_proto::{rpc, v1};
-use std::collections::BTreeMap;
 use std::fmt;
 use uuid::Uuid;
 
 pub(crate) struct PageLayout {
-    /// The navigation section that the page belongs to.
-    pub(crate) place: &'static str,
+    /// The path of the section that the page belongs to; `None` for an error page.
+    place: Option<&'static str>,
+    pub(crate) sections: Vec<Section>,
     /// The name of the signed-in principal.
     pub(crate) person: String,
     /// The signed-in principal's permissions at cluster scope.
     pub(crate) may: UserPermissions,
+    /// The URL of this page, to which a form can return.
+    pub(crate) url: String,
     pub(crate) said: Option<FlashMessage>,
     pub(crate) refused: Option<PageError>,
     pub(crate) hidden: HiddenFormFields,
 }
 
 impl PageLayout {
+    /// Returns the layout of a page in the section with the path `place`.
+    pub(crate) fn new(visit: &ConsoleRequest, viewer: &Viewer, place: &'static str) -> PageLayout {
+        PageLayout { place: Some(place), ..PageLayout::outside_sections(visit, Some(viewer)) }
+    }
+
+    /// Like [`Self::new`], for a page that needs nothing else of the viewer.
     pub(crate) async fn of(
         visit: &ConsoleRequest,
         place: &'static str,
     ) -> Result<PageLayout, ConsoleError> {
-        let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
-        let answer = visit.call::<rpc::ListPermissions>(request).await?;
-        let (may, said) = (UserPermissions::of(&answer), FlashMessage::of(visit));
-        Ok(PageLayout { place, person: answer.principal, may, said, ..PageLayout::empty(visit) })
+        Ok(PageLayout::new(visit, &Viewer::of(visit).await?, place))
     }
 
-    /// Returns a layout without user or permissions, for when the caller's identity cannot be determined.
-    pub(crate) fn empty(visit: &ConsoleRequest) -> PageLayout {
-        let hidden = HiddenFormFields { session: visit.session, request_id: visit.request_id };
+    /// Returns the layout of an error page. `viewer` is `None` if the caller's identity cannot be determined.
+    pub(crate) fn outside_sections(visit: &ConsoleRequest, viewer: Option<&Viewer>) -> PageLayout {
         PageLayout {
-            place: "",
-            person: String::new(),
-            may: UserPermissions::default(),
-            said: None,
+            place: None,
+            sections: viewer.map(Viewer::sections).unwrap_or_default(),
+            person: viewer.map(|it| it.name.clone()).unwrap_or_default(),
+            may: viewer.map(Viewer::on_cluster).unwrap_or_default(),
+            url: visit.url_with(&[]),
+            said: FlashMessage::of(visit),
             refused: visit.refused.clone(),
-            hidden,
+            hidden: HiddenFormFields { session: visit.session, request_id: visit.request_id },
         }
     }
-}
 
-/// The actions that the user may perform in one scope, each with the number of approvers it requires.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct UserPermissions(BTreeMap<String, u32>);
-
-impl UserPermissions {
-    pub(crate) fn of(answer: &v1::ListPermissionsAnswer) -> UserPermissions {
-        UserPermissions(
-            answer.permissions.iter().map(|it| (it.action.clone(), it.approvers)).collect(),
-        )
+    pub(crate) fn is_in(&self, section: &Section) -> bool {
+        self.place == Some(section.path)
     }
 
-    pub(crate) fn has(&self, action: &str) -> bool {
-        self.0.contains_key(action)
-    }
-
-    pub(crate) fn approvers(&self, action: &str) -> u32 {
-        self.0.get(action).copied().unwrap_or_default()
+    /// Whether the menu has the section with this path.
+    pub(crate) fn shows(&self, path: &str) -> bool {
+        self.sections.iter().any(|it| it.path == path)
     }
 }
 
@@ -89,7 +84,7 @@ impl HtmlSafe for HiddenFormFields {}
 pub(crate) struct FlashMessage(&'static str);
 
 impl FlashMessage {
-    const ALL: [(&'static str, &'static str); 24] = [
+    const ALL: &[(&'static str, &'static str)] = &[
         (
             FlashMessage::BEFORE,
             "This form was already submitted, so nothing was changed again. The current state is shown below.",
@@ -112,6 +107,24 @@ impl FlashMessage {
         ("withdrawn", "You withdrew the request. It will not be executed."),
         ("revoked", "The token was revoked."),
         ("bound", "The role was granted."),
+        ("loosened", "The role was granted. It has replaced a binding with tighter restrictions."),
+        ("credential-revoked", "The credential was revoked."),
+        ("principal-created", "The principal was created. It has no role and no credential yet."),
+        ("principal-disabled", "The principal was disabled. Its credentials no longer work."),
+        ("email-set", "The email address was saved."),
+        ("joined", "The principal was added to the group."),
+        ("left", "The principal was removed from the group."),
+        ("approval-policy-set", "The approval policy was set."),
+        (
+            "approval-policy-for-new-keys",
+            "The approval policy was set, but it does not cover all existing keys. To cover them, set it again with the option for existing keys.",
+        ),
+        (
+            "approval-policy-spreads",
+            "The approval policy was set. The cluster is still applying it to the existing keys.",
+        ),
+        ("approval-policy-removed", "The approval policy was removed."),
+        ("accepted", "The approver was accepted."),
         ("unbound", "The role was removed."),
         ("grant-revoked", "The grant was revoked."),
         ("policy-removed", "The key policy and its roles were removed."),
@@ -129,7 +142,7 @@ impl FlashMessage {
 
     pub(crate) fn of(visit: &ConsoleRequest) -> Option<FlashMessage> {
         let code = visit.query("said");
-        let (_, text) = FlashMessage::ALL.into_iter().find(|(known, _)| *known == code)?;
+        let (_, text) = FlashMessage::ALL.iter().copied().find(|(known, _)| *known == code)?;
         visit.refused.is_none().then_some(FlashMessage(text))
     }
 }

@@ -13,6 +13,7 @@ mod request;
 mod response;
 mod session;
 mod single_sign_on;
+mod viewer;
 
 use conclave_core::ports::platform::Clock;
 use conclave_front::http_helpers::read_body;

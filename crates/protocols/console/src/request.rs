@@ -1,15 +1,19 @@
 //! Parses browser requests and makes API calls on the user's behalf.
 
-use crate::error::{ConsoleError, PageError, if_permitted};
+use crate::display::query_string;
+use crate::error::{ConsoleError, PageError};
 use crate::response::ROOT;
 use crate::session::ConsoleTlsMode;
 use crate::single_sign_on::SingleSignOn;
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_core::ports::platform::Clock;
-use conclave_formats::approval_reason;
-use conclave_formats::token::Token;
+use conclave_formats::token::{Token, find_bearer};
+use conclave_formats::{Reason, approval_reason};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
 use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::v1;
 use http::header::{HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Uri};
@@ -146,12 +150,43 @@ impl ConsoleRequest {
         Ok(self.caller.call::<R>(request).await?)
     }
 
-    /// Like [`ConsoleRequest::call`], but returns an empty response if the user may not see the resource.
-    pub(crate) async fn peek<R: Rpc>(
+    /// Like [`ConsoleRequest::call`], for a part of a page that may not exist; see [`find`].
+    pub(crate) async fn find<R: Rpc>(
         &self,
         request: R::Request,
-    ) -> Result<R::Answer, ConsoleError> {
-        if_permitted(self.caller.call::<R>(request).await)
+    ) -> Result<Option<R::Answer>, ConsoleError> {
+        find::<R>(&self.caller, request).await
+    }
+
+    /// Returns a key with its newest versions, if it exists and the user may read it. Leaves no audit record.
+    pub(crate) async fn find_key(&self, key: &str) -> Result<Option<v1::Key>, ConsoleError> {
+        Ok(self.caller.look_up_key(LookupPurpose::optional([Action::GetKey]), key).await?)
+    }
+
+    /// Returns a caller without the session: with the form's token or, if it has none, the browser's client certificate.
+    pub(crate) fn with_presented_credential(&self) -> InProcessClient {
+        match self.form("token") {
+            "" => self.without_session.clone(),
+            // If no token is found, the node reports what is wrong with the text.
+            text => {
+                let token = find_bearer(&text.into());
+                let token = token.as_ref().map_or(text, |it| it.as_str());
+                self.without_session.clone().with_token(token)
+            }
+        }
+    }
+
+    /// Returns the URL of this page without its status message, and with these query parameters replaced.
+    pub(crate) fn url_with(&self, changes: &[(&str, &str)]) -> String {
+        let path = self.address.split('?').next().unwrap_or(ROOT);
+        let is_kept = |name: &str| name != "said" && changes.iter().all(|it| it.0 != name);
+        let given = self.query.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let mut fields: Vec<_> = given.filter(|(name, _)| is_kept(name)).collect();
+        fields.extend(changes);
+        match query_string(&fields).as_str() {
+            "" => path.to_owned(),
+            query => format!("{path}?{query}"),
+        }
     }
 
     /// Runs a mutation as the user. The form's `reason` field is passed to the approvers if the mutation needs approval.
@@ -178,6 +213,20 @@ impl ConsoleRequest {
     pub(crate) fn within(&self, instance: &str) -> Result<InProcessClient, ConsoleError> {
         let value = HeaderValue::from_str(instance).map_err(|_| PageError::nothing_here())?;
         Ok(self.caller.clone().in_instance(value))
+    }
+}
+
+/// Reads something that the user's roles do not show to exist, such as the erasure of a key. Returns `None` if there is
+/// no such thing for this user. That is an answer and not a refused request, so it leaves no audit record.
+pub(crate) async fn find<R: Rpc>(
+    caller: &InProcessClient,
+    request: R::Request,
+) -> Result<Option<R::Answer>, ConsoleError> {
+    const ABSENT: &[Reason] =
+        &[Reason::NotFound, Reason::PermissionDenied, Reason::KeyState, Reason::InvalidArgument];
+    match caller.call_expecting::<R>(request, ABSENT).await {
+        Err(error) if error.reason().is_some_and(|it| ABSENT.contains(&it)) => Ok(None),
+        found => Ok(Some(found?)),
     }
 }
 

@@ -36,6 +36,12 @@ impl ConsoleResponse {
         answer
     }
 
+    /// Returns a redirect to the URL `to`, whose page then shows the status message with the code `said`.
+    pub(crate) fn go_saying(to: &str, said: &str) -> ConsoleResponse {
+        let separator = if to.contains('?') { '&' } else { '?' };
+        ConsoleResponse::go(&format!("{to}{separator}said={said}"))
+    }
+
     /// Returns a file download with this file name and content type.
     pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> ConsoleResponse {
         let mut answer = ConsoleResponse::new(StatusCode::OK, kind, String::new());

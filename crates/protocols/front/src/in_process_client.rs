@@ -223,8 +223,8 @@ impl<E> InProcessClient<E> {
         self.decode(self.channel.send(R::PATH, frame(&request), is_idempotent, &[]).await)
     }
 
-    /// Like [`Self::call`], for a key use whose refusal for one of `reasons` does not end the request. Such a refusal is
-    /// audited only if the request fails.
+    /// Like [`Self::call`], for a read or a key use whose refusal for one of `reasons` does not end the request. Such a
+    /// refusal is audited only if the request fails.
     pub async fn call_expecting<R: Rpc>(
         &self,
         request: R::Request,

@@ -97,6 +97,7 @@ pub fn approval(
         key_id: key.map(|id| id.to_string()).unwrap_or_default(),
         key_aliases: key.and_then(|id| state.key(id)).map(|key| key.aliases).unwrap_or_default(),
         key_details: None,
+        credential_problem: String::new(),
         requested_by: name_of(view, record.requested_by),
         requested_at: Some(timestamp(record.requested_at_ms)),
         agreements: record.approvals.iter().map(agreement).collect(),
@@ -139,7 +140,11 @@ pub fn detailed(
     let on = Resource::of_scope(state, record.scope);
     let may_see = shown.waits_for_caller || point.held(caller).permit(Action::GetKey, on).is_ok();
     let key_details = if may_see { key_details(state, point, record) } else { None };
-    v1::Approval { key_details, ..shown }
+    let principal = caller.caller().principal();
+    let vote = || approvals::check_vote(state, point.now, principal, caller, record, None).err();
+    let problem = shown.waits_for_caller.then(vote).flatten();
+    let credential_problem = problem.map(|it| it.to_string()).unwrap_or_default();
+    v1::Approval { key_details, credential_problem, ..shown }
 }
 
 /// Renders the key of an open request, with its recent uses and registrations. Does not check access.

@@ -83,7 +83,12 @@ impl NodeContext {
                 add_target(call, &mut record);
             }
         }
-        attempt.note_lookup(journal, record);
+        match error.and_then(ApiError::reason) {
+            Some(reason) if call.expected_refusals.contains(&reason) => {
+                attempt.note_expected_refusal(journal, record);
+            }
+            _ => attempt.note_lookup(journal, record),
+        }
     }
 
     /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome. A step of a

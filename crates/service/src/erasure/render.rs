@@ -8,7 +8,7 @@ use conclave_core::ports::eraser::{ErasureActivity, ErasurePassReport};
 use conclave_formats::values::counted;
 use conclave_proto::v1;
 
-/// Renders an erasure without its receipts.
+/// Renders an erasure without its receipts and names.
 pub fn erasure(erasure: &Erasure, status: &ErasureStatus) -> v1::Erasure {
     v1::Erasure {
         kind: erasure.subject.kind().to_owned(),
@@ -25,6 +25,7 @@ pub fn erasure(erasure: &Erasure, status: &ErasureStatus) -> v1::Erasure {
         receipts: Vec::new(),
         replaced: status.replaced.clone(),
         versions_below: erasure.versions_below.unwrap_or(0),
+        ..Default::default()
     }
 }
 

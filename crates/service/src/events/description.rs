@@ -31,6 +31,8 @@ pub(super) struct EventDescription {
     pub(super) commands: Vec<String>,
     /// The path of the console's page about the event, below the console's URL.
     pub(super) page: Option<String>,
+    /// Whether the reader is asked to decide something, as about an approval request or a recovery.
+    pub(super) needs_decision: bool,
     /// The machine-readable fields for the webhook payload.
     facts: Map<String, Value>,
 }
@@ -46,6 +48,7 @@ impl EventDescription {
             details: String::new(),
             commands,
             page: None,
+            needs_decision: false,
             facts,
         }
     }
@@ -104,6 +107,11 @@ pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -
         },
     };
     let mut said = said.fact("by", by);
+    said.needs_decision = matches!(
+        event.kind,
+        EventKind::ApprovalWaits { .. }
+            | EventKind::Recovery { news: CustodianRecoveryStatus::Begun { .. }, .. }
+    );
     said.page = match (&event.kind, event.key) {
         (EventKind::ApprovalWaits { approval }, _) => Some(format!("approvals/{approval}")),
         (_, key) => key.map(|key| format!("keys/{key}")),

@@ -121,7 +121,9 @@ impl NotificationBuilder<'_> {
             NotificationDestination::Mail(address) => {
                 let next = said.last().map_or(0, |(seq, _)| seq + 1);
                 let first = said.first().map_or(0, |(seq, _)| *seq);
-                let said: Vec<_> = said.into_iter().map(|(_, said)| said).collect();
+                let mut said: Vec<_> = said.into_iter().map(|(_, said)| said).collect();
+                // The first event is also the subject line.
+                said.sort_by_key(|said| !said.needs_decision);
                 let subject = mail::subject(cluster, &said);
                 let console_url = self.ctx.config.console_url.as_deref();
                 let text = mail::mail(cluster, console_url, reader, &said, has_missed);

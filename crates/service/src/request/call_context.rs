@@ -13,6 +13,7 @@ use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
+use conclave_core::access::caller_roles::CallerRolesSlot;
 use conclave_core::access::front_end_calls::{
     AnyDataKeySize, ExpectedRefusals, LookupPurpose, OpaqueAssociatedData,
 };
@@ -87,6 +88,8 @@ pub struct CallContext {
     pub lookup_purpose: Option<Box<LookupPurpose>>,
     /// Set if a front end imports material that can expire.
     pub import_terms: Option<Box<ImportTerms>>,
+    /// Set if a front end asks for the caller's roles.
+    pub(crate) roles_slot: Option<CallerRolesSlot>,
     /// See [`ExpectedRefusals`].
     pub(crate) expected_refusals: &'static [Reason],
     /// See [`AnyDataKeySize`].
@@ -191,6 +194,7 @@ impl CallContext {
             dry_run: extensions.get().cloned(),
             lookup_purpose: extensions.get().cloned().map(Box::new),
             import_terms: extensions.get().copied().map(Box::new),
+            roles_slot: extensions.get().cloned(),
             expected_refusals: extensions.get::<ExpectedRefusals>().map_or(&[], |it| it.0),
             allows_any_data_key_size: extensions.get::<AnyDataKeySize>().is_some(),
             has_opaque_associated_data: extensions.get::<OpaqueAssociatedData>().is_some(),
@@ -219,6 +223,7 @@ impl CallContext {
             dry_run: self.dry_run.clone(),
             lookup_purpose: self.lookup_purpose.clone(),
             import_terms: None,
+            roles_slot: None,
             expected_refusals: self.expected_refusals,
             allows_any_data_key_size: self.allows_any_data_key_size,
             has_opaque_associated_data: self.has_opaque_associated_data,

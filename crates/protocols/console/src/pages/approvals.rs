@@ -1,8 +1,8 @@
 //! The approvals pages: pending and finished approval requests.
 
 use super::recent_uses::RecentUses;
-use crate::display::{HtmlDescription, HtmlTime, time};
-use crate::error::{PageError, PageResult};
+use crate::display::{HtmlDescription, HtmlTime, time, words};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
@@ -29,12 +29,16 @@ struct ApprovalListPage {
 struct ApprovalPage {
     frame: PageLayout,
     asked: v1::Approval,
+    /// A few words for the heading, such as "Delete key: orders".
+    title: String,
     what: HtmlDescription,
     at: Option<HtmlTime>,
     until: Option<HtmlTime>,
     missing: u32,
     is_own: bool,
     is_open: bool,
+    /// Whether the user can approve or reject the request in this session.
+    decides: bool,
     uses: RecentUses,
     registrations: Vec<v1::Registration>,
 }
@@ -48,31 +52,60 @@ fn agreed(asked: &v1::Approval) -> usize {
 /// Returns what an approver must type to confirm a request that cannot be undone: the name of its key, as the requester
 /// does, or of its instance, or else `yes`.
 fn confirmation(asked: &v1::Approval) -> Option<&str> {
-    let names = asked.key_aliases.first().into_iter().chain([&asked.key_id, &asked.instance]);
-    let name = names.map(String::as_str).find(|name| !name.is_empty()).unwrap_or("yes");
-    (!asked.irreversible.is_empty()).then_some(name)
+    (!asked.irreversible.is_empty()).then(|| target_name(asked).unwrap_or("yes"))
 }
 
+/// Returns the name of the request's key, or else of its instance.
+fn target_name(asked: &v1::Approval) -> Option<&str> {
+    let names = asked.key_aliases.first().into_iter().chain([&asked.key_id, &asked.instance]);
+    names.map(String::as_str).find(|name| !name.is_empty())
+}
+
+/// Returns all open requests that the user can see, oldest first.
+pub(super) async fn open_requests(
+    visit: &ConsoleRequest,
+) -> Result<Vec<v1::Approval>, ConsoleError> {
+    let (mut open, mut cursor) = (Vec::new(), String::new());
+    loop {
+        let request = v1::ListApprovalsRequest { state: "open".to_owned(), limit: PAGE, cursor };
+        let found = visit.call::<rpc::ListApprovals>(request).await?;
+        open.extend(found.approvals);
+        cursor = found.next_cursor;
+        if cursor.is_empty() {
+            return Ok(open);
+        }
+    }
+}
+
+/// Shows all open requests, and one page of the others.
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let cursor = visit.query("after").to_owned();
     let request = v1::ListApprovalsRequest { state: String::new(), limit: PAGE, cursor };
-    let (frame, found) =
-        try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::ListApprovals>(request))?;
-    let (open, mut over): (Vec<_>, Vec<_>) =
-        found.approvals.into_iter().partition(|asked| asked.state == "open");
+    let (frame, open, found) = try_join!(
+        PageLayout::of(visit, "/approvals"),
+        open_requests(visit),
+        visit.call::<rpc::ListApprovals>(request),
+    )?;
     let (mine, others) = open.into_iter().partition(|asked| asked.waits_for_caller);
-    over.reverse();
+    let over = found.approvals.into_iter().rev().filter(|asked| asked.state != "open").collect();
     let next = Some(found.next_cursor).filter(|cursor| !cursor.is_empty());
     Ok(ConsoleResponse::page(&ApprovalListPage { frame, mine, others, over, next }))
+}
+
+fn title(asked: &v1::Approval) -> String {
+    let command = words(&asked.command);
+    target_name(asked).map_or_else(|| command.clone(), |name| format!("{command}: {name}"))
 }
 
 pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
     let request = v1::GetApprovalRequest { id: id.to_owned() };
     let (frame, found) =
-        try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::GetApproval>(request))?;
+        try_join!(PageLayout::of(visit, "/approvals"), visit.call::<rpc::GetApproval>(request))?;
     let mut asked = found.approval.unwrap_or_default();
     let impact = asked.key_details.take().and_then(|details| details.impact);
     Ok(ConsoleResponse::page(&ApprovalPage {
+        title: title(&asked),
+        decides: asked.waits_for_caller && asked.credential_problem.is_empty(),
         what: HtmlDescription::new(&asked.description),
         at: time(asked.requested_at.as_ref()),
         until: time(asked.expires_at.as_ref()),
@@ -103,5 +136,10 @@ pub(super) async fn decide(visit: &ConsoleRequest, id: &str) -> PageResult {
         _ => return Err(PageError::nothing_here().into()),
     };
     let said = FlashMessage::done(said, answer.replayed);
-    Ok(ConsoleResponse::go(&format!("{ROOT}/approvals/{id}?said={said}")))
+    // A purge that drops the key's history takes the request with it.
+    let request = v1::GetApprovalRequest { id: id.to_owned() };
+    Ok(match visit.find::<rpc::GetApproval>(request).await {
+        Ok(None) => ConsoleResponse::go_saying(&format!("{ROOT}/approvals"), said),
+        _ => ConsoleResponse::go_saying(&format!("{ROOT}/approvals/{id}"), said),
+    })
 }

@@ -1,27 +1,26 @@
-//! The audit log page and its export.
+//! The audit log page and its filter.
 
+use super::fields;
 use crate::display::{HtmlTime, query_string, time, words};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
-use crate::request::ConsoleRequest;
+use crate::request::{ConsoleRequest, find};
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::{Place, Viewer};
 use askama::Template;
+use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
 use conclave_formats::Reason;
-use conclave_formats::values::time::UtcTime;
-use conclave_front::CallError;
+use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
-use futures::stream;
-use http_body::Frame as Part;
-use http_body_util::StreamBody;
+use futures::future::try_join_all;
 use prost_types::Timestamp;
-use serde_json::json;
-use tonic::body::Body;
-use tonic::codegen::Bytes;
+use std::collections::BTreeSet;
+use uuid::Uuid;
 
-/// Number of audit records per page (`PAGE`) and per chunk of an export (`EXPORT_CHUNK_RECORDS`).
+/// Number of audit records per page.
 const PAGE: u32 = 50;
-const EXPORT_CHUNK_RECORDS: u32 = 1_000;
+const DAY_S: i64 = 24 * 3_600;
 
 #[derive(Template)]
 #[template(path = "audit.html")]
@@ -31,8 +30,13 @@ struct AuditLogPage<'a> {
     visit: &'a ConsoleRequest,
     rows: Vec<AuditRow>,
     older: Option<String>,
-    export: String,
+    /// The filter as a query string, for the exports; `None` if it is invalid.
+    export: Option<String>,
+    /// The IDs of the nodes that did not respond, and of those with damaged records.
     missing: String,
+    damaged: String,
+    /// Set if older records have been deleted.
+    kept_since: Option<HtmlTime>,
     /// The action names offered in the filter form.
     actions: Vec<String>,
 }
@@ -41,7 +45,8 @@ struct AuditRow {
     at: Option<HtmlTime>,
     who: String,
     what: String,
-    key: String,
+    /// The URL of the key's page or of its erasure, if the user can open it.
+    key_url: Option<String>,
     /// The key's display name: `instance/alias`, or its id if it has no alias.
     key_name: String,
     approved_by: String,
@@ -59,76 +64,160 @@ struct AuditRow {
     node: String,
 }
 
-/// Builds the audit request from the filters in the query string.
-fn filter(visit: &ConsoleRequest, limit: u32) -> Result<v1::ListAuditRequest, ConsoleError> {
-    let before = match visit.query("before") {
-        // The `until` date is inclusive, so end the range at the start of the next day.
-        "" => day(visit, "until")?.map(|at| Timestamp { seconds: at.seconds + 24 * 3_600, ..at }),
+/// Builds the audit request from the filters in the query string, and returns it with the caller that must send it.
+pub(super) async fn filter(
+    visit: &ConsoleRequest,
+    viewer: &Viewer,
+    limit: u32,
+) -> Result<(InProcessClient, v1::ListAuditRequest), ConsoleError> {
+    let given = |name: &str| visit.query(name).trim();
+    let now_ms = visit.clock.wall_ms();
+    let before = match given("before") {
+        // `until` is inclusive, so the range ends after that day or second.
+        "" => fields::time("Until", given("until"), now_ms)?.map(|at| {
+            let is_day = at.seconds % DAY_S == 0 && !given("until").contains(':');
+            Timestamp { seconds: at.seconds + if is_day { DAY_S } else { 1 }, nanos: 0 }
+        }),
         ms => ms.parse::<i64>().ok().map(|ms| Timestamp {
             seconds: ms.div_euclid(1_000),
             nanos: (ms.rem_euclid(1_000) * 1_000_000) as i32,
         }),
     };
-    Ok(v1::ListAuditRequest {
-        from: day(visit, "from")?,
+    let (caller, key) = key_filter(visit, viewer, given("key")).await?;
+    let request = v1::ListAuditRequest {
+        from: fields::time("From", given("from"), now_ms)?,
         before,
-        principal: visit.query("who").trim().to_owned(),
-        key: visit.query("key").trim().to_owned(),
-        action: visit.query("action").trim().to_owned(),
-        credential: visit.query("credential").trim().to_owned(),
-        subject: visit.query("subject").trim().to_owned(),
-        request: visit.query("request").trim().to_owned(),
+        principal: given("who").trim_start_matches("principal:").to_owned(),
+        key: key.to_owned(),
+        action: given("action").to_owned(),
+        credential: given("credential").to_owned(),
+        subject: given("subject").to_owned(),
+        request: given("request").to_owned(),
         limit,
         anchors: false,
-    })
+    };
+    Ok((caller, request))
 }
 
-/// Parses the date in the query parameter `name`, if there is one.
-fn day(visit: &ConsoleRequest, name: &str) -> Result<Option<Timestamp>, ConsoleError> {
-    let now = UtcTime::from_unix_ms(visit.clock.wall_ms());
-    let Some(now) = now.filter(|_| !visit.query(name).is_empty()) else { return Ok(None) };
-    let time = UtcTime::parse(visit.query(name), now);
-    let (seconds, nanos) =
-        time.map_err(|error| PageError::field(&format!("Date: {error}.")))?.unix();
-    Ok(Some(Timestamp { seconds, nanos }))
+/// Reads a key that is given as an ID, as `INSTANCE/ALIAS`, or as an alias that only one instance has. Returns the ID or
+/// the alias, with a caller in the key's instance.
+async fn key_filter<'a>(
+    visit: &ConsoleRequest,
+    viewer: &Viewer,
+    text: &'a str,
+) -> Result<(InProcessClient, &'a str), ConsoleError> {
+    let text = text.trim_start_matches("key:");
+    let qualified = text.split_once('/').filter(|it| viewer.instances().any(|name| name == it.0));
+    if let Some((instance, alias)) = qualified {
+        return Ok((visit.within(instance)?, alias));
+    }
+    let is_alias = !text.is_empty() && Uuid::try_parse(text).is_err();
+    if !is_alias || !viewer.may(Action::ReadAudit, Place::Cluster) {
+        return Ok((visit.caller.clone(), text));
+    }
+    let found = try_join_all(viewer.instances().map(|it| has_alias(visit, it, text))).await?;
+    let instances: Vec<&str> =
+        viewer.instances().zip(found).filter(|it| it.1).map(|it| it.0).collect();
+    let problem = match instances[..] {
+        [only] => return Ok((visit.within(only)?, text)),
+        [] => format!("No instance has a key named {text}. For a purged key, enter its ID."),
+        [first, second, ..] => format!(
+            "Several instances have a key named {text}. Add the instance, as in {first}/{text} or {second}/{text}."
+        ),
+    };
+    Err(PageError::field(&problem).into())
+}
+
+/// Whether an instance has this alias. An Auditor cannot read keys, but a search resolves their aliases.
+async fn has_alias(
+    visit: &ConsoleRequest,
+    instance: &str,
+    alias: &str,
+) -> Result<bool, ConsoleError> {
+    let from = fields::time("From", "now", visit.clock.wall_ms())?;
+    let request =
+        v1::ListAuditRequest { key: alias.to_owned(), from, limit: 1, ..Default::default() };
+    Ok(find::<rpc::ListAudit>(&visit.within(instance)?, request).await?.is_some())
+}
+
+/// Returns the newest records that match the filter, and the start of the filter's range in seconds.
+async fn search(
+    visit: &ConsoleRequest,
+    viewer: &Viewer,
+) -> Result<(v1::ListAuditAnswer, i64), ConsoleError> {
+    // A typing error in a filter is not worth an audit record.
+    const MISTYPED: &[Reason] = &[Reason::NotFound, Reason::InvalidArgument];
+    let (caller, request) = filter(visit, viewer, PAGE).await?;
+    let start_s = request.from.map_or(0, |from| from.seconds);
+    let expected = if viewer.may(Action::ReadAudit, Place::Cluster) { MISTYPED } else { &[] };
+    Ok((caller.call_expecting::<rpc::ListAudit>(request, expected).await?, start_s))
 }
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
-    let request = filter(visit, PAGE)?;
-    let (from, is_all) = (request.from, request.from.is_none());
-    let mut frame = PageLayout::of(visit, "audit").await?;
-    let found = match visit.call::<rpc::ListAudit>(request).await {
+    let viewer = Viewer::of(visit).await?;
+    let mut frame = PageLayout::new(visit, &viewer, "/audit");
+    let (found, start_s) = match search(visit, &viewer).await {
         // The user may read the audit log, so show the error (such as an unknown principal or key) on this page.
         Err(ConsoleError::Refused(refused)) if frame.may.has("ReadAudit") => {
             frame.refused = Some(refused);
-            v1::ListAuditAnswer::default()
+            Default::default()
         }
         found => found?,
     };
     let names = ["who", "key", "action", "credential", "subject", "request", "from", "until"];
     let given = query_string(&names.map(|name| (name, visit.query(name))));
-    let back_to = found.looked_back_to;
-    let has_more = back_to.is_some_and(|to| {
-        let start = from.map_or(0, |from| from.seconds);
-        to.seconds > start && !(is_all && found.records.is_empty())
-    });
-    let older = back_to.filter(|_| has_more).map(|to| {
+    let older = found.looked_back_to.filter(|to| to.seconds > start_s).map(|to| {
         let ms = to.seconds * 1_000 + i64::from(to.nanos / 1_000_000);
-        format!("{ROOT}/audit?{given}&before={ms}")
+        visit.url_with(&[("before", &ms.to_string())])
     });
-    let silent: Vec<_> = found.missing_nodes.iter().map(u32::to_string).collect();
+    let erased = erased_keys(visit, &viewer, &found.records).await?;
+    let ids = |nodes: &[u32]| nodes.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
     Ok(ConsoleResponse::page(&AuditLogPage {
+        export: frame.refused.is_none().then_some(given),
         frame,
         visit,
-        rows: found.records.iter().map(row).collect(),
+        rows: found.records.iter().map(|it| row(it, key_url(&viewer, &erased, it))).collect(),
         older,
-        export: format!("{ROOT}/audit/records.jsonl?{given}"),
-        missing: silent.join(", "),
+        missing: ids(&found.missing_nodes),
+        damaged: ids(&found.damaged_nodes),
+        kept_since: time(found.kept_since.as_ref()),
         actions: actions::names().map(words).collect(),
     }))
 }
 
-fn row(record: &v1::AuditRecord) -> AuditRow {
+/// Returns the keys of the newest erasures that the user can open, if a record names a key that no longer exists.
+async fn erased_keys(
+    visit: &ConsoleRequest,
+    viewer: &Viewer,
+    records: &[v1::AuditRecord],
+) -> Result<BTreeSet<String>, ConsoleError> {
+    let is_gone = |it: &v1::AuditRecord| !it.key_id.is_empty() && it.key_instance.is_empty();
+    if !viewer.may_anywhere(Action::ReadErasure) || !records.iter().any(is_gone) {
+        return Ok(BTreeSet::new());
+    }
+    let mut erasures = visit.call::<rpc::ListErasures>(Default::default()).await?.erasures;
+    erasures
+        .retain(|it| !it.key_id.is_empty() && viewer.reaches(Action::ReadErasure, &it.instance));
+    Ok(erasures.into_iter().map(|it| it.key_id).collect())
+}
+
+fn key_url(viewer: &Viewer, erased: &BTreeSet<String>, record: &v1::AuditRecord) -> Option<String> {
+    let (instance, id) = (record.key_instance.as_str(), record.key_id.as_str());
+    if instance.is_empty() {
+        return erased.contains(id).then(|| format!("{ROOT}/erasures/{id}"));
+    }
+    viewer.opens_key(Place::Key { instance, ring: "", id }).then(|| format!("{ROOT}/keys/{id}"))
+}
+
+/// Returns the name of a record's key: `INSTANCE/ALIAS`, or its ID if it has no alias.
+pub(super) fn key_name(record: &v1::AuditRecord) -> String {
+    match record.key_aliases.first() {
+        Some(alias) => format!("{}/{alias}", record.key_instance),
+        None => record.key_id.clone(),
+    }
+}
+
+fn row(record: &v1::AuditRecord, key_url: Option<String>) -> AuditRow {
     let waits = record.reason == Reason::ApprovalRequired.as_str();
     let either =
         |first: &String, second: &String| if first.is_empty() { second } else { first }.clone();
@@ -136,11 +225,8 @@ fn row(record: &v1::AuditRecord) -> AuditRow {
         at: time(record.at.as_ref()),
         who: record.principal.clone(),
         what: words(&record.action),
-        key: record.key_id.clone(),
-        key_name: match record.key_aliases.first() {
-            Some(alias) => format!("{}/{alias}", record.key_instance),
-            None => record.key_id.clone(),
-        },
+        key_url,
+        key_name: key_name(record),
         approved_by: record.approved_by.join(", "),
         source: record.source.clone(),
         credential: either(&record.access_key_id, &record.credential),
@@ -155,62 +241,4 @@ fn row(record: &v1::AuditRecord) -> AuditRow {
         waits,
         node: if record.node == 0 { String::new() } else { record.node.to_string() },
     }
-}
-
-/// Exports all matching records as JSON Lines, streamed so that memory use stays bounded. If nodes are unreachable, a
-/// `missing_nodes` line says so.
-pub(super) async fn export(visit: &ConsoleRequest) -> PageResult {
-    let filter = filter(visit, EXPORT_CHUNK_RECORDS)?;
-    let caller = visit.caller.clone();
-    // Fetch the first chunk before starting the download, so that a permission error is shown as a page.
-    let request = v1::ReadAuditRequest { filter: Some(filter.clone()), ..Default::default() };
-    let first = caller.call::<rpc::ReadAudit>(request).await?;
-    let parts = stream::try_unfold(Some(first), move |portion| {
-        let (caller, filter) = (caller.clone(), filter.clone());
-        async move {
-            let Some(portion) = portion else { return Ok(None) };
-            let mut lines: String = portion.records.iter().map(line).collect();
-            if !portion.missing_nodes.is_empty() {
-                lines.push_str(&format!("{}\n", json!({"missing_nodes": portion.missing_nodes})));
-            }
-            let next = match portion.is_end {
-                true => None,
-                false => {
-                    let (filter, after) = (Some(filter), portion.next);
-                    let request = v1::ReadAuditRequest { filter, after, only_new: false };
-                    Some(caller.call::<rpc::ReadAudit>(request).await?)
-                }
-            };
-            Ok::<_, CallError>(Some((Part::data(Bytes::from(lines)), next)))
-        }
-    });
-    let body = Body::new(StreamBody::new(parts));
-    Ok(ConsoleResponse::file("audit-records.jsonl", "application/jsonl", body))
-}
-
-fn line(record: &v1::AuditRecord) -> String {
-    let at = record.at.and_then(|at| UtcTime::from_unix(at.seconds, at.nanos));
-    let line = json!({
-        "at": at.map(|at| at.to_string()),
-        "principal": record.principal,
-        "principal_id": record.principal_id,
-        "action": record.action,
-        "key_id": record.key_id,
-        "version": record.version,
-        "refused": record.reason,
-        "node": record.node,
-        "log_index": record.log_index,
-        "request_id": record.request_id,
-        "about": record.about,
-        "source": record.source,
-        "credential": record.credential,
-        "subject": record.subject,
-        "session": record.session,
-        "access_key_id": record.access_key_id,
-        "correlation_id": record.correlation_id,
-        "approved_by": record.approved_by,
-        "key_aliases": record.key_aliases,
-        "key_instance": record.key_instance,
-    });
-    format!("{line}\n")
 }

@@ -118,7 +118,7 @@ fn node(node: &v1::NodeStatus, newest: Option<u64>) -> NodeRow {
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let (frame, status) = try_join!(
-        PageLayout::of(visit, "cluster"),
+        PageLayout::of(visit, "/cluster"),
         visit.call::<rpc::Status>(v1::StatusRequest::default()),
     )?;
     // Check the permission first: a denied call would add an audit record on every page load.
@@ -164,7 +164,7 @@ async fn name_and_threshold(visit: &ConsoleRequest) -> Result<(String, u32), Con
 /// Shows the confirmation page for sealing the cluster.
 pub(super) async fn ask(visit: &ConsoleRequest) -> PageResult {
     let (frame, (name, threshold)) =
-        try_join!(PageLayout::of(visit, "cluster"), name_and_threshold(visit))?;
+        try_join!(PageLayout::of(visit, "/cluster"), name_and_threshold(visit))?;
     Ok(ConsoleResponse::page(&SealPage { frame, name, threshold }))
 }
 

@@ -1,11 +1,13 @@
 //! The instance pages, which explain each deletion policy and compare it with the presets.
 
-use crate::display::{HtmlTime, counted, span, time, words};
-use crate::error::{PageResult, if_permitted};
-use crate::layout::{FlashMessage, PageLayout, UserPermissions};
+use crate::display::{HtmlTime, counted, query_string, span, time};
+use crate::error::{ConsoleError, PageResult};
+use crate::layout::{FlashMessage, PageLayout};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::{Place, UserPermissions, Viewer};
 use askama::Template;
+use conclave_core::access::roles::Action;
 use conclave_core::feature_levels;
 use conclave_core::keys::lifecycle::{
     DeletionPolicy, DeletionPolicyChange, DeletionPreset, RestoredKeyState,
@@ -17,8 +19,34 @@ use futures::try_join;
 #[template(path = "instances.html")]
 struct InstanceListPage {
     frame: PageLayout,
-    instances: Vec<v1::Instance>,
+    instances: Vec<InstanceRow>,
+    /// Whether the user's roles show all instances.
+    is_complete: bool,
     presets: PolicyComparison,
+}
+
+struct InstanceRow {
+    name: String,
+    is_closed: bool,
+    has_page: bool,
+    /// The name of the deletion policy and the number of keys; `None` if the user sees only a part of the instance.
+    facts: Option<(String, KeyCount)>,
+    lists_some_keys: bool,
+}
+
+/// A number of keys, with the URL of the list of exactly those keys if the user can list them.
+struct KeyCount {
+    text: String,
+    url: Option<String>,
+}
+
+impl KeyCount {
+    /// `ring` is empty for the whole instance.
+    fn new(viewer: &Viewer, instance: &str, ring: &str, keys: u64) -> KeyCount {
+        let query = query_string(&[("instance", instance), ("ring", ring), ("state", "any")]);
+        let lists = viewer.may(Action::ListKeys, Place::Ring { instance, ring });
+        KeyCount { text: counted(keys, "key"), url: lists.then(|| format!("{ROOT}/keys?{query}")) }
+    }
 }
 
 #[derive(Template)]
@@ -26,17 +54,16 @@ struct InstanceListPage {
 struct InstancePage {
     frame: PageLayout,
     name: String,
-    keys: String,
+    keys: KeyCount,
     created: Option<HtmlTime>,
     created_by: String,
     closes: Option<HtmlTime>,
     policy: PolicyComparison,
-    rings: Vec<(String, String)>,
+    rings: Vec<(String, KeyCount)>,
     may: UserPermissions,
     /// The name in a rejected form for a new key ring.
     new_ring: String,
-    /// The instance's approval policy: covered actions, number of approvers, and their required role.
-    approvals: Option<(String, u32, String)>,
+    approvals: Option<v1::ApprovalPolicy>,
 }
 
 /// A table that compares deletion policies side by side.
@@ -56,51 +83,55 @@ fn preset(instance: &v1::Instance) -> String {
 }
 
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
-    let (frame, found) = try_join!(
-        PageLayout::of(visit, "instances"),
+    let (viewer, found) = try_join!(
+        Viewer::of(visit),
         visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
-    let (instances, presets) = (found.instances, PolicyComparison::with(None));
-    Ok(ConsoleResponse::page(&InstanceListPage { frame, instances, presets }))
+    let row = |it: &v1::Instance| InstanceRow {
+        name: it.name.clone(),
+        is_closed: it.closing.is_some(),
+        has_page: viewer.may(Action::GetInstance, Place::Instance(&it.name)),
+        facts: (!it.counts.is_empty())
+            .then(|| (preset(it), KeyCount::new(&viewer, &it.name, "", keys(it)))),
+        lists_some_keys: viewer.may_within(Action::ListKeys, &it.name),
+    };
+    Ok(ConsoleResponse::page(&InstanceListPage {
+        frame: PageLayout::new(visit, &viewer, "/instances"),
+        instances: found.instances.iter().map(row).collect(),
+        is_complete: viewer.may(Action::GetInstance, Place::Cluster),
+        presets: PolicyComparison::with(None),
+    }))
 }
 
 pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
-    let within = visit.within(name)?;
-    let policy = v1::GetApprovalPolicyRequest { scope: format!("instance:{name}") };
-    let scope = v1::ListPermissionsRequest { scope: format!("instance:{name}") };
-    let (frame, found, rings, approvals, permitted) = try_join!(
-        PageLayout::of(visit, "instances"),
+    let (viewer, found) = try_join!(
+        Viewer::of(visit),
         visit.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: name.to_owned() }),
-        async { if_permitted(within.call::<rpc::ListKeyRings>(Default::default()).await) },
-        visit.peek::<rpc::GetApprovalPolicy>(policy),
-        visit.peek::<rpc::ListPermissions>(scope),
     )?;
-    let instance = found.instance.unwrap_or_default();
-    let approvals = approvals.policy.map(|policy| {
-        let actions: Vec<_> = policy.actions.iter().map(|action| words(action)).collect();
-        let actions = match policy.preset.as_str() {
-            "dual-delete" => "deleting keys".to_owned(),
-            "dual-destructive" => {
-                "any action that destroys keys or weakens their protection".to_owned()
-            }
-            _ => actions.join(", "),
-        };
-        (actions, policy.approvers, policy.role)
-    });
+    let (within, instance) = (visit.within(name)?, found.instance.unwrap_or_default());
+    let scope = || format!("instance:{name}");
+    let (rings, approvals, permitted) = try_join!(
+        async {
+            within.call::<rpc::ListKeyRings>(Default::default()).await.map_err(ConsoleError::from)
+        },
+        visit.call::<rpc::GetApprovalPolicy>(v1::GetApprovalPolicyRequest { scope: scope() }),
+        visit.call::<rpc::ListPermissions>(v1::ListPermissionsRequest { scope: scope() }),
+    )?;
+    let count = |ring: &str, keys| KeyCount::new(&viewer, &instance.name, ring, keys);
     let running = instance.closing.as_ref().filter(|closing| !closing.held);
     let closes = running.and_then(|closing| closing.ends_at.as_ref());
     let policy =
         instance.deletion_policy.as_ref().map(|policy| (preset(&instance), policy.clone()));
     Ok(ConsoleResponse::page(&InstancePage {
-        frame,
-        keys: counted(keys(&instance), "key"),
+        frame: PageLayout::new(visit, &viewer, "/instances"),
+        keys: count("", keys(&instance)),
         created: time(instance.created_at.as_ref()),
         closes: time(closes),
         policy: PolicyComparison::with(policy),
-        rings: rings.rings.into_iter().map(|it| (it.name, counted(it.keys, "key"))).collect(),
-        may: UserPermissions::of(&permitted),
+        rings: rings.rings.iter().map(|it| (it.name.clone(), count(&it.name, it.keys))).collect(),
+        may: viewer.permissions(&permitted, Place::Instance(&instance.name)),
         new_ring: visit.form("ring").to_owned(),
-        approvals,
+        approvals: approvals.policy,
         name: instance.name,
         created_by: instance.created_by,
     }))

@@ -3,12 +3,15 @@
 mod access;
 mod approvals;
 mod audit;
+mod audit_export;
 mod cluster;
 mod erasures;
+mod fields;
 mod instances;
 mod keys;
 mod new_instance;
 mod overview;
+mod policies;
 mod recent_uses;
 mod sign_in;
 mod single_sign_on;
@@ -20,7 +23,9 @@ use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::Viewer;
 use askama::Template;
+use audit_export::ExportFormat;
 use conclave_front::reason_of_status;
 
 #[derive(Template)]
@@ -48,7 +53,7 @@ pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
     if was_change && let Ok(page) = route(&visit).await {
         return page.with_status(status);
     }
-    let frame = PageLayout::of(&visit, "").await.unwrap_or_else(|_| PageLayout::empty(&visit));
+    let frame = PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
     ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
 }
 
@@ -80,11 +85,16 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         ["instances"] => instances::list(visit).await,
         ["new-instance"] => new_instance::show(visit).await,
         ["instances", name] => instances::show(visit, name).await,
-        ["access"] => access::show(visit).await,
+        ["access", rest @ ..] => access::show(visit, rest).await,
+        ["policies"] => policies::list::show(visit).await,
+        ["policies", "edit"] => policies::edit::show(visit).await,
+        ["policies", "remove"] => policies::edit::ask_to_remove(visit).await,
         ["audit"] => audit::show(visit).await,
-        ["audit", "records.jsonl"] => audit::export(visit).await,
+        ["audit", "records.jsonl"] => audit_export::download(visit, ExportFormat::JsonLines).await,
+        ["audit", "records.csv"] => audit_export::download(visit, ExportFormat::Csv).await,
         ["erasures"] => erasures::list(visit).await,
         ["erasures", key] => erasures::show(visit, key).await,
+        ["erasures", key, "receipts.json"] => erasures::download(visit, key).await,
         ["cluster"] => cluster::show(visit).await,
         ["cluster", "seal"] => cluster::ask(visit).await,
         _ => Err(PageError::nothing_here().into()),
@@ -101,11 +111,20 @@ conclave_front::routes! {
         Withdraw as WithdrawApproval: (["approvals", id], "withdraw") => approvals::decide(visit, id).await,
         CreateInstance as CreateInstance: (["new-instance"], _) => new_instance::create(visit).await,
         CreateRing as CreateKeyRing: (["instances", name], _) => instances::create_ring(visit, name).await,
-        RevokeToken as RevokeToken: (["access"], "revoke") => access::change(visit).await,
-        BindRole as BindRole: (["access"], "bind") => access::change(visit).await,
-        UnbindRole as UnbindRole: (["access"], "unbind") => access::change(visit).await,
-        RevokeGrant as RevokeGrant: (["access"], "revoke-grant") => access::change(visit).await,
-        RemoveAccessPolicy as RemoveAccessPolicy: (["access"], "remove-policy") => access::change(visit).await,
+        CreatePrincipal as CreatePrincipal: (["access", "new-principal"], _) => access::principals::create(visit).await,
+        DisablePrincipal as DisablePrincipal: (["access", "disable"], _) => access::principal::disable(visit).await,
+        SetEmail as UpdatePrincipal: (["access", "principal"], "email") => access::principal::set_email(visit).await,
+        AddToGroup as AddToGroup: (["access", "principal"], "join") => access::principal::join(visit).await,
+        RemoveFromGroup as RemoveFromGroup: (["access", "principal"], "leave") => access::principal::leave(visit).await,
+        RevokeToken as RevokeToken: (["access", ..], "revoke") => access::credentials::revoke_token(visit).await,
+        RevokeCredential as RevokeCredential: (["access", ..], "revoke-credential") => access::credentials::revoke(visit).await,
+        BindRole as BindRole: (["access", ..], "bind") => access::grant::bind(visit).await,
+        UnbindRole as UnbindRole: (["access", ..], "unbind") => access::bindings::unbind(visit).await,
+        RevokeGrant as RevokeGrant: (["access", ..], "revoke-grant") => access::bindings::revoke_grant(visit).await,
+        RemoveAccessPolicy as RemoveAccessPolicy: (["access", ..], "remove-policy") => access::bindings::remove_policy(visit).await,
+        AcceptApprovers as AcceptApprovers: (["policies", "edit"], "accept") => policies::edit::accept(visit).await,
+        SetApprovalPolicy as SetApprovalPolicy: (["policies", "edit"], _) => policies::edit::set(visit).await,
+        RemoveApprovalPolicy as RemoveApprovalPolicy: (["policies", "remove"], _) => policies::edit::remove(visit).await,
         Seal as Seal: (["cluster", "seal"], _) => cluster::seal(visit).await,
     } else {
         (["keys", rest @ ..], _) => keys::submit(visit, rest).await,

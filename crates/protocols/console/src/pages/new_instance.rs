@@ -17,7 +17,7 @@ struct NewInstancePage<'a> {
 }
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
-    let frame = PageLayout::of(visit, "instances").await?;
+    let frame = PageLayout::of(visit, "/instances").await?;
     let preset = match visit.form("preset") {
         "" => DeletionPreset::Layered.name(),
         chosen => chosen,

@@ -12,6 +12,8 @@ pub(super) struct RecentUses {
     pub(super) is_known: bool,
     /// Principal, operation, last use and count.
     pub(super) recent: Vec<(String, String, Option<HtmlTime>, u64)>,
+    /// The number of rows that `recent` leaves out.
+    pub(super) omitted: usize,
     pub(super) data_keys: u64,
     /// The periods in which uses may be missing.
     pub(super) gaps: Vec<v1::UsageGap>,
@@ -31,6 +33,7 @@ impl RecentUses {
         RecentUses {
             is_known: impact.is_some(),
             recent: recent.collect(),
+            omitted: impact.map_or(0, |impact| impact.recent.len().saturating_sub(ROWS)),
             data_keys: impact.map_or(0, |impact| impact.data_keys),
             gaps: impact.map(|impact| impact.usage_gaps.clone()).unwrap_or_default(),
         }

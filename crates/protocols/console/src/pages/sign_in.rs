@@ -6,7 +6,6 @@ use crate::layout::FlashMessage;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
-use conclave_formats::token::find_bearer;
 use conclave_proto::{rpc, v1};
 use uuid::Uuid;
 
@@ -96,14 +95,7 @@ pub(super) fn within_console(to: &str) -> &str {
 }
 
 pub(super) async fn sign_in(visit: &ConsoleRequest) -> PageResult {
-    let caller = match visit.form("token") {
-        "" => visit.without_session.clone(),
-        // If no token is found, the node reports what is wrong with the text.
-        text => {
-            let token = find_bearer(&text.into());
-            visit.without_session.clone().with_token(token.as_ref().map_or(text, |it| it.as_str()))
-        }
-    };
+    let caller = visit.with_presented_credential();
     let request =
         v1::SignInRequest { request_id: visit.form("request_id").to_owned(), ..Default::default() };
     // Show an invalid credential as an error on the form, not as a missing session.

@@ -12,7 +12,7 @@ async fn node() -> Node {
 }
 
 /// A browser, which has at most a session cookie.
-struct Browser<'a> {
+pub(super) struct Browser<'a> {
     node: &'a Node,
     cookie: String,
 }
@@ -22,7 +22,7 @@ impl<'a> Browser<'a> {
         Browser { node, cookie: String::new() }
     }
 
-    async fn signed_in(node: &'a Node, who: &TestCaller) -> Browser<'a> {
+    pub(super) async fn signed_in(node: &'a Node, who: &TestCaller) -> Browser<'a> {
         let reply = Browser::new(node).submit("/sign-in", &[("token", who.secret())]).await.is(303);
         Browser { node, cookie: reply.header("set-cookie").split(';').next().unwrap().to_owned() }
     }
@@ -31,7 +31,7 @@ impl<'a> Browser<'a> {
         self.node.send(&self.node.nobody, request.header("cookie", &self.cookie), body).await
     }
 
-    async fn get(&self, path: &str) -> Reply {
+    pub(super) async fn get(&self, path: &str) -> Reply {
         self.send(Request::get(format!("/console{path}")), "").await
     }
 
@@ -51,12 +51,12 @@ impl<'a> Browser<'a> {
         self.send(request.header("sec-fetch-site", "same-origin"), form).await
     }
 
-    async fn submit(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
+    pub(super) async fn submit(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
         self.post(path, &self.form(fields).await).await
     }
 
     /// Submits a form and follows the redirect.
-    async fn complete(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
+    pub(super) async fn complete(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
         let reply = self.submit(path, fields).await.is(303);
         self.get(reply.header("location").strip_prefix("/console").unwrap()).await.is(200)
     }
@@ -175,9 +175,9 @@ async fn every_page_renders_with_the_security_headers() {
         ("/keys/orders", "<button>Rotate</button>"),
         ("/keys/orders/delete", "Type <code>orders</code> to confirm"),
         ("/approvals", "No requests need your approval"),
-        ("/instances", "<a href=\"/console/keys?instance=default\">1</a>"),
+        ("/instances", "state=any\">1 key</a>"),
         ("/instances/default", "Grace period"),
-        ("/access", "value=\"instance:default\""),
+        ("/access/grant", "value=\"instance:default\""),
         ("/audit?who=admin", "records.jsonl?who=admin"),
         ("/cluster", "node1:7400"),
         ("/cluster/seal", "<h1>Seal test</h1>"),
@@ -216,7 +216,12 @@ async fn text_from_users_is_escaped() {
     for page in [
         browser.complete("/keys/new", &key("orders")).await,
         browser.submit("/keys/new", &key(text)).await.is(400),
-        browser.submit("/access", &[("do", "bind"), ("subject", text), ("scope", text)]).await,
+        browser
+            .submit("/access/grant", &[("do", "bind"), ("subject", text), ("scope", text)])
+            .await,
+        browser.get(&format!("/access/grant?back={query}")).await,
+        browser.get(&format!("/access?search={query}")).await,
+        browser.submit("/access/new-principal", &[("name", text)]).await,
         browser.get("/keys").await,
         browser.get(&format!("/keys?search={query}")).await,
         browser.get(&format!("/audit?who={query}")).await,
@@ -362,6 +367,10 @@ async fn the_erasure_of_trimmed_versions_has_a_page() {
     node.cluster.tick();
     auditor.get("/erasures").await.has(&path);
     auditor.get(&path).await.is(200).has(&format!("The versions below 2 of key {key}"));
+    auditor.get(&path).await.has("<dd>shop</dd>").has("<dd>orders</dd>");
+    assert!(auditor.get("/erasures?key=shop/orders").await.header("location").ends_with(&path));
+    let purger = Browser::signed_in(&node, &node.admin.colleague("paul", "KeyPurge").await).await;
+    purger.get(&path).await.has("<dd>shop</dd>").lacks("orders");
 }
 
 #[tokio::test(start_paused = true)]
@@ -494,8 +503,9 @@ async fn the_console_shows_last_uses_and_finds_records_by_credential_and_request
     let node = node().await;
     let wendy = node.admin.colleague("wendy", "Writer").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let unused =
-        async || browser.get("/access").await.is(200).text().matches("none recorded").count();
+    let unused = async || {
+        browser.get("/access/tokens").await.is(200).text().matches("none recorded").count()
+    };
     let report = async || assert!(node.cluster.nodes[0].shared().reporter.report_round().await);
     assert_eq!(unused().await, 3, "two tokens and the session");
     report().await;
@@ -570,6 +580,7 @@ async fn the_access_page_narrows_a_role_by_action_and_context() {
     let form = |only, context| {
         [
             ("do", "bind"),
+            ("back", "/console/access/roles"),
             ("subject", "app"),
             ("role", "Reader"),
             ("scope", "instance:default"),
@@ -581,7 +592,7 @@ async fn the_access_page_narrows_a_role_by_action_and_context() {
         [("RotateKey", "", "does not permit the action RotateKey"), ("", "tenant", "name")]
     {
         browser
-            .submit("/access", &form(only, context))
+            .submit("/access/grant", &form(only, context))
             .await
             .is(400)
             .has("role=\"alert\"")
@@ -589,7 +600,7 @@ async fn the_access_page_narrows_a_role_by_action_and_context() {
         assert!(app.encrypt_bytes(&key, b"hello").await.is_err());
     }
     let page =
-        browser.complete("/access", &form("Encrypt, GetKey", "tenant=a\r\nregion=e=u")).await;
+        browser.complete("/access/grant", &form("Encrypt, GetKey", "tenant=a\r\nregion=e=u")).await;
     page.has("only Encrypt, GetKey").has("<code>region=e=u</code> <code>tenant=a</code>");
 
     let (user, page) = (Browser::signed_in(&node, &app).await, format!("/keys/{key}/encrypt"));
@@ -630,7 +641,7 @@ async fn a_binding_from_a_grant_or_a_key_policy_is_removed_by_its_source() {
     for (source, button, left) in
         [(&grant, "revoke-grant", vec!["", &policy]), (&policy, "remove-policy", vec![""])]
     {
-        let page = browser.get("/access").await;
+        let page = browser.get("/access/roles").await;
         let form = page
             .text()
             .split("<form")
@@ -643,7 +654,7 @@ async fn a_binding_from_a_grant_or_a_key_policy_is_removed_by_its_source() {
         );
         browser
             .complete(
-                "/access",
+                "/access/roles",
                 &[("do", button), ("scope", &format!("key:{key}")), ("source", source)],
             )
             .await;

@@ -1,11 +1,12 @@
 //! Lifecycle actions on a key: their confirmation pages and their execution.
 
 use crate::display::{HtmlTime, name_of, span, time};
-use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
-use crate::layout::{FlashMessage, PageLayout, UserPermissions};
+use crate::error::{ConsoleError, PageError, PageResult};
+use crate::layout::{FlashMessage, PageLayout};
 use crate::pages::recent_uses::RecentUses;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::{Place, UserPermissions, Viewer};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -104,10 +105,14 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
 
 /// Returns the actions that the user may perform or request in the key's current state, each with the number of
 /// approvers that it requires.
-pub(super) fn choices(permitted: &v1::ListPermissionsAnswer) -> Vec<(&'static KeyActionSpec, u32)> {
-    let may = UserPermissions::of(permitted);
+/// `allowed` is what that state allows, or `None` if the user may not read the key, and so can at most purge it.
+pub(super) fn choices(
+    may: &UserPermissions,
+    allowed: Option<&[String]>,
+) -> Vec<(&'static KeyActionSpec, u32)> {
     let is_possible = |deed: &&KeyActionSpec| {
-        may.has(deed.action) && permitted.allowed.iter().any(|allowed| allowed == deed.allowed)
+        let is_allowed = |all: &[String]| all.iter().any(|it| it == deed.allowed);
+        may.has(deed.action) && allowed.map_or(deed.code == "purge", is_allowed)
     };
     KEY_ACTIONS.iter().filter(is_possible).map(|it| (it, may.approvers(it.action))).collect()
 }
@@ -120,6 +125,8 @@ struct ConfirmKeyActionPage {
     id: String,
     name: String,
     approvers: u32,
+    /// Whether the action leads to the key's purge, after which only its ID names it.
+    ends_in_purge: bool,
     /// Explains whether and how the action can be undone.
     way_back: String,
     back_until: Option<HtmlTime>,
@@ -134,25 +141,30 @@ fn find(code: &str) -> Result<&'static KeyActionSpec, ConsoleError> {
 
 pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageResult {
     let deed = find(deed)?;
-    let named = || v1::GetKeyRequest { key: key.to_owned() };
     let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
-    // A user with only the purge permission cannot read the key, so tolerate denied reads.
-    let (frame, found, permitted, impact) = try_join!(
-        PageLayout::of(visit, "keys"),
-        visit.peek::<rpc::GetKey>(named()),
+    // A user with only the purge permission cannot read the key.
+    let (viewer, found, permitted) = try_join!(
+        Viewer::of(visit),
+        visit.find_key(key),
         visit.call::<rpc::ListPermissions>(scope),
-        async { if_permitted(visit.caller.call::<rpc::GetImpact>(named()).await.map(Some)) },
     )?;
+    let impact = match &found {
+        Some(it) => {
+            Some(visit.call::<rpc::GetImpact>(v1::GetKeyRequest { key: it.id.clone() }).await?)
+        }
+        None => None,
+    };
     let (uses, impact) = (RecentUses::of(impact.as_ref()), impact.unwrap_or_default());
-    let found = found.key.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
+    let found = found.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
     let destroys = time(impact.destroys_at.as_ref());
     let (way_back, back_until) = way_back(deed, &found, destroys);
     Ok(ConsoleResponse::page(&ConfirmKeyActionPage {
-        frame,
+        frame: PageLayout::new(visit, &viewer, "/keys"),
         deed,
         id: found.id.clone(),
         name: name_of(&found).to_owned(),
-        approvers: UserPermissions::of(&permitted).approvers(deed.action),
+        approvers: viewer.permissions(&permitted, Place::of_key(&found)).approvers(deed.action),
+        ends_in_purge: matches!(deed.action, "DeleteKey" | "PurgeKey"),
         way_back,
         back_until,
         uses,
@@ -186,9 +198,8 @@ fn way_back(
 
 pub(super) async fn act(visit: &ConsoleRequest, key: &str, deed: &str) -> PageResult {
     let deed = find(deed)?;
-    // A user with only the purge permission cannot read the key, so tolerate a denied read.
-    let request = v1::GetKeyRequest { key: key.to_owned() };
-    let found = visit.peek::<rpc::GetKey>(request).await?.key;
+    // A user with only the purge permission cannot read the key.
+    let found = visit.find_key(key).await?;
     let name = found.as_ref().map_or(key, name_of);
     if deed.is_dangerous && visit.form("name") != name {
         return Err(PageError::wrong_name(name).into());
@@ -209,12 +220,24 @@ pub(super) async fn act(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
         }
     };
     let said = FlashMessage::done(deed.said, answer.replayed);
-    match deed.code {
-        // A purged key has no page, so redirect to the key list.
-        "purge" => {
-            let instance = found.map_or_else(String::new, |key| key.instance);
-            Ok(ConsoleResponse::go(&format!("{ROOT}/keys?instance={instance}&said={said}")))
-        }
-        _ => Ok(ConsoleResponse::go(&format!("{ROOT}/keys/{key}?said={said}"))),
-    }
+    Ok(after_change(visit, key, &answer.key_id, said).await)
+}
+
+/// Redirects to the page of the key that the user has named `key` and changed. If the key is gone or the user may not read
+/// it, redirects to its erasure, or else to the overview.
+pub(super) async fn after_change(
+    visit: &ConsoleRequest,
+    key: &str,
+    id: &str,
+    said: &str,
+) -> ConsoleResponse {
+    let erasure = v1::GetErasureRequest { key: id.to_owned(), wrapping_key: 0 };
+    let path = if !matches!(visit.find_key(id).await, Ok(None)) {
+        format!("/keys/{key}")
+    } else if matches!(visit.find::<rpc::GetErasure>(erasure).await, Ok(Some(_))) {
+        format!("/erasures/{id}")
+    } else {
+        String::new()
+    };
+    ConsoleResponse::go_saying(&format!("{ROOT}{path}"), said)
 }

@@ -3,21 +3,25 @@
 use super::actions::{self, KeyActionSpec};
 use super::usage_chart::{self, UsageChart};
 use crate::display::{HtmlTime, KeyStateLabel, labels_of, name_of, span, time, words};
-use crate::error::{ConsoleError, PageResult};
-use crate::layout::{PageLayout, UserPermissions};
+use crate::error::{ConsoleError, PageError, PageResult};
+use crate::layout::PageLayout;
+use crate::pages::access::bindings::BindingRow;
 use crate::pages::upcoming_key_events;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::{Place, Viewer};
 use askama::Template;
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::{Action, Role};
 use conclave_formats::{Algorithm, KeyKind, Reason};
+use conclave_proto::rpc::Rpc;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
-use http::StatusCode;
 
 /// Maximum number of history entries shown; the audit log has all of them.
 const HISTORY: usize = 30;
 /// Maximum number of role bindings shown.
-const BINDINGS: u32 = 200;
+const BINDINGS: usize = 200;
 /// The number of versions shown, newest first.
 const VERSIONS: usize = 100;
 
@@ -25,7 +29,10 @@ const VERSIONS: usize = 100;
 #[template(path = "key.html")]
 struct KeyPage {
     frame: PageLayout,
+    /// Has only the ID and the aliases unless `is_readable`.
     key: v1::Key,
+    /// Whether the user may read the key itself, and not only its history.
+    is_readable: bool,
     name: String,
     state: KeyStateLabel,
     facts: Vec<(&'static str, String)>,
@@ -37,13 +44,17 @@ struct KeyPage {
     is_editable: bool,
     /// Whether a part of the key was erased, and the user may see the receipts.
     has_erasure: bool,
-    /// The role bindings that apply to the key; `None` if the user may see none.
-    access: Option<v1::ListBindingsAnswer>,
+    /// The role bindings that give access to the key; `None` if the user may see none.
+    access: Option<Vec<BindingRow>>,
+    has_more_bindings: bool,
+    grants_roles: bool,
     shows_public_keys: bool,
     usage: UsageChart,
     versions: Vec<KeyVersionRow>,
     coming: Vec<(HtmlTime, &'static str, String)>,
     past: Vec<KeyHistoryRow>,
+    /// The number of entries in the key's history; `None` if the user may not read it.
+    history: Option<usize>,
 }
 
 struct KeyVersionRow {
@@ -63,46 +74,62 @@ struct KeyHistoryRow {
     approvals: String,
 }
 
-/// Shows a key or, once it is purged, its erasure.
-pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let page = show_key(visit, key).await;
-    let is_missing =
-        matches!(&page, Err(ConsoleError::Refused(it)) if it.status == StatusCode::NOT_FOUND);
-    if is_missing && has_erasure(visit, key).await {
-        return Ok(ConsoleResponse::go(&format!("{ROOT}/erasures/{key}")));
-    }
-    page
+/// Reads a part of the page if `is_permitted`, and if the key has that part.
+async fn part<R: Rpc>(
+    visit: &ConsoleRequest,
+    is_permitted: bool,
+    request: R::Request,
+) -> Result<Option<R::Answer>, ConsoleError> {
+    if is_permitted { visit.find::<R>(request).await } else { Ok(None) }
 }
 
-async fn has_erasure(visit: &ConsoleRequest, key: &str) -> bool {
-    let request = v1::GetErasureRequest { key: key.to_owned(), wrapping_key: 0 };
-    visit.call::<rpc::GetErasure>(request).await.is_ok()
-}
-
-async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let named = || v1::GetKeyRequest { key: key.to_owned() };
-    let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
-    let (frame, found, permitted) = try_join!(
-        PageLayout::of(visit, "keys"),
-        visit.call::<rpc::GetKey>(named()),
-        visit.call::<rpc::ListPermissions>(scope),
+/// Shows as much of a key as the user may see or, once the key is purged, its erasure.
+pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
+    let purpose = LookupPurpose::optional([Action::GetKey]).with_all_versions();
+    let (viewer, found) = try_join!(Viewer::of(visit), async {
+        visit.caller.look_up_key(purpose, given).await.map_err(ConsoleError::from)
+    })?;
+    // Without the key, its instance is unknown, and so is which of the viewer's bindings apply.
+    let has = |action| match &found {
+        Some(key) => viewer.may(action, Place::of_key(key)),
+        None => viewer.may_anywhere(action),
+    };
+    let named = || v1::GetKeyRequest { key: given.to_owned() };
+    let scope = v1::ListPermissionsRequest { scope: format!("key:{given}") };
+    let of_erasure = v1::GetErasureRequest { key: given.to_owned(), wrapping_key: 0 };
+    let of_access = v1::ListKeyBindingsRequest { key: given.to_owned(), limit: 0, cursor: None };
+    let (permitted, history, usage, erasure, access) = try_join!(
+        part::<rpc::ListPermissions>(visit, has(Action::GetKey) || has(Action::PurgeKey), scope),
+        part::<rpc::GetHistory>(visit, has(Action::GetHistory), named()),
+        part::<rpc::GetUsage>(visit, has(Action::GetHistory), named()),
+        part::<rpc::GetErasure>(visit, has(Action::ReadErasure), of_erasure),
+        part::<rpc::ListKeyBindings>(visit, has(Action::ListAccess), of_access),
     )?;
-    let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
-    // The rest is asked for only if permitted, because every refusal is audited.
-    let may = UserPermissions::of(&permitted);
-    let (history, usage) = match may.has("GetHistory") {
-        true => {
-            try_join!(visit.peek::<rpc::GetHistory>(named()), visit.peek::<rpc::GetUsage>(named()))?
+    let (is_readable, erasure) = (found.is_some(), erasure.and_then(|it| it.erasure));
+    if let Some(erasure) = erasure.as_ref().filter(|it| it.kind == "purge") {
+        return Ok(ConsoleResponse::go(&format!("{ROOT}/erasures/{}", erasure.key_id)));
+    }
+    let permitted = permitted.unwrap_or_default();
+    let purges = permitted.permissions.iter().any(|it| it.action == "PurgeKey");
+    let key = match (found, &history) {
+        (Some(key), _) => key,
+        (None, Some(it)) => {
+            v1::Key { id: it.key_id.clone(), aliases: it.aliases.clone(), ..Default::default() }
         }
-        false => Default::default(),
+        (None, None) if purges => v1::Key { id: given.to_owned(), ..Default::default() },
+        (None, None) => {
+            // This call gives the reason, and the audit log records the attempt.
+            visit.call::<rpc::GetKey>(named()).await?;
+            return Err(PageError::nothing_here().into());
+        }
     };
-    let has_erasure = may.has("ReadErasure") && has_erasure(visit, &key.id).await;
-    let bindings =
-        v1::ListKeyBindingsRequest { key: key.id.clone(), limit: BINDINGS, cursor: None };
-    let access = match may.has("ListAccess") {
-        true => Some(visit.peek::<rpc::ListKeyBindings>(bindings).await?),
-        false => None,
-    };
+    let (may, now_ms) =
+        (viewer.permissions(&permitted, Place::of_key(&key)), visit.clock.wall_ms());
+    let mut access = access.map(|it| bindings(&viewer, &key, it.bindings, now_ms));
+    let has_more_bindings = access.as_ref().is_some_and(|all| all.len() > BINDINGS);
+    access.iter_mut().for_each(|all| all.truncate(BINDINGS));
+    let entries = history.map(|it| it.entries);
+    let history = entries.as_ref().map(Vec::len);
     let is_usable = key.versions.iter().any(|it| it.usable);
     let is_live = !matches!(key.state(), v1::KeyState::PendingDeletion | v1::KeyState::Destroyed);
     let coming = upcoming_key_events::of(&key, now_ms).into_iter();
@@ -110,7 +137,7 @@ async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
     // An expired key protects no new data.
     let protecting = if key.state() == v1::KeyState::Enabled { key.primary_version } else { 0 };
     let waits = Reason::ApprovalRequired.as_str();
-    let past = history.entries.into_iter().rev().take(HISTORY).map(|entry| KeyHistoryRow {
+    let past = entries.into_iter().flatten().rev().take(HISTORY).map(|entry| KeyHistoryRow {
         at: time(entry.at.as_ref()),
         what: happened(&entry),
         by: entry.principal,
@@ -119,23 +146,30 @@ async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
         approvals: entry.approvals.join(", "),
     });
     Ok(ConsoleResponse::page(&KeyPage {
-        frame,
+        frame: PageLayout::new(visit, &viewer, "/keys"),
+        is_readable,
         name: name_of(&key).to_owned(),
         state: KeyStateLabel::of(&key),
         facts: facts(&key),
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
-        choices: actions::choices(&permitted),
+        choices: actions::choices(&may, is_readable.then_some(&permitted.allowed[..])),
         signs: matches!(kind, KeyKind::Signing | KeyKind::Mac)
             && is_usable
             && (may.has("Sign") || may.has("Verify")),
         encrypts: kind == KeyKind::Aead && is_usable && (may.has("Encrypt") || may.has("Decrypt")),
-        is_editable: is_live
+        is_editable: is_readable
+            && is_live
             && ["UpdateKey", "ManageAliases", "SetKeyPolicy"].iter().any(|it| may.has(it)),
-        has_erasure,
+        has_erasure: erasure.is_some(),
         access,
-        shows_public_keys: KeyKind::PAIRS.contains(&kind) && may.has("Verify"),
-        usage: usage_chart::of(&usage, now_ms),
+        has_more_bindings,
+        grants_roles: is_readable && may.has("BindRole"),
+        // Under an approval policy, following such a link would open a request.
+        shows_public_keys: KeyKind::PAIRS.contains(&kind)
+            && may.has("Verify")
+            && may.approvers("Verify") < 2,
+        usage: usage_chart::of(&usage.unwrap_or_default(), now_ms),
         versions: key
             .versions
             .iter()
@@ -145,8 +179,18 @@ async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
             .collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),
         past: past.collect(),
+        history,
         key,
     }))
+}
+
+/// Returns the bindings that give access to `key` now. The roles for the cluster itself give none.
+fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) -> Vec<BindingRow> {
+    let mut rows = BindingRow::all(viewer, all, Some(key), now_ms);
+    rows.retain(|it| {
+        !it.is_expired && !it.binding.role.parse::<Role>().is_ok_and(Role::is_cluster_only)
+    });
+    rows
 }
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.

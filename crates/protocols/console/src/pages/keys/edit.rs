@@ -1,12 +1,13 @@
 //! The forms that change a key's description, labels, aliases, rotation and expiry. Each makes one call, so that it takes
 //! effect as a whole or not at all.
 
-use super::fields;
 use crate::display::{labels_of, name_of};
 use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{FlashMessage, PageLayout, UserPermissions};
+use crate::layout::{FlashMessage, PageLayout};
+use crate::pages::fields;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
+use crate::viewer::UserPermissions;
 use askama::Template;
 use conclave_formats::names::escape_hidden_chars;
 use conclave_formats::values::time::UtcTime;
@@ -43,7 +44,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         may,
         description: escape_hidden_chars(&key.description),
         labels: labels_of(&key).join("\n"),
-        rotation: fields::rotation_text(key.rotation.map_or(0, |it| it.every_s)),
+        rotation: fields::period_text(key.rotation.map_or(0, |it| it.every_s)),
         expiry: expiry.map(|at| at.to_string()).unwrap_or_default(),
         key,
         visit,
@@ -59,12 +60,13 @@ pub(super) async fn change(visit: &ConsoleRequest, key: &str) -> PageResult {
         "add-alias" => visit.change::<rpc::AddAlias>(alias(key)).await?,
         "remove-alias" => visit.change::<rpc::RemoveAlias>(alias(key)).await?,
         "rotation" => {
-            let rotate_every_s = Some(fields::rotation_s(visit.form("rotate_days"))?);
+            let rotate_every_s =
+                Some(fields::period_s("Rotation period", visit.form("rotate_days"))?);
             let request = v1::SetKeyPolicyRequest { key, rotate_every_s, ..Default::default() };
             visit.change::<rpc::SetKeyPolicy>(request).await?
         }
         "expiry" => {
-            let expires_at = fields::expiry(visit.form("expires"), visit.clock.wall_ms())?;
+            let expires_at = fields::time("Expiry", visit.form("expires"), visit.clock.wall_ms())?;
             let request = v1::SetKeyExpiryRequest { key, expires_at, ..Default::default() };
             visit.change::<rpc::SetKeyExpiry>(request).await?
         }

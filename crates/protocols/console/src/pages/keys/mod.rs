@@ -5,16 +5,16 @@ mod create;
 mod detail;
 mod edit;
 mod encryption;
-mod fields;
 mod list;
 mod public_key;
-mod selection;
+mod rings;
 mod signatures;
 mod usage_chart;
 
 use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{PageLayout, UserPermissions};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
+use crate::viewer::{Place, UserPermissions, Viewer};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
@@ -71,10 +71,12 @@ async fn load(
     key: &str,
 ) -> Result<(PageLayout, v1::Key, UserPermissions), ConsoleError> {
     let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
-    let (frame, found, permitted) = try_join!(
-        PageLayout::of(visit, "keys"),
+    let (viewer, found, permitted) = try_join!(
+        Viewer::of(visit),
         visit.call::<rpc::GetKey>(v1::GetKeyRequest { key: key.to_owned() }),
         visit.call::<rpc::ListPermissions>(scope),
     )?;
-    Ok((frame, found.key.unwrap_or_default(), UserPermissions::of(&permitted)))
+    let key = found.key.unwrap_or_default();
+    let may = viewer.permissions(&permitted, Place::of_key(&key));
+    Ok((PageLayout::new(visit, &viewer, "/keys"), key, may))
 }

@@ -27,7 +27,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         text => text.parse().map_err(|_| PageError::nothing_here())?,
     };
     let (frame, found, key) = try_join!(
-        PageLayout::of(visit, "keys"),
+        PageLayout::of(visit, "/keys"),
         visit.call::<rpc::GetKey>(v1::GetKeyRequest { key: key.to_owned() }),
         visit.call::<rpc::GetPublicKey>(v1::GetPublicKeyRequest { key: key.to_owned(), version }),
     )?;

@@ -2,9 +2,10 @@
 
 use crate::display::name_of;
 use crate::error::{ConsoleError, PageError, PageResult};
-use crate::layout::{PageLayout, UserPermissions};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
+use crate::viewer::UserPermissions;
 use askama::Template;
 use conclave_formats::signature::{self, Hash, SavedSignature, SignatureText};
 use conclave_formats::{Algorithm, KeyKind};

@@ -31,14 +31,27 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
     let role = async |what: &str| {
         let it = binding(w, what == "unbind").await;
         let fields = json!({"do": what, "subject": it["principal"], "role": it["role"], "scope": it["scope"]});
-        ("access".to_owned(), fields)
+        (format!("access/{}", if what == "bind" { "grant" } else { "roles" }), fields)
     };
     let source = |what: &str, it: Value| {
         let [key, id] = ["key", "id"].map(|name| it[name].as_str().unwrap_or_default());
         (
-            "access".to_owned(),
+            "access/roles".to_owned(),
             json!({"do": what, "scope": format!("key:{key}"), "source": format!("aws:{id}")}),
         )
+    };
+    let of_principal = |what: &str, name: String| {
+        let fields =
+            json!({"do": what, "principal": name, "group": "staff", "email": "a@example.org"});
+        ("access/principal".to_owned(), fields)
+    };
+    let policy = |page: &str| {
+        let (scope, name) = match w.chance(30) {
+            true => ("cluster".to_owned(), "cluster".to_owned()),
+            false => (format!("instance:{}", w.instance()), w.instance()),
+        };
+        let fields = json!({"scope": scope, "name": name, "preset": "dual-delete", "approvers": w.pick(&[2, 2, 8])});
+        (format!("policies/{page}"), fields)
     };
     let (path, fields) = match form {
         SignOut => ("sign-out".to_owned(), json!({})),
@@ -50,7 +63,36 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
             json!({"name": w.name(), "preset": w.pick(&DeletionPreset::ALL).name()}),
         ),
         CreateRing => (format!("instances/{}", w.instance()), json!({"ring": w.name()})),
-        RevokeToken => ("access".to_owned(), json!({"do": "revoke", "token": token_id(w).await})),
+        RevokeToken => {
+            ("access/tokens".to_owned(), json!({"do": "revoke", "token": token_id(w).await}))
+        }
+        CreatePrincipal => {
+            ("access/new-principal".to_owned(), json!({"name": w.name(), "token": w.token()}))
+        }
+        DisablePrincipal => {
+            let name = w.principal().await;
+            ("access/disable".to_owned(), json!({"principal": name, "name": name}))
+        }
+        SetEmail => of_principal("email", "rita".to_owned()),
+        AddToGroup => of_principal("join", w.principal().await),
+        RemoveFromGroup => of_principal("leave", w.principal().await),
+        RevokeCredential => {
+            let name = w.new_name();
+            let uri = format!("conclave://test/principal/{name}");
+            w.prepare::<rpc::CreatePrincipal>(json!({"name": name, "certSan": uri})).await;
+            ("access/tokens".to_owned(), json!({"do": "revoke-credential", "credential": uri}))
+        }
+        SetApprovalPolicy => policy("edit"),
+        RemoveApprovalPolicy => policy("remove"),
+        AcceptApprovers => {
+            let (scope, newcomer) = (format!("key:{}", w.key().await.id), w.principal().await);
+            w.prepare::<rpc::SetApprovalPolicy>(w.approval_policy(&scope)).await;
+            let binding = json!({"principal": newcomer, "role": "Manager", "scope": "cluster"});
+            let index = w.prepare::<rpc::BindRole>(binding).await["logIndex"].take();
+            let fields =
+                json!({"do": "accept", "scope": scope, "principal": newcomer, "index": index});
+            ("policies/edit".to_owned(), fields)
+        }
         BindRole => role("bind").await,
         UnbindRole => role("unbind").await,
         RevokeGrant => source("revoke-grant", stored_grant(w).await),

@@ -1,4 +1,4 @@
-//! Parses the form fields that describe a key.
+//! Parses the form fields for periods, times and labels.
 
 use crate::error::PageError;
 use conclave_formats::values::duration::{self, DurationError};
@@ -8,19 +8,19 @@ use std::collections::BTreeMap;
 
 const DAY_S: u64 = 24 * 3_600;
 
-/// Returns the rotation period in seconds, or 0 for an empty field.
-pub(super) fn rotation_s(text: &str) -> Result<u64, PageError> {
+/// Returns a period in seconds, or 0 for an empty field. `label` names the field in an error.
+pub(super) fn period_s(label: &str, text: &str) -> Result<u64, PageError> {
     match duration::parse(text) {
         _ if text.is_empty() => Ok(0),
         Ok(period) => Ok(period.as_secs()),
         // The field's label names the unit.
         Err(DurationError::NoUnit(days)) => Ok(days.saturating_mul(DAY_S)),
-        Err(error) => Err(PageError::field(&format!("Rotation period: {error}."))),
+        Err(error) => Err(PageError::field(&format!("{label}: {error}."))),
     }
 }
 
-/// The inverse of [`rotation_s`].
-pub(super) fn rotation_text(every_s: u64) -> String {
+/// The inverse of [`period_s`].
+pub(super) fn period_text(every_s: u64) -> String {
     match every_s {
         0 => String::new(),
         _ if every_s.is_multiple_of(DAY_S) => (every_s / DAY_S).to_string(),
@@ -28,13 +28,14 @@ pub(super) fn rotation_text(every_s: u64) -> String {
     }
 }
 
-pub(super) fn expiry(text: &str, now_ms: u64) -> Result<Option<Timestamp>, PageError> {
+/// Returns a time, or `None` for an empty field.
+pub(super) fn time(label: &str, text: &str, now_ms: u64) -> Result<Option<Timestamp>, PageError> {
     let Some(now) = UtcTime::from_unix_ms(now_ms).filter(|_| !text.is_empty()) else {
         return Ok(None);
     };
     let time = UtcTime::parse(text, now);
     let (seconds, nanos) =
-        time.map_err(|error| PageError::field(&format!("Expiry: {error}.")))?.unix();
+        time.map_err(|error| PageError::field(&format!("{label}: {error}.")))?.unix();
     Ok(Some(Timestamp { seconds, nanos }))
 }
 

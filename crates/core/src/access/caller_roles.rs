@@ -1,0 +1,90 @@
+//! A caller's own roles, which the service reports to a front end so that it offers only what they permit.
+
+use super::{Authenticated, HeldRoles, Resource};
+use crate::ids::{InstanceId, KeyId, RingId};
+use crate::state::State;
+use crate::state::view::StateView;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+/// The roles of a caller, with the names of the objects on which they are bound.
+#[derive(Clone, Debug)]
+pub struct CallerRoles {
+    /// The bindings, held directly or through a group.
+    pub held: HeldRoles,
+    /// The caller's groups, including those that its JWT asserts.
+    pub groups: BTreeSet<String>,
+    /// The issuers whose JWTs the caller can log in with.
+    pub issuers: BTreeSet<String>,
+    /// The instances to which a binding applies wholly or in part, by name.
+    pub instances: BTreeMap<String, InstanceOfCaller>,
+}
+
+/// An instance to which one of a caller's bindings applies.
+#[derive(Clone, Debug)]
+pub struct InstanceOfCaller {
+    /// The id of the instance.
+    pub id: InstanceId,
+    /// Whether the network rules of the instance refuse the caller's address.
+    pub refuses_address: bool,
+    /// The key rings on which, or on a key of which, a role is bound, by name.
+    pub rings: BTreeMap<String, RingId>,
+    /// The keys on which a role is bound, each with its key ring.
+    pub keys: BTreeMap<KeyId, RingId>,
+}
+
+/// A front end attaches this to an in-process `ListPermissions` call, and the service fills it. No request from the
+/// network can carry one.
+#[derive(Clone, Debug, Default)]
+pub struct CallerRolesSlot(pub Arc<OnceLock<CallerRoles>>);
+
+impl CallerRoles {
+    /// Collects the roles that a caller at `address` holds at `now_ms`.
+    pub fn of(
+        state: &State<'_>,
+        view: &StateView,
+        who: &Authenticated,
+        address: Option<IpAddr>,
+        now_ms: u64,
+    ) -> Self {
+        let held = HeldRoles::of(view, who, now_ms);
+        let mut places: BTreeMap<Option<InstanceId>, Vec<Resource>> = BTreeMap::new();
+        for (_, scope) in held.all() {
+            let place = Resource::of_scope(state, scope);
+            if place != Resource::UnknownKey {
+                places.entry(place.instance()).or_default().push(place);
+            }
+        }
+        let mut instances = BTreeMap::new();
+        for record in view.instances() {
+            let within = places.get(&Some(record.id));
+            if within.is_none() && !places.contains_key(&None) {
+                continue;
+            }
+            let rule = record.rules.as_ref().and_then(|rules| rules.refusing(address));
+            let mut instance = InstanceOfCaller {
+                id: record.id,
+                refuses_address: rule.is_some(),
+                rings: BTreeMap::new(),
+                keys: BTreeMap::new(),
+            };
+            for place in within.into_iter().flatten() {
+                if let Resource::Ring(_, ring) | Resource::Key(_, ring, _) = *place {
+                    instance.rings.extend(state.ring(record.id, ring).map(|it| (it.name, ring)));
+                }
+                if let Resource::Key(_, ring, key) = *place {
+                    instance.keys.insert(key, ring);
+                }
+            }
+            instances.insert(record.name.clone(), instance);
+        }
+        let mut issuers = BTreeSet::new();
+        if let Some(principal) = state.principal(who.caller().principal()) {
+            for credential in principal.credentials() {
+                issuers.extend(credential.issuer().map(str::to_owned));
+            }
+        }
+        Self { held, groups: who.groups().clone(), issuers, instances }
+    }
+}
