@@ -83,7 +83,8 @@ mod tests {
                     \nUSED BY ";
         assert!(text.starts_with(head), "{text}");
         let none = impact_text(&v1::ImpactAnswer { key_id: "k".to_owned(), ..Default::default() });
-        let nobody = "The key has not been used in the last 30 days.";
+        let nobody = "No use of the key in the last 30 days is recorded. \
+                      Uses from the last few seconds may not appear yet.";
         assert_eq!(none, format!("key         k\nblocked by  nothing\n\n{nobody}\n"));
     }
 }

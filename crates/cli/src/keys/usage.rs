@@ -102,7 +102,9 @@ pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
     let gaps = gaps_text(&impact.usage_gaps, &impact.key_id);
     if impact.recent.is_empty() {
         return match impact.usage_gaps.is_empty() {
-            true => "The key has not been used in the last 30 days.\n".to_owned(),
+            true => "No use of the key in the last 30 days is recorded. \
+                     Uses from the last few seconds may not appear yet.\n"
+                .to_owned(),
             false => format!("Whether the key was used in the last 30 days is unknown.\n{gaps}"),
         };
     }
