@@ -2,6 +2,9 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
 mod common;
+#[allow(dead_code, reason = "these tests generate no folder of pages")]
+#[path = "../crates/testing/testkit/src/generated_pages.rs"]
+mod generated_pages;
 mod https;
 mod unauthenticated_clients;
 

@@ -25,7 +25,7 @@ mod identity;
 pub mod imports;
 mod lifecycle_scenarios;
 pub mod members;
-mod metrics;
+mod metrics_reference;
 mod permissions;
 mod quorum;
 mod repair;

@@ -14,7 +14,7 @@ const KEY_PROTECT: [(&str, &str); 1] = [("bluemix-instance", "default")];
 
 pub const SECTION: Section = Section {
     title: "Other APIs",
-    text: "These replace the corresponding limits above. Errors have each API's own form.",
+    text: "In the compatible APIs, these limits replace the corresponding ones above. Each API reports errors in its own format.",
     limits: &[
         count(
             "Transit: characters in a key name",
@@ -58,13 +58,13 @@ pub const SECTION: Section = Section {
             }),
         ),
         count(
-            "Transit: JSON values",
+            "Transit: JSON values in a request",
             transit::MAX_JSON_VALUES,
             Size(|node, n| node.http("/v1/transit/random", &[], values(n))),
         ),
         size("AWS: request", aws::MAX_BODY, Size(|node, n| node.aws("ListKeys", padded("{}", n)))),
         count(
-            "AWS: JSON values",
+            "AWS: JSON values in a request",
             aws::MAX_JSON_VALUES,
             Size(|node, n| node.aws("ListKeys", values(n))),
         ),
@@ -95,12 +95,12 @@ pub const SECTION: Section = Section {
             }),
         ),
         count(
-            "Key Protect: JSON values",
+            "Key Protect: JSON values in a request",
             key_protect::MAX_JSON_VALUES,
             Size(|node, n| node.http("/api/v2/keys/data/actions/wrap", &KEY_PROTECT, values(n))),
         ),
         count(
-            "Key Protect: items in a page, and keys to sort",
+            "Key Protect: items in a page, and keys that one request can sort",
             key_protect::MAX_PAGE_SIZE,
             Size(|node, n| node.http(&format!("GET /api/v2/keys?limit={n}"), &KEY_PROTECT, "")),
         ),

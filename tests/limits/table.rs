@@ -1,4 +1,4 @@
-//! Every limit that users can meet: its description, its constant and its probe.
+//! Every limit that users can meet: its description, its constant and its probe. Two long sections have their own files.
 
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::limits as state;
@@ -6,9 +6,9 @@ use conclave_formats::limits::*;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_service::limits as service;
 use data_encoding::BASE64;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use super::probe::Probe::{self, Burst, Count, Huge, In, NoRefusal, OutOfReach, Size};
+use super::probe::Probe::{self, Burst, Huge, In, NoRefusal, Size};
 use super::{Limit, Section, key_file, server};
 
 pub(super) const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
@@ -42,9 +42,9 @@ pub(super) fn values(count: usize) -> String {
     json!({"values": vec![0; count - 1]}).to_string()
 }
 
-const KEY_SET: &str =
+pub(super) const KEY_SET: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+pub(super) const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
 const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
@@ -52,15 +52,15 @@ const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
 pub const SECTIONS: &[Section] = &[
     Section {
         title: "Requests",
-        text: "Encrypt larger data [as a stream](../clients/README.md), and sign it by its digest.",
+        text: "To encrypt more data than these limits allow, use [a stream](../clients/streams.md). To sign more, sign its digest.",
         limits: &[
             size(
-                "Request",
+                "Size of a request",
                 MAX_MESSAGE,
                 Size(|node, n| node.http("/conclave.v1.Crypto/Random", &[], padded("{}", n))),
             ),
             size(
-                "Request to the `Operator` service, which is enough for 32 post-quantum share recipients",
+                "Size of a request to the `Operator` service. That is enough for 32 post-quantum recipients of shares.",
                 service::MAX_UNAUTHENTICATED_MESSAGE,
                 Size(|node, n| {
                     node.http(
@@ -80,7 +80,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
-                "Items in a batch or list",
+                "Items in a batch, or in any other list in a request",
                 MAX_ITEMS,
                 Size(|node, n| {
                     node.call(
@@ -98,12 +98,12 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
-                "Items in a page",
+                "Items in one page of a list response",
                 service::LIST_MAX as usize,
                 Size(|node, n| node.call("Keys/ListKeys", json!({"limit": n}))),
             ),
             count(
-                "Nesting of JSON",
+                "Levels of nesting in JSON",
                 MAX_JSON_DEPTH,
                 Size(|node, n| {
                     node.http(
@@ -156,7 +156,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
-                "Signature, public key or public-key ciphertext as text",
+                "Signature, public key or public-key ciphertext in a text form, such as hex",
                 MAX_SAVED_PUBLIC_VALUE,
                 Size(|node, n| {
                     let saved = BASE64.encode(("5a".repeat(64) + &" ".repeat(n - 128)).as_bytes());
@@ -200,7 +200,7 @@ pub const SECTIONS: &[Section] = &[
             size("Memory for the scrypt of a key file", key_file::MAX_SCRYPT_BYTES, KEY_FILE_TESTS),
             count("bcrypt rounds of an OpenSSH key", key_file::MAX_BCRYPT_ROUNDS, KEY_FILE_TESTS),
             count(
-                "Highest first version of an import",
+                "Version number at which an imported transit key may start",
                 state::MAX_FIRST_VERSION as usize,
                 Size(|node, n| {
                     node.call("Keys/ImportKey", json!({"algorithm": "aes-256-gcm", "plain": bytes(32), "options": {"transit": {"firstVersion": n}}}))
@@ -226,7 +226,7 @@ pub const SECTIONS: &[Section] = &[
                 NoRefusal,
             ),
             size(
-                "Key set of an issuer",
+                "JSON Web Key Set of an issuer",
                 state::ISSUER_KEYS_BYTES,
                 Size(|node, n| {
                     let key = r#"{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","kid":""#;
@@ -234,7 +234,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
-                "Share",
+                "Text of a share",
                 MAX_SHARE_TEXT,
                 Size(|node, n| node.call("Operator/SubmitShare", json!({"share": text(n)}))),
             ),
@@ -244,7 +244,7 @@ pub const SECTIONS: &[Section] = &[
                 Size(|node, n| node.call("Operator/Rekey", json!({"shares": n, "threshold": 1}))),
             ),
             count(
-                "Approvers that a policy requires",
+                "Approvers that an approval policy can require",
                 ApprovalQuorum::MOST as usize,
                 Size(|node, n| {
                     node.call(
@@ -254,7 +254,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
-                "Roles and credentials accepted as approvers at once",
+                "Roles and credentials that one `conclave policy accept` can accept",
                 state::ENTITLEMENTS_PER_COMMAND,
                 Size(|node, n| {
                     node.call("Approvals/AcceptApprovers", json!({"scope": "instance:default", "principals": vec!["olga"; n], "indexes": vec![1; n]}))
@@ -264,7 +264,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Names and texts",
-        text: "Numbers count characters. [Accepted input](input.md) has the alphabets.",
+        text: "A number without a unit counts characters. [Names](names.md) gives the allowed characters and the minimum lengths.",
         limits: &[
             count(
                 "Alias",
@@ -272,17 +272,17 @@ pub const SECTIONS: &[Section] = &[
                 Size(|node, n| node.call("Keys/CreateKey", json!({"alias": text(n)}))),
             ),
             count(
-                "Key ring",
+                "Name of a key ring",
                 MAX_RING_NAME,
                 Size(|node, n| node.call("Instances/CreateKeyRing", json!({"name": text(n)}))),
             ),
             count(
-                "Instance or cluster",
+                "Name of an instance or cluster",
                 MAX_CLUSTER_NAME,
                 Size(|node, n| node.call("Instances/CreateInstance", json!({"name": text(n)}))),
             ),
             count(
-                "Principal",
+                "Name of a principal",
                 MAX_PRINCIPAL_NAME,
                 Size(|node, n| node.call("Access/CreatePrincipal", json!({"name": text(n)}))),
             ),
@@ -331,7 +331,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
-                "Reason for approvers",
+                "Reason that a requester gives to approvers",
                 MAX_APPROVAL_REASON,
                 Size(|node, n| {
                     node.call_with(
@@ -342,7 +342,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
-                "Mail address",
+                "Email address",
                 MAX_MAIL,
                 Size(|node, n| {
                     node.call(
@@ -366,7 +366,7 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
-                "Backup folder",
+                "Path of the backup folder",
                 state::FOLDER_BYTES,
                 Size(|node, n| {
                     node.call_as_operator("Operator/ScheduleBackups", json!({"schedule": {"everyS": 86_400, "keep": 1, "folder": between("/dev/null/", n, "")}}))
@@ -374,277 +374,21 @@ pub const SECTIONS: &[Section] = &[
             ),
         ],
     },
-    Section {
-        title: "Objects",
-        text: "Expired role bindings count until you unbind them; those on purged keys and deleted rings disappear after a day. A\n\
-               quota replaces the limit on keys. Each purged key leaves a tombstone, and an instance with too many cannot create keys\n\
-               until its quota is raised.",
-        limits: &[
-            count(
-                "Versions per key, unless you [choose a limit](../guide/keys.md#version-limit) ([`VERSION_LIMIT`](../errors/VERSION_LIMIT.md))",
-                state::VERSIONS_PER_KEY as usize,
-                Count(|node, n| match n {
-                    1 => node.call("Keys/CreateKey", json!({"alias": "rotated"})),
-                    _ => node.call("Keys/RotateKey", json!({"key": "rotated"})),
-                }),
-            ),
-            count(
-                "Version limit of a key",
-                state::MAX_VERSIONS_PER_KEY as usize,
-                Size(|node, n| node.call("Keys/CreateKey", json!({"options": {"maxVersions": n}}))),
-            ),
-            count(
-                "Aliases per key",
-                MAX_ALIASES_PER_KEY,
-                Count(|node, n| match n {
-                    1 => node.call("Keys/CreateKey", json!({"alias": "named"})),
-                    _ => node.call(
-                        "Keys/AddAlias",
-                        json!({"key": "named", "alias": format!("name-{n}")}),
-                    ),
-                }),
-            ),
-            count(
-                "Labels per key",
-                MAX_LABELS,
-                Size(|node, n| {
-                    node.call("Keys/CreateKey", json!({"labels": (0..n).map(|it| (format!("l{it}"), Value::from("a"))).collect::<Map<_, _>>()}))
-                }),
-            ),
-            count(
-                "Annotations per key or instance",
-                state::ANNOTATIONS,
-                Size(|node, n| {
-                    let all: Map<_, _> = (0..n).map(|it| (format!("a{it}"), "a".into())).collect();
-                    let options = json!({"extras": {"annotations": all}});
-                    node.call("Keys/CreateKey", json!({"options": options}))
-                }),
-            ),
-            count(
-                "Registrations per key",
-                state::REGISTRATIONS_PER_KEY,
-                Count(|node, n| {
-                    node.call(
-                        "Keys/RegisterResource",
-                        json!({"key": "data", "resource": format!("disk-{n}")}),
-                    )
-                }),
-            ),
-            count("Keys per instance", state::KEYS_PER_INSTANCE as usize, OutOfReach),
-            count(
-                "Tombstones per instance, or in proportion to a higher quota",
-                (state::TOMBSTONES_PER_KEY * state::KEYS_PER_INSTANCE) as usize,
-                OutOfReach,
-            ),
-            count(
-                "Destroyed keys in a key ring or instance that is deleted",
-                state::KEYS_PER_BULK,
-                In("crates/testing/integration/tests/machine/instances.rs"),
-            ),
-            count(
-                "Key rings per instance",
-                state::RINGS_PER_INSTANCE as usize,
-                Count(|node, n| match n {
-                    1 => Ok(None),
-                    _ => node.call("Instances/CreateKeyRing", json!({"name": format!("ring-{n}")})),
-                }),
-            ),
-            count(
-                "Role bindings per principal or group in an instance",
-                state::BINDINGS_PER_SUBJECT,
-                Count(|node, n| {
-                    node.must("Keys/CreateKey", json!({"alias": format!("bound-{n}")}))?;
-                    node.call("Access/BindRole", json!({"role": "Reader", "principal": "olga", "scope": format!("key:bound-{n}")}))
-                }),
-            ),
-            count(
-                "Role bindings per instance",
-                state::BINDINGS_PER_INSTANCE,
-                Count(|node, n| {
-                    node.before_first(n, "Instances/CreateInstance", json!({"name": "bound"}))?.call("Access/BindRole", json!({"role": "Reader", "group": format!("group-{n}"), "scope": "instance:bound"}))
-                }),
-            ),
-            count(
-                "Pairs in the context condition of a role binding",
-                state::CONDITION_PAIRS,
-                Size(|node, n| {
-                    let pairs: Vec<_> = (0..n)
-                        .map(|it| json!({"name": "tenant", "value": it.to_string()}))
-                        .collect();
-                    node.call("Access/BindNarrowedRole", json!({"role": "Reader", "group": "tenants", "restriction": {"context": pairs}}))
-                }),
-            ),
-            size(
-                "Names and values in the context condition of a role binding",
-                state::CONDITION_BYTES,
-                Size(|node, n| {
-                    let pair = json!({"name": "a", "value": "b".repeat(n - 1)});
-                    node.call("Access/BindNarrowedRole", json!({"role": "Reader", "group": "tenants", "restriction": {"context": [pair]}}))
-                }),
-            ),
-            size(
-                "Text of an AWS grant or key policy",
-                state::DOCUMENT_BYTES,
-                Size(|node, n| {
-                    node.call(
-                        "Access/PutAccessPolicy",
-                        json!({"key": "data", "policy": {"text": "a".repeat(n)}}),
-                    )
-                }),
-            ),
-            count(
-                "Principals in an AWS key policy, counted once for each statement",
-                state::ALLOWANCES_PER_DOCUMENT,
-                Size(|node, n| {
-                    let allowances = vec![json!({"principal": "admin"}); n];
-                    node.call(
-                        "Access/PutAccessPolicy",
-                        json!({"key": "data", "policy": {"text": "{}", "allowances": allowances}}),
-                    )
-                }),
-            ),
-            size(
-                "Context conditions in an AWS key policy",
-                state::DOCUMENT_CONDITION_BYTES,
-                Size(|node, n| {
-                    let allowances = [n / 3, n / 3, n - 2 * (n / 3)].map(|bytes| {
-                        json!({"principal": "admin", "actions": ["Decrypt"], "context": [{"name": "a".repeat(bytes)}]})
-                    });
-                    node.call(
-                        "Access/PutAccessPolicy",
-                        json!({"key": "data", "policy": {"text": "{}", "allowances": allowances}}),
-                    )
-                }),
-            ),
-            count(
-                "Allowed networks per instance",
-                state::NETWORKS_PER_INSTANCE,
-                Size(|node, n| {
-                    let allowed: Vec<_> = (1..n)
-                        .map(|it| format!("10.{}.{}.1/32", it / 250, it % 250))
-                        .chain(["127.0.0.0/8".to_owned()])
-                        .collect();
-                    node.call(
-                        "Instances/SetInstancePolicy",
-                        json!({"instance": "default", "rules": {"networks": {"allowed": allowed}}}),
-                    )
-                }),
-            ),
-            count(
-                "Revoked logins per credential, before its oldest logins end",
-                state::REVOKED_LOGINS,
-                In("crates/testing/integration/tests/machine/sessions.rs"),
-            ),
-            count(
-                "Logins and child tokens from which a child token descends",
-                service::LOGIN_PARENTS,
-                In("crates/testing/integration/tests/front_ends/logins.rs"),
-            ),
-            count(
-                "Valid tokens, access keys and sessions per principal",
-                state::TOKENS_PER_PRINCIPAL,
-                Count(|node, n| {
-                    node.before_first(n, "Access/CreatePrincipal", json!({"name": "tom"}))?
-                        .call("Access/CreateToken", json!({"principal": "tom"}))
-                }),
-            ),
-            count(
-                "Other credentials per principal",
-                state::CREDENTIALS_PER_PRINCIPAL,
-                Count(|node, n| {
-                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": format!("conclave://test/principal/device-{n}")}))
-                }),
-            ),
-            count(
-                "Groups per principal",
-                state::GROUPS_PER_PRINCIPAL,
-                Count(|node, n| {
-                    node.call(
-                        "Access/AddToGroup",
-                        json!({"principal": "olga", "group": format!("team-{n}")}),
-                    )
-                }),
-            ),
-            count(
-                "Subscriptions per principal",
-                state::SUBSCRIPTIONS_PER_PRINCIPAL,
-                Count(|node, n| {
-                    node.call("Events/AddSubscription", json!({"name": format!("hook-{n}"), "events": ["key.material_erased"], "webhook": {"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}}))
-                }),
-            ),
-            count(
-                "Open approval requests per principal",
-                state::APPROVALS_PER_PRINCIPAL,
-                Count(|node, n| {
-                    if n == 1 {
-                        node.must("Instances/CreateInstance", json!({"name": "guarded"}))?;
-                        node.must(
-                            "Approvals/SetApprovalPolicy",
-                            json!({"scope": "instance:guarded", "preset": "dual-delete"}),
-                        )?;
-                    }
-                    let (instance, key) =
-                        ([("x-conclave-instance", "guarded")], format!("guarded-{n}"));
-                    node.call_with(&instance, "Keys/CreateKey", json!({"alias": key}))?;
-                    Ok(node
-                        .call_with(&instance, "Keys/DeleteKey", json!({"key": key}))?
-                        .filter(|it| !it.contains("APPROVAL_REQUIRED")))
-                }),
-            ),
-            count(
-                "Instances",
-                state::INSTANCES as usize,
-                Count(|node, n| match n {
-                    // Those are `default`, `bound` and `guarded`.
-                    ..=3 => Ok(None),
-                    _ => node
-                        .call("Instances/CreateInstance", json!({"name": format!("tenant-{n}")})),
-                }),
-            ),
-            count(
-                "Issuers of JWTs",
-                state::ISSUERS,
-                Count(|node, n| {
-                    node.call("Access/AddIssuer", json!({"name": format!("issuer-{n}"), "url": format!("https://issuer.example/{n}"), "audience": "kms", "jwks": KEY_SET}))
-                }),
-            ),
-            count(
-                "Revoked certificates that have not expired",
-                state::REVOKED_CERTIFICATES,
-                Count(|node, n| {
-                    node.call_as_operator("Operator/RevokeCertificate", json!({"sha256": BASE64.encode(format!("{n:032}").as_bytes()), "expiresAt": "2100-01-01T00:00:00Z"}))
-                }),
-            ),
-            count(
-                "Nodes that are waiting to join",
-                state::JOINING_MEMBERS,
-                Count(|node, n| {
-                    node.call_as_operator("Operator/InviteMember", json!({"node": n + 1}))
-                }),
-            ),
-            count(
-                "Initial members",
-                MAX_INITIAL_MEMBERS,
-                Size(|node, n| {
-                    node.script(&format!("conclave pki cluster --dir pki-{n} --cluster test --operator ann $(seq -f kms-%g.example.org {n})"))
-                }),
-            ),
-        ],
-    },
+    super::objects::SECTION,
     super::other_apis::SECTION,
     Section {
         title: "Files",
         text: "",
         limits: &[
             size(
-                "Text file",
+                "Text file that a command reads, such as a token or a certificate",
                 MAX_FILE_BYTES,
                 Size(|node, n| {
                     node.script(&format!("head -c {n} /dev/zero | tr '\\0' x >large; conclave --token-file large random"))
                 }),
             ),
             size(
-                "Ledger or audit records from a pipe",
+                "Ledger or audit records that a command reads from a pipe",
                 MAX_PIPED_BYTES,
                 Huge(|node, n| {
                     node.script(&format!(
@@ -674,13 +418,17 @@ pub const SECTIONS: &[Section] = &[
         text: "Further calls fail with [`RATE_LIMITED`](../errors/RATE_LIMITED.md). Valid shares are never limited.",
         limits: &[
             count(
-                "Invalid shares per address at once",
+                "Invalid shares from one address, in a burst",
                 service::BAD_SHARES_BURST as usize,
                 Burst(|node| node.call("Operator/SubmitShare", json!({"share": "x"}))),
             ),
-            count("The same, per second", service::BAD_SHARES_PER_SECOND as usize, BY_ITS_BURST),
             count(
-                "Test notifications per principal at once",
+                "Invalid shares from one address per second, after a burst",
+                service::BAD_SHARES_PER_SECOND as usize,
+                BY_ITS_BURST,
+            ),
+            count(
+                "Test notifications of one principal, in a burst",
                 service::TEST_NOTIFICATIONS_BURST as usize,
                 Burst(|node| {
                     node.call(
@@ -690,12 +438,12 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
-                "The same, per second",
+                "Test notifications of one principal per second, after a burst",
                 service::TEST_NOTIFICATIONS_PER_SECOND as usize,
                 BY_ITS_BURST,
             ),
             count(
-                "Ceremonies that one share can cancel per day (`TOO_EARLY`)",
+                "Ceremonies that one share can cancel per day. Further attempts fail with [`TOO_EARLY`](../errors/TOO_EARLY.md).",
                 state::CANCELS_PER_DAY,
                 In("crates/api/src/operator/tests/seal/renewing.rs"),
             ),
@@ -703,16 +451,16 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Connections",
-        text: "[The configuration guide](../operations/configure.md#limits-on-unauthenticated-clients) says what happens at each of these.",
+        text: "[The page on ports](../operations/ports.md#limits-on-unauthenticated-clients) says what a node does when it reaches one of these limits.",
         limits: &[
             count("Connections per node", server::MAX_CONNECTIONS, NoRefusal),
             count(
-                "Unauthenticated ones among them",
+                "Connections per node that have not authenticated yet",
                 server::MAX_UNAUTHENTICATED_CONNECTIONS,
                 NoRefusal,
             ),
             count(
-                "File descriptors reserved for other uses",
+                "File descriptors that a node keeps for its files and its peers, and does not use for clients",
                 server::RESERVED_FILE_DESCRIPTORS,
                 NoRefusal,
             ),
@@ -732,12 +480,20 @@ pub const SECTIONS: &[Section] = &[
                 In("crates/node/src/listen/tests.rs"),
             ),
             size(
-                "Size of the unfinished requests per connection",
+                "Total size of the requests in progress on one connection",
                 server::CONNECTION_BYTES,
                 SERVER_TESTS,
             ),
-            size("The same, per address", server::SOURCE_BYTES, SERVER_TESTS),
-            size("The same, per node", server::NODE_BYTES, SERVER_TESTS),
+            size(
+                "Total size of the requests in progress from one address",
+                server::SOURCE_BYTES,
+                SERVER_TESTS,
+            ),
+            size(
+                "Total size of the requests in progress on one node",
+                server::NODE_BYTES,
+                SERVER_TESTS,
+            ),
             size(
                 "Message between nodes",
                 conclave_raft::transport::messages::MAX_FRAME_BYTES,
@@ -747,52 +503,76 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Retention",
-        text: "These limits refuse no request. The oldest entries are discarded, and further principals are counted together.",
+        text: "These limits never cause an error. When one is reached, the oldest entries are discarded, unless the row says otherwise.",
         limits: &[
             count("History entries per key", state::HISTORY_PER_KEY as usize, NoRefusal),
-            count("Days of usage counts", state::USAGE_DAYS as usize, NoRefusal),
+            count("Days for which usage counts are kept", state::USAGE_DAYS as usize, NoRefusal),
             count(
-                "Principals that they distinguish per version and day",
+                "Principals whose uses of one key version are counted separately on one day. Further principals share one count.",
                 state::PRINCIPALS_PER_DAY,
                 NoRefusal,
             ),
-            count("Import parameters per instance", state::IMPORT_PARAMS_PER_INSTANCE, NoRefusal),
             count(
-                "Import parameters of its key rings and keys",
+                "Sets of import parameters per instance",
+                state::IMPORT_PARAMS_PER_INSTANCE,
+                NoRefusal,
+            ),
+            count(
+                "Further sets of import parameters per instance that belong to a single key ring or key",
                 state::SCOPED_IMPORT_PARAMS,
                 NoRefusal,
             ),
             count(
-                "Request IDs per principal, for a day",
+                "Request IDs that the cluster remembers per principal, each for 24 hours",
                 state::REQUESTS_PER_PRINCIPAL as usize,
                 NoRefusal,
             ),
-            count("Request IDs per cluster", state::REQUESTS as usize, NoRefusal),
             count(
-                "Request IDs per principal beyond that",
+                "Request IDs that the cluster remembers for all principals together",
+                state::REQUESTS as usize,
+                NoRefusal,
+            ),
+            count(
+                "Request IDs that each principal still keeps after the cluster has reached that total",
                 state::MIN_REQUESTS_PER_PRINCIPAL as usize,
                 NoRefusal,
             ),
-            count("Events that await notification", state::EVENTS as usize, NoRefusal),
+            count("Events in the queue for notifications", state::EVENTS as usize, NoRefusal),
             count(
-                "Deadlines of one kind that are announced per week",
+                "Deadlines of one kind that cause a notification in one week. Further ones cause none.",
                 state::ANNOUNCED_PER_KIND,
                 NoRefusal,
             ),
             count(
-                "Certificates in use per certificate name",
+                "Client certificates with the same name whose use and expiry the cluster tracks",
                 state::CERTIFICATES_PER_NAME,
                 NoRefusal,
             ),
-            count("Keys in the calendar", service::CALENDAR_KEYS, NoRefusal),
-            count("Items that `operator upcoming` lists", service::MAX_CALENDAR_ITEMS, NoRefusal),
             count(
-                "Past credentials that a policy keeps as accepted, per approver",
+                "Keys in a node's [calendar](../operations/upcoming.md). It keeps those whose warnings start first.",
+                service::CALENDAR_KEYS,
+                NoRefusal,
+            ),
+            count(
+                "Items that `conclave operator upcoming` lists, soonest first",
+                service::MAX_CALENDAR_ITEMS,
+                NoRefusal,
+            ),
+            count(
+                "Expired or revoked credentials per approver that an approval policy remembers as accepted, for the approvals that were given with them",
                 state::ACCEPTANCES_PER_APPROVER,
                 NoRefusal,
             ),
-            count("Erasures in the list", state::LISTED_ERASURES as usize, NoRefusal),
-            count("Erasure receipts per node", state::RECEIPTS_PER_MEMBER as usize, NoRefusal),
+            count(
+                "Erasures that can be listed. You can still look up an older one by its key.",
+                state::LISTED_ERASURES as usize,
+                NoRefusal,
+            ),
+            count(
+                "Erasure receipts per node. A later receipt covers all earlier erasures.",
+                state::RECEIPTS_PER_MEMBER as usize,
+                NoRefusal,
+            ),
         ],
     },
 ];

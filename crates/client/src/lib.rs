@@ -29,9 +29,11 @@
 //! | State of the cluster | `NOT_INITIALIZED`, `SEALED`, `NO_QUORUM`, `AUDIT_BLOCKED` |
 //! | Network | `UNREACHABLE`, `DEADLINE_EXCEEDED` |
 //! | Limits | `RATE_LIMITED`, `TOO_LARGE` |
-//! | Mutations only | `APPROVAL_REQUIRED`, `OUTCOME_UNKNOWN`, `REQUEST_ID_REUSED`, `REQUEST_TOO_OLD` |
+//! | Approval policies, for mutations and key uses | `APPROVAL_REQUIRED` |
+//! | Mutations only | `OUTCOME_UNKNOWN`, `REQUEST_ID_REUSED`, `REQUEST_TOO_OLD` |
 //!
-//! [`Reason`] describes each of them.
+//! [`Reason`] describes each of them. After `APPROVAL_REQUIRED`, a mutation runs by itself once it is approved. A key use,
+//! such as [`Client::decrypt`] or [`Client::sign`], does not: repeat the call after the approval.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

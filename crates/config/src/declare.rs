@@ -11,12 +11,14 @@ use serde::de::{Deserialize, Error};
 /// | `pub name: Type = default => Kind` | an optional setting |
 /// | `pub name: Type` | a section; `Type` is another of these structs |
 ///
+/// A field's doc comment is its description in `docs/reference/settings.md`, which adds the allowed values and the default.
+///
 /// Fields in `with { … }` after a struct are not settings, and start with their type's default.
 macro_rules! settings {
     ($(
         $(#[$meta:meta])*
         pub struct $name:ident {$(
-            $(#[$doc:meta])*
+            $(#[doc = $doc:literal])*
             pub $field:ident: $type:ty $(= $default:expr)? $(=> $kind:ident $(($($arg:expr),*))?)?,
         )*}
         $(with { $(#[$other_doc:meta])* $other:ident: $other_type:ty, })?
@@ -24,13 +26,22 @@ macro_rules! settings {
         $(#[$meta])*
         #[derive(Clone, Debug)]
         pub struct $name {
-            $($(#[$doc])* pub $field: $type,)*
+            $($(#[doc = $doc])* pub $field: $type,)*
             $($(#[$other_doc])* $other: $other_type,)?
         }
 
         impl $name {
             fn fields() -> Vec<ConfigField> {
                 [$(settings!(@fields $field: $type $(= $default)? $(=> $kind $(($($arg),*))?)?)),*].concat()
+            }
+
+            #[cfg(test)]
+            fn entries() -> Vec<reference::Entry> {
+                vec![$(reference::Entry {
+                    name: stringify!($field),
+                    doc: concat!($($doc),*),
+                    content: settings!(@content $type $(= $default)? $(=> $kind $(($($arg),*))?)?),
+                }),*]
             }
         }
 
@@ -48,6 +59,12 @@ macro_rules! settings {
             }
         }
     )*};
+    (@content $type:ty) => {
+        reference::Content::Section(<$type>::entries())
+    };
+    (@content $type:ty $(= $default:expr)? => $($kind:tt)*) => {
+        reference::Content::setting::<$type>(ValueKind::$($kind)*, vec![$($default)?])
+    };
     (@fields $field:ident: $type:ty) => {
         ConfigField::in_section(stringify!($field), <$type>::fields())
     };

@@ -38,13 +38,13 @@ const MAX_DEFAULT_WORKERS: usize = 4;
 settings! {
     /// The whole configuration of a node.
     pub struct Config {
-        /// The cluster's name and how this node bootstraps or joins it.
+        /// The cluster's name, and how this node forms or joins it.
         pub cluster: ClusterConfigSection,
-        /// This node's id and data directory.
+        /// This node's ID and data directory.
         pub node: NodeConfigSection,
         /// The listener for clients.
         pub api: ApiListenerConfig,
-        /// The listener for the other members.
+        /// The listener for the other nodes.
         pub peer: PeerListenerConfig,
         /// The loopback listener for health probes and metrics.
         pub local: HealthListenerConfig,
@@ -52,33 +52,34 @@ settings! {
         pub metrics: MetricsListenerConfig,
         /// The node's TLS certificate, private key and trusted CA.
         pub tls: TlsFilesConfig,
-        /// Web console settings.
+        /// The web console.
         pub console: ConsoleConfig,
-        /// The IBM Key Protect front end.
+        /// The API that is compatible with IBM Key Protect.
         pub key_protect: KeyProtectConfig,
-        /// The Vault transit front end.
+        /// The API that is compatible with Vault's transit engine.
         pub transit: TransitConfig,
-        /// The AWS KMS front end.
+        /// The API that is compatible with AWS KMS.
         pub aws_kms: AwsKmsConfig,
-        /// The Connect/JSON front end.
+        /// Conclave's own API as JSON over HTTPS.
         pub json: JsonConfig,
         /// The format and level of log output, which goes to standard error.
         pub log: LoggingConfig,
         /// How a node that has restarted is unsealed.
         pub seal: UnsealConfig,
-        /// How this host reaches its TPM or PKCS #11 token.
+        /// How this host reaches its TPM or PKCS #11 token. These settings have no effect until custodians enable
+        /// auto-unseal.
         pub auto_unseal: AutoUnsealConfig,
         /// Request rate limits.
         pub limits: RateLimitConfig,
-        /// Audit log retention, durability and sinks.
+        /// How long the audit log is kept, how durable it is, and where it is forwarded.
         pub audit: AuditLogConfig,
         /// How purged keys are erased from the node's files.
         pub erasure: ErasureConfig,
-        /// Webhook and email notification settings.
+        /// Where the node may send webhooks and email.
         pub notice: NotificationConfig,
-        /// Raft timing settings.
+        /// The timing of heartbeats, elections and cluster time.
         pub raft: RaftTimingConfig,
-        /// Development-only settings.
+        /// Settings that are unsafe in production.
         pub development: DevelopmentConfig,
     } with {
         /// The path of the file that this configuration was loaded from.
@@ -87,19 +88,21 @@ settings! {
 
     /// The `[cluster]` configuration section: the cluster's name and how this node bootstraps or joins it.
     pub struct ClusterConfigSection {
-        /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
+        /// The name of the cluster, as in its certificates.
         pub name: String => ClusterName,
-        /// The cluster's initial members, identical on all nodes. After the first start the membership is part of the
-        /// replicated state, and this list only says where to look for members that have moved. Default: none, which is
-        /// sufficient for a node that has been started before.
+        /// The nodes that form the cluster at its first start, including this one. Use the same list on all of them.
+        /// After the first start, the membership is part of the replicated state, and the list only tells the node
+        /// where to look for members that have moved. A node that has been started before does not need it.
         pub initial_members: Vec<InitialMember> = Vec::new() => Members,
-        /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Afterwards the node
-        /// asks there for the members' addresses whenever it reaches no quorum. Default: none.
+        /// The API address of any node of a running cluster, through which this node joins. Set it instead of
+        /// `cluster.initial_members`. After joining, the node asks there for the members' addresses whenever it reaches
+        /// no quorum.
         pub join: Option<String> = None => HostPort,
-        /// The file that holds the join token. It is used once and can then be deleted. Default: none.
+        /// The file that holds the join token from `conclave operator members add`. The token is used once, and the
+        /// file can then be deleted.
         pub join_token_file: Option<PathBuf> = None => Path,
-        /// Names of the operators whose certificates may initialise the cluster. Default: empty, which allows any
-        /// operator certificate issued by the cluster's CA.
+        /// The names of the operators whose certificates may initialize the cluster. An empty list allows every
+        /// operator certificate that the cluster's CA has issued.
         pub operators: Vec<String> = Vec::new() => OperatorNames,
     }
 
@@ -108,246 +111,257 @@ settings! {
     pub struct InitialMember {
         /// The member's `node.id`.
         pub id: u32 => NODE_ID,
-        /// The address at which the other members reach this member, `HOST:PORT`.
+        /// The address at which the other nodes reach this member.
         pub peer: String => HostPort,
-        /// The address at which clients reach this member, `HOST:PORT`.
+        /// The address at which clients reach this member.
         pub api: String => HostPort,
     }
 
     /// The `[node]` configuration section: this node's id and data directory.
     pub struct NodeConfigSection {
-        /// The node's id within the cluster, starting at 1. Must match its certificate. Required.
+        /// The node's ID within the cluster. It must match the node's certificate.
         pub id: u32 => NODE_ID,
-        /// The directory for all durable data. Created at the first start with owner-only permissions; its parent must
-        /// exist. Required.
+        /// The directory for all durable data. The node creates it at the first start, with permissions for its owner
+        /// only. The parent directory must exist.
         pub data_dir: PathBuf => Path,
     }
 
     /// The `[api]` configuration section: the listener for clients.
     pub struct ApiListenerConfig {
-        /// Where to listen for clients, `IP:PORT`. Default: `0.0.0.0:7400`.
+        /// Where the node listens for clients.
         pub listen: String = "0.0.0.0:7400".to_owned() => Listen,
-        /// Where clients reach this node, `HOST:PORT`. Default: this node's entry in
-        /// `cluster.initial_members`, else `api.listen`.
+        /// The address at which clients reach this node. If unset, the node uses its entry in
+        /// `cluster.initial_members`, or else `api.listen`.
         pub advertise: Option<String> = None => HostPort,
-        /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
-        /// core, at most 4.
+        /// The number of threads that serve clients. If unset, the node starts one for each core, but at most 4.
         pub workers: Option<usize> = None => Number(1, 64),
-        /// Proxies that are trusted to report the client's address, in `X-Forwarded-For` or with the PROXY protocol.
-        /// Default: none.
+        /// The proxies that are trusted to report a client's address, in `X-Forwarded-For` or with the PROXY protocol.
+        /// Audit records and rate limits then use the reported address.
         pub trusted_proxies: Vec<IpNetwork> = Vec::new() => Networks,
     }
 
     /// The `[peer]` configuration section: the listener for other cluster members.
     pub struct PeerListenerConfig {
-        /// Where to listen for the other members, `IP:PORT`. Default: `0.0.0.0:7401`.
+        /// Where the node listens for the other nodes.
         pub listen: String = "0.0.0.0:7401".to_owned() => Listen,
-        /// Where the other members reach this node, `HOST:PORT`. Default: this node's entry in
-        /// `cluster.initial_members`, else `peer.listen`.
+        /// The address at which the other nodes reach this node. If unset, the node uses its entry in
+        /// `cluster.initial_members`, or else `peer.listen`.
         pub advertise: Option<String> = None => HostPort,
-        /// Ids of nodes with which this node exchanges no messages. Use it to isolate a compromised node until that
-        /// node is removed. Re-read on every reload. Default: none.
+        /// The IDs of nodes with which this node exchanges no messages. Use it to isolate a compromised node until you
+        /// have removed that node. A reload applies a change without a restart.
         pub refuse: BTreeSet<u32> = BTreeSet::new() => NodeIds,
     }
 
     /// The `[local]` configuration section: the loopback listener for health probes and metrics.
     pub struct HealthListenerConfig {
-        /// Where `/healthz`, `/readyz` and `/metrics` are served in plain HTTP: a loopback address, `IP:PORT`.
-        /// Default: `127.0.0.1:7402`.
+        /// Where the node serves `/healthz`, `/readyz` and `/metrics` in plain HTTP.
         pub listen: String = "127.0.0.1:7402".to_owned() => Loopback,
     }
 
     /// The `[metrics]` configuration section: the listener for Prometheus on another host.
     pub struct MetricsListenerConfig {
-        /// Where `/metrics` is served over TLS, `IP:PORT`. Default: none, which leaves only `local.listen`.
+        /// Where the node serves `/metrics` over TLS, also while it is sealed. If unset, metrics are available only at
+        /// `local.listen`.
         pub listen: Option<String> = None => Listen,
-        /// Whether a client needs a principal's or an operator's certificate. Default: true.
+        /// Whether a client of `metrics.listen` must present a principal's or an operator's certificate. Metrics show
+        /// the names of instances, the alarms and which nodes are sealed.
         pub require_client_cert: bool = true => Flag,
     }
 
     /// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
     pub struct TlsFilesConfig {
-        /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
-        /// `conclave://CLUSTER/node/N`. Required.
+        /// The file with the node's certificate in PEM, followed by any intermediate certificates. Its subject
+        /// alternative names must include `conclave://CLUSTER/node/N`.
         pub cert: PathBuf => Path,
-        /// The private key of the certificate, PEM, mode 0600. Required.
+        /// The file with the certificate's private key in PEM. Other users must not be able to read it.
         pub key: PathBuf => Path,
-        /// The cluster's CA certificate in PEM, which is the only trust root for both clients and peers. Required.
+        /// The file with the cluster's CA certificate in PEM. It is the only trust root, both for clients and for other
+        /// nodes.
         pub ca: PathBuf => Path,
-        /// Whether the node reloads the three files within seconds after one of them has changed. Default: false.
+        /// Whether the node reloads these three files by itself, within seconds after one of them has changed.
         pub reload_on_change: bool = false => Flag,
     }
 
     /// The `[console]` configuration section: the web console.
     pub struct ConsoleConfig {
         /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it
-        /// on `local.listen`, without TLS. Default: false.
+        /// on `local.listen`, without TLS.
         pub enabled: bool = false => Flag,
-        /// The console's URL in mails. Default: `/console` at `api.advertise`, if the console is enabled.
+        /// The console's URL, for links in email. If unset and the console is enabled, it is `/console` at
+        /// `api.advertise`.
         pub url: Option<String> = None => Url,
-        /// The name of the issuer through which users can sign in. Its audience is the console's client ID. Default: none.
+        /// The name of the issuer (see `conclave issuer add`) through which users can sign in to the console. The
+        /// issuer's audience is the console's client ID.
         pub sso_issuer: Option<String> = None => Text,
-        /// The file that holds the client secret, if the provider requires one. Default: none.
+        /// The file that holds the console's client secret, if the identity provider requires one.
         pub sso_client_secret_file: Option<PathBuf> = None => Path,
-        /// Scopes to request besides `openid`, separated by spaces. Default: none.
+        /// The OAuth scopes that the console requests besides `openid`, separated by spaces.
         pub sso_scopes: Option<String> = None => Text,
     }
 
     /// The `[key_protect]` configuration section: the IBM Key Protect front end.
     pub struct KeyProtectConfig {
-        /// Whether the node serves the IBM Key Protect API on `api.listen`. Default: true.
+        /// Whether the node serves the IBM Key Protect API on `api.listen`.
         pub enabled: bool = true => Flag,
     }
 
     /// The `[transit]` configuration section: the Vault transit front end.
     pub struct TransitConfig {
-        /// Whether the node serves the API of Vault's transit engine under `/v1/` on `api.listen`. Default: true.
+        /// Whether the node serves the API of Vault's transit engine under `/v1/` on `api.listen`.
         pub enabled: bool = true => Flag,
     }
 
     /// The `[aws_kms]` configuration section: the AWS KMS front end.
     pub struct AwsKmsConfig {
-        /// Whether the node serves the API of AWS KMS on `api.listen`. Default: true.
+        /// Whether the node serves the API of AWS KMS on `api.listen`.
         pub enabled: bool = true => Flag,
     }
 
     /// The `[json]` configuration section: the Connect/JSON front end.
     pub struct JsonConfig {
-        /// Whether the node accepts Connect calls with JSON bodies on `api.listen`. Default: true.
+        /// Whether the node accepts Connect calls with JSON bodies on `api.listen`. It always serves gRPC.
         pub enabled: bool = true => Flag,
     }
 
     /// The `[log]` configuration section: the format and level of log output.
     pub struct LoggingConfig {
-        /// `json` (one object a line) or `text`. Default: `json`.
+        /// The format of the log. `json` writes one object per line.
         pub format: LogFormat = LogFormat::Json => OneOf(&["json", "text"]),
-        /// `error`, `warn`, `info`, `debug` or `trace`. Default: `info`.
+        /// The least severe level of message that the node logs.
         pub level: String = "info".to_owned() => OneOf(&["error", "warn", "info", "debug", "trace"]),
     }
 
     /// The `[seal]` configuration section: how a restarted node is unsealed.
     pub struct UnsealConfig {
-        /// Enables peer-assisted unseal: after a restart this node fetches the wrapping keys from an unsealed peer, and
-        /// it also serves them to peers. Default: false, which means that custodians must unseal the node.
+        /// Whether nodes unseal each other. After a restart, this node then fetches the wrapping keys from an unsealed
+        /// node, and it serves them to other nodes that restart. The risk is that one node's stolen certificate and
+        /// private key expose every key until that node is removed.
         pub readmission: bool = false => Flag,
-        /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
+        /// How many times a day each node may be unsealed by the other nodes.
         pub readmissions_per_day: u32 = 3 => Number(1, 10_000),
     }
 
     /// The `[auto_unseal]` configuration section. It has no effect until custodians enable auto-unseal.
     pub struct AutoUnsealConfig {
-        /// The socket of the helper that uses the device. If it does not exist, the node runs the helper as a child
-        /// process. Default: `/run/conclave/unseal.sock`.
+        /// The socket of the helper process that uses the device. If the socket does not exist, the node runs the
+        /// helper as a child process.
         pub helper_socket: PathBuf = "/run/conclave/unseal.sock".into() => Path,
-        /// How long one use of the device may take, in seconds; 1 to 120. Default: 20.
+        /// How long one use of the device may take, in seconds.
         pub timeout_s: u64 = 20 => Number(1, 120),
-        /// The TPM, as `systemd-creds --tpm2-device` takes it. Default: `auto`.
+        /// The TPM, in the form that `systemd-creds --tpm2-device` accepts. A change needs no restart.
         pub tpm_device: String = "auto".to_owned() => Text,
-        /// The shared library of the PKCS #11 module. Default: none.
+        /// The shared library of the PKCS #11 module. A change needs no restart.
         pub pkcs11_module: Option<PathBuf> = None => Path,
-        /// The file that holds the token's user PIN. Default: none.
+        /// The file that holds the token's user PIN. A change needs no restart.
         pub pkcs11_pin_file: Option<PathBuf> = None => Path,
     }
 
     /// The `[erasure]` configuration section: how purged keys are erased from the node's files.
     pub struct ErasureConfig {
-        /// The minimum time between two erasure passes, in seconds; 1 to 86 400. Default: 600.
+        /// The minimum time between two erasure passes, in seconds. A pass runs only if there is something to erase,
+        /// such as a purged key.
         pub every_s: u64 = DEFAULT_ERASURE_INTERVAL_S => Number(1, 86_400),
-        /// What a pass does with the node's scheduled backups: `list` or `replace`. Default: `list`.
+        /// What an erasure pass does with the node's scheduled backups. `list` keeps them and names them in the
+        /// receipt. `replace` writes a new backup and erases all older ones, so a purge that was made by mistake is
+        /// permanent.
         pub backups: ErasedBackups = ErasedBackups::List => OneOf(&["list", "replace"]),
     }
 
     /// The `[limits]` configuration section: request rate limits.
     pub struct RateLimitConfig {
-        /// The maximum requests per second from one IP address (IPv6: one /64 network); 0 to 1 000 000. Default: 0,
-        /// which means no limit.
+        /// The maximum number of requests per second from one IPv4 address or one IPv6 /64 network. Further requests
+        /// fail with `RATE_LIMITED`. 0 means no limit.
         pub calls_per_source: u32 = 0 => CALLS,
-        /// The maximum requests per second from one principal, across all of its credentials; 0 to 1 000 000. Default:
-        /// 0, which means no limit.
+        /// The maximum number of requests per second from one principal, across all of its credentials. Further
+        /// requests fail with `RATE_LIMITED`. 0 means no limit.
         pub calls_per_principal: u32 = 0 => CALLS,
     }
 
     /// The `[audit]` configuration section: audit log retention, durability and sinks.
     pub struct AuditLogConfig {
-        /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records
-        /// are deleted first. Default: 4 096, about 30 million records.
+        /// How much disk space the records of key uses may take in `audit/`, in MiB. The node deletes the oldest
+        /// records first. The default holds about 30 million records.
         pub keep_mib: u64 = 4_096 => Number(64, 1_048_576),
-        /// How many days this node retains control-plane audit records; 30 to 36 500. Default: 400.
+        /// How many days the node keeps the records of changes.
         pub keep_days: u64 = 400 => Number(30, 36_500),
-        /// How durable an audit record must be before the response is sent: `written` (passed to the OS; a machine
-        /// crash can lose the last 50 ms of records) or `synced` (on disk). Default: `written`.
+        /// How durable an audit record must be before the node responds. With `written`, the node has passed it to the
+        /// operating system, so a crash of the machine can lose the last 50 ms of records. With `synced`, the record is
+        /// on disk.
         pub durability: AuditDurabilityMode = AuditDurabilityMode::Written => OneOf(&["written", "synced"]),
-        /// External destinations to which audit records are forwarded. Default: none.
+        /// The external destinations to which the node forwards its audit records.
         pub sinks: Vec<AuditSinkConfig> = Vec::new() => Sinks,
     }
 
     /// An external destination for audit records: one element of `audit.sinks`.
     pub struct AuditSinkConfig {
-        /// Identifies the sink in alarms and in the node's saved delivery state: 1 to 63 characters of `a-z 0-9 -`.
+        /// The name of the sink, by which alarms and the node's saved delivery position refer to it.
         pub name: String => ClusterName,
-        /// The sink URL: `file:///PATH`, `syslog+unix:///PATH`, `syslog+{tcp,tls}://HOST:PORT` or `https://…`.
+        /// The URL of the sink.
         pub to: AuditSinkAddress => SinkAddress,
-        /// Which records to send: `all` (default), `changes` (control plane, same on every node) or `uses` (data
-        /// plane).
+        /// Which records the node sends. `changes` are the records of changes, which are the same on every node. `uses`
+        /// are the records of key uses on this node.
         pub records: AuditSinkFilter = AuditSinkFilter::All => OneOf(&["all", "changes", "uses"]),
-        /// A file with the authentication token for an HTTPS sink. Default: none.
+        /// The file with the authentication token for an HTTPS sink.
         pub token_file: Option<PathBuf> = None => Path,
-        /// The header that carries the token. Default: `Authorization`.
+        /// The HTTP header that carries the token.
         pub token_header: String = "Authorization".to_owned() => HttpToken,
-        /// The word before the token, such as `Splunk`. Default: `Bearer` in `Authorization`, none in other headers.
+        /// The word before the token. If unset, it is `Bearer` in the header `Authorization`, and other headers carry
+        /// only the token.
         pub token_scheme: Option<String> = None => HttpToken,
-        /// The CA certificates (PEM) with which to verify a TLS or HTTPS sink. Default: the system's.
+        /// The file with the CA certificates in PEM that verify a TLS or HTTPS sink. If unset, the node uses the
+        /// system's CAs.
         pub ca_cert: Option<PathBuf> = None => Path,
-        /// The client certificate (PEM) to present to a TLS or HTTPS sink. Default: none.
+        /// The file with the client certificate in PEM that the node presents to a TLS or HTTPS sink.
         pub client_cert: Option<PathBuf> = None => Path,
-        /// The private key of `client_cert`. Default: none.
+        /// The file with the private key of `client_cert`.
         pub client_key: Option<PathBuf> = None => Path,
     }
 
     /// The `[notice]` configuration section: webhook and email notifications.
     pub struct NotificationConfig {
-        /// The allowlist of networks and hosts for webhooks, and of email domains for subscriptions. Default: empty,
-        /// which disables webhooks.
+        /// The networks and hosts to which the node may send webhooks, and the domains to which subscriptions may send
+        /// email. An empty list disables webhooks. A host name does not allow this machine's own addresses or
+        /// link-local ones; list their network for that.
         pub allow: Vec<AllowedDestination> = Vec::new() => Places,
-        /// The mail server.
+        /// The mail server. Set the same one on all nodes, because any node may be the one that sends email.
         pub smtp: SmtpConfig,
     }
 
     /// The `[notice.smtp]` configuration section: the mail server for email notifications.
     pub struct SmtpConfig {
-        /// The host name of the mail server. Default: none, which disables email.
+        /// The mail server. If unset, the node sends no email.
         pub host: Option<String> = None => Host,
-        /// The mail server's port, 1 to 65 535. Default: 587.
+        /// The mail server's port.
         pub port: u16 = 587 => Number(1, 65_535),
-        /// How the connection is encrypted: `starttls`, `tls` (implicit TLS) or `none`. Default: `starttls`.
+        /// How the connection to the mail server is encrypted. `tls` means implicit TLS.
         pub tls: SmtpTls = SmtpTls::Starttls => OneOf(&["starttls", "tls", "none"]),
-        /// The sender address of emails. Required if `host` is set.
+        /// The sender address of email. Required if `host` is set.
         pub from: Option<String> = None => Mail,
-        /// The SMTP user name. Default: none, which sends mail without authentication.
+        /// The SMTP user name. If unset, the node sends email without authentication.
         pub user: Option<String> = None => Text,
-        /// The file that holds the SMTP password. Default: none.
+        /// The file that holds the SMTP password.
         pub password_file: Option<PathBuf> = None => Path,
     }
 
     /// The `[raft]` configuration section: Raft timing.
     pub struct RaftTimingConfig {
-        /// How often the leader sends a heartbeat, milliseconds, 10 to 10 000. Default: 250.
+        /// How often the leader sends a heartbeat, in milliseconds.
         pub heartbeat_ms: u64 = 250 => Number(10, 10_000),
-        /// The election timeout, milliseconds, at least three heartbeats, at most 60 000. A leader is replaced after it
-        /// has been silent for half of this, or for three heartbeats if that is longer. Default: 1 500.
+        /// The election timeout in milliseconds, which must be at least three heartbeats. A leader is replaced after it
+        /// has been silent for half of this time, or for three heartbeats if that is longer.
         pub election_ms: u64 = 1_500 => Number(30, 60_000),
-        /// After a whole-cluster outage, how long the nodes' wall clocks must agree before cluster time jumps forward
-        /// to match them, in seconds; at most 604 800. Default: 3 600.
+        /// After an outage of the whole cluster, how long the nodes' clocks must agree before cluster time jumps
+        /// forward to match them, in seconds.
         pub settle_s: u64 = 3_600 => Number(0, 604_800),
     }
 
     /// The `[development]` configuration section: settings that are unsafe for production.
     pub struct DevelopmentConfig {
-        /// Allows features that are unsafe in production, such as an initial credential that never expires. Default:
-        /// false.
+        /// Allows features that are unsafe in production, such as an initial credential that never expires.
         pub enabled: bool = false => Flag,
-        /// Runs cluster time this many times faster than real time. Affects deletions, expiry dates and rotations,
-        /// not credentials. The same on all nodes; other than 1 only with `enabled`. Default: 1.
+        /// Runs cluster time this many times faster than real time. That speeds up deletions, the expiry of keys and
+        /// rotations, but not the expiry of credentials. Use the same value on all nodes. A value other than 1 requires
+        /// `development.enabled`.
         pub clock_rate: u32 = 1 => Number(1, 1_000_000),
     }
 }
@@ -416,5 +430,7 @@ impl Config {
     }
 }
 
+#[cfg(test)]
+mod reference;
 #[cfg(test)]
 mod tests;

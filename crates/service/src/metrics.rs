@@ -1,7 +1,7 @@
 //! This node's Prometheus metrics.
 //!
 //! Frequent events are counted where they occur, through cached handles. All other metrics are computed at scrape time.
-//! `docs/operations/monitoring.md` explains each metric.
+//! A metric's help text is its description in `docs/reference/metrics.md`.
 
 use conclave_core::audit::journal::{AuditOutcome, Operation};
 use conclave_core::ids::{ApprovalId, KeyId};
@@ -73,23 +73,24 @@ impl Default for Metrics {
             approvals: Mutex::default(),
             counted: Registry::default(),
         };
-        let help = "Duration of cryptographic operations, by outcome";
+        let help = "Duration of cryptographic calls. The outcome is ok, refused or failed";
         counted.register("operation_duration_seconds", help, operations);
-        let help = "Time taken to obtain a read barrier, which a batch of calls shares";
+        let help = "Time taken to confirm with the leader that this node's state is current. Concurrent calls share one such read barrier";
         counted.register("read_barrier_duration_seconds", help, metrics.barriers.clone());
-        let help = "Commands proposed by this node, by outcome";
+        let help = "Changes of the replicated state that this node has proposed. The outcome is ok, refused or failed";
         counted.register("commands", help, metrics.commands.clone());
-        let help = "Time from proposing a command until its outcome was known";
+        let help =
+            "Time from proposing a change of the replicated state until its outcome was known";
         counted.register("command_duration_seconds", help, metrics.command_times.clone());
         let help = "Uses of a key version that was already unwrapped in the cache";
         counted.register("keyring_hits", help, metrics.keyring_hits.clone());
         let help = "Uses of a key version that had to be unwrapped first";
         counted.register("keyring_misses", help, metrics.keyring_misses.clone());
-        let help = "Failed scheduled key rotations on this node";
+        let help = "Failed attempts at scheduled key rotations on this node";
         counted.register("rotations_failed", help, metrics.rotations_failed.clone());
-        let help = "Key uses that were audited but left out of usage counts because too many keys were in use";
+        let help = "Key uses that are in the audit log but not in the usage counts, because too many counts were waiting to be reported";
         counted.register("uses_uncounted", help, metrics.uses_uncounted.clone());
-        let help = "Failed notification deliveries on this node";
+        let help = "Failed attempts to deliver a notification from this node";
         counted.register("notices_failed", help, metrics.notices_failed.clone());
         Self { counted, ..metrics }
     }

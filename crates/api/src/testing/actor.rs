@@ -1,5 +1,6 @@
 //! A test client that calls a node with a token, a certificate or no credential.
 
+use super::call_errors::CallErrors;
 use super::cluster::{CLUSTER, FakeCluster};
 use super::node::FakeNode;
 use crate::access::AccessService;
@@ -98,7 +99,8 @@ macro_rules! calls {
                     &self,
                     message: v1::$request,
                 ) -> Result<v1::$answer, Status> {
-                    self.node.$service().$method(self.request(message)).await.map(tonic::Response::into_inner)
+                    let answer = self.node.$service().$method(self.request(message)).await;
+                    answer.map(tonic::Response::into_inner).inspect_err(|status| CallErrors::check_status(stringify!($rpc), status))
                 }
             )*
         }

@@ -4,6 +4,7 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::panic)]
 
 mod actor;
+mod call_errors;
 mod ceremonies;
 mod cluster;
 mod eraser;
@@ -11,6 +12,7 @@ mod node;
 mod router;
 
 pub use actor::{TestCaller, request_id};
+pub use call_errors::CallErrors;
 pub use cluster::FakeCluster;
 pub use conclave_service::testing::FakeJournal;
 pub use conclave_service::testing::SeededEntropy;

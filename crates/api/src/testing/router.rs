@@ -1,6 +1,6 @@
 //! Sends HTTP requests through the router of a fake node.
 
-use super::{FakeNode, TestCaller, request_id};
+use super::{CallErrors, FakeNode, TestCaller, request_id};
 use conclave_front::{FrontEnd, Router};
 use http::{Response, request};
 use http_body_util::{BodyExt, Full};
@@ -28,10 +28,13 @@ impl TestCaller {
         let mut request = request.body(Full::new(body.into())).unwrap();
         request.headers_mut().extend(metadata.into_headers());
         *request.extensions_mut() = connection;
+        let path = request.uri().path().to_owned();
         let Ok(response) = router.clone().oneshot(request).await;
         let (mut parts, body) = response.into_parts();
         let body = body.collect().await.unwrap();
         parts.headers.extend(body.trailers().cloned().unwrap_or_default());
-        Response::from_parts(parts, body.to_bytes())
+        let response = Response::from_parts(parts, body.to_bytes());
+        CallErrors::check_response(&path, &response);
+        response
     }
 }

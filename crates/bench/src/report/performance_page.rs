@@ -10,6 +10,23 @@ use crate::report::{BenchReport, ReportRow};
 const BEGIN: &str = "<!-- measured: begin -->";
 const END: &str = "<!-- measured: end -->";
 
+/// The rows of a report that the page shows, each with its label. The label of a rate states its unit.
+const SHOWN: [(&str, &str); 13] = [
+    ("encrypt_leader_64", "Encrypt calls per second, 64 concurrent calls"),
+    ("encrypt_json_1_bao", "Median latency of one Encrypt call over JSON"),
+    ("encrypt_half_p99", "99th percentile of Encrypt latency, at half the maximum rate"),
+    ("encrypt_64_bao", "Encrypt calls through gRPC, per CPU-second"),
+    ("encrypt_transit_bao", "Encrypt calls through the Vault transit API, per CPU-second"),
+    ("encrypt_aws_bao", "Encrypt calls through the AWS KMS API, per CPU-second"),
+    ("batch_encrypt", "Items of 1 KiB that BatchEncrypt encrypts, per CPU-second"),
+    ("sign_p256_bao", "ECDSA P-256 signatures per CPU-second"),
+    ("sign_rsa2048", "RSA-2048 signatures per CPU-second"),
+    ("lifecycle_1", "Median latency of one change of a key"),
+    ("etcd_put_1", "For comparison, median latency of one write to etcd"),
+    ("lifecycle_64", "Changes of keys per second, 64 concurrent calls"),
+    ("idle_memory", "Resident memory of the largest node, between rounds of load"),
+];
+
 /// Returns `page` with its generated section replaced by the results in `report`.
 ///
 /// # Errors
@@ -56,22 +73,17 @@ pub fn is_met(reported: &ReportRow) -> Option<bool> {
     Some(row.aim?.is_met(judged))
 }
 
-/// Writes the results table. It states measurements only: targets appear in the terminal report.
+/// Writes the results table. Baselines, ratios and targets appear only in the terminal report.
 fn rows(text: &mut String, report: &BenchReport) -> std::fmt::Result {
-    writeln!(text, "| Row | Value | Baseline | Ratio | CPU µs/call |")?;
-    writeln!(text, "|---|---:|---|---:|---:|")?;
-    let some = |value: Option<f64>| value.map(figure).unwrap_or_default();
-    for row in &report.rows {
-        writeln!(
-            text,
-            "| {} | {} {} | {} | {} | {} |",
-            row.name,
-            figure(row.value),
-            row.unit,
-            row.baseline.as_deref().unwrap_or_default(),
-            some(row.ratio),
-            some(row.cpu_us_per_call),
-        )?;
+    writeln!(text, "| Measurement | Result |\n|---|---:|")?;
+    for (name, label) in SHOWN {
+        let Some(row) = report.row(name) else { continue };
+        let result = match row.unit.as_str() {
+            "us" => format!("{} ms", figure(row.value / 1_000.0)),
+            "1/s" | "1/cpu-s" => figure(row.value),
+            unit => format!("{} {unit}", figure(row.value)),
+        };
+        writeln!(text, "| {label} | {result} |")?;
     }
     Ok(())
 }
@@ -116,6 +128,8 @@ mod tests {
                 row("echo", 54_321.4, "1/s", None),
                 row("encrypt_leader_64", 40_000.0, "1/s", Some(0.736)),
                 row("encrypt_leader_64_cpu", 21.2, "us", Some(1.7)),
+                row("lifecycle_1", 974.0, "us", None),
+                row("idle_memory", 117.0, "MiB", None),
             ],
         }
     }
@@ -128,24 +142,37 @@ mod tests {
         assert!(renewed.ends_with(&format!("{END}\n\nWhy.\n")) && !renewed.contains("old"));
         for line in [
             "Measured at commit 0123456789ab on a processor, 2 cores, 0 MiB, ; 5 rounds.",
-            "| Row | Value | Baseline | Ratio | CPU µs/call |",
-            "| echo | 54 321 1/s |  |  | 12.3 |",
-            "| encrypt_leader_64 | 40 000 1/s | echo | 0.74 | 12.3 |",
-            "| encrypt_leader_64_cpu | 21.2 us | echo | 1.70 | 12.3 |",
+            "| Measurement | Result |",
+            "| Encrypt calls per second, 64 concurrent calls | 40 000 |",
+            "| Median latency of one change of a key | 0.97 ms |",
+            "| Resident memory of the largest node, between rounds of load | 117 MiB |",
         ] {
             assert!(renewed.lines().any(|found| found == line), "{line}: {renewed}");
         }
+        assert_eq!(renewed.lines().filter(|line| line.starts_with("| ")).count(), 4);
         assert!(renewed.contains(&format!(" |\n\n{END}")));
         assert_eq!(super::renewed(&renewed, &report()).unwrap(), renewed);
         assert!(super::renewed("# Performance", &report()).is_err());
     }
 
     #[test]
+    fn the_page_has_a_figure_for_each_label_and_each_label_has_a_measurement() {
+        let page = include_str!("../../../../docs/reference/performance.md");
+        for (name, label) in SHOWN {
+            assert!(ROWS.iter().any(|row| row.name == name), "{name}");
+            assert!(page.contains(&format!("\n| {label} | ")), "{label}");
+        }
+    }
+
+    #[test]
     fn rows_are_judged_against_their_targets() {
         let rows = report().rows;
         let aims: Vec<_> = rows.iter().map(|row| aim(&row.name)).collect();
-        assert_eq!(aims, ["", ">= 0.7", "<= 1.5"]);
-        assert_eq!(rows.iter().map(is_met).collect::<Vec<_>>(), [None, Some(true), Some(false)]);
+        assert_eq!(aims, ["", ">= 0.7", "<= 1.5", "<= 10", "<= 80"]);
+        assert_eq!(
+            rows.iter().map(is_met).collect::<Vec<_>>(),
+            [None, Some(true), Some(false), None, Some(false)]
+        );
     }
 
     #[test]

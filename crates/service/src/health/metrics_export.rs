@@ -48,20 +48,25 @@ impl ScrapeGauges {
         // A node reports `RELEASE+COMMIT`, or only the release if its build did not know the commit.
         let (release, commit) = me.version.split_once('+').unwrap_or((&me.version, ""));
         let build = vec![("version", release.to_owned()), ("commit", commit.to_owned())];
-        self.add("build", "The release and the commit that this node runs", Info::new(build));
+        self.add("build", "The release and the commit that this node runs. The commit is empty if the build did not know it", Info::new(build));
         let why = ready.err().map(|why| ("why", why.to_string()));
-        let help = "Whether this node can serve requests, and if not, why";
+        let help =
+            "1 if this node can serve requests. Otherwise 0, with the reason in the label why";
         let is_ready = why.is_none();
         self.labelled("ready", help, vec![(why.into_iter().collect(), is_ready.into())]);
-        self.show("sealed", "Whether this node is sealed", me.sealed);
-        self.show("leader", "Whether this node is the Raft leader", me.role == NodeRole::Leader);
+        self.show("sealed", "1 if this node is sealed, and otherwise 0", me.sealed);
+        self.show(
+            "leader",
+            "1 if this node is the Raft leader, and otherwise 0",
+            me.role == NodeRole::Leader,
+        );
         self.show("term", "The latest Raft term known to this node", me.term as f64);
         self.show(
             "log_index",
             "Index of the last entry in this node's Raft log",
             me.last_log_index as f64,
         );
-        let help = "Index of the last entry that this node knows to be committed";
+        let help = "Index of the last entry that this node knows to be committed. Compare nodes to see replication lag";
         self.show("commit_index", help, me.commit_index as f64);
         self.show(
             "applied_index",
@@ -123,7 +128,7 @@ impl ClusterHealth {
             let kind = alarm.kind.as_str().to_owned();
             (vec![("kind", kind), ("node", node.to_string())], 1)
         });
-        let help = "Active alarms across the cluster; node 0 means the whole cluster";
+        let help = "1 for each active alarm anywhere in the cluster. Node 0 means that the alarm concerns the whole cluster";
         now.labelled("alarm", help, alarms.collect());
     }
 
@@ -142,9 +147,13 @@ impl ClusterHealth {
                 soonest.get_or_create_owned(&labels).set(at_s);
             }
         }
-        let help = "Soonest deadline of each kind, in seconds since the Unix epoch";
+        let help = "Soonest deadline of each kind, such as the expiry of a credential that is in use, in seconds since the Unix epoch";
         now.add("deadline_timestamp_seconds", help, soonest);
-        now.add("deadline_warnings", "Deadlines of each kind in their warning period", warnings);
+        now.add(
+            "deadline_warnings",
+            "Number of deadlines of each kind that are in their warning period",
+            warnings,
+        );
     }
 
     fn add_instances(&self, now: &mut ScrapeGauges) {
@@ -161,7 +170,7 @@ impl ClusterHealth {
         });
         now.add(
             "instance_requests",
-            "Permitted requests in each instance whose rules ask for metrics",
+            "Permitted requests in each instance whose rules turn metrics on. A request to a compatible API counts once, even if it is a batch",
             family,
         );
     }
@@ -175,7 +184,7 @@ impl ClusterHealth {
         let help = "How long the oldest scheduled rotation has been overdue";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
         let pending = self.erasures.pending_for(&self.ctx, self.ctx.replica().member_id().0);
-        let help = "Age of the oldest erasure that this node has not attested";
+        let help = "Age of the oldest erasure for which this node has not signed a receipt. It also grows during a healthy erasure pass";
         now.show("erasure_pending_seconds", help, pending.as_secs_f64());
         let pass = erasure_pass(self.ctx.config.node_id, &self.ctx.erasure_pass.report());
         let help = "Time since this node's erasure pass last advanced; 0 if none is running";
@@ -185,7 +194,7 @@ impl ClusterHealth {
             .set(f64::from(pass.percent.unwrap_or(0)) / 100.0);
         now.add(
             "erasure_progress_ratio",
-            "How much of its current step this node's erasure pass has done",
+            "How much of its current step this node's erasure pass has done, from 0 to 1",
             done,
         );
         let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
@@ -194,14 +203,14 @@ impl ClusterHealth {
                 |key: &KeyRecord| key.is_near_version_limit() && key.state != KeyState::Destroyed;
             keys.map(|key| (key.id, is_near(&key))).collect()
         });
-        let help = "Keys that are close to the limit on versions";
+        let help = "Number of keys that have reached 90% of their version limit";
         now.show("keys_near_version_limit", help, near_limit);
         let open = metrics.approvals.lock().scan_next_page(|after| {
             let requests = state.approvals(after, PAGE).into_iter();
             let now_ms = time.approvals_ms();
             requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()
         });
-        now.show("approvals_open", "Open approval requests", open);
+        now.show("approvals_open", "Number of open approval requests", open);
     }
 }
 

@@ -8,6 +8,7 @@
 mod front_ends;
 mod machine;
 mod raft;
+mod reference;
 mod sdk;
 mod storage;
 mod tidy;

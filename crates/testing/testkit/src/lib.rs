@@ -6,6 +6,7 @@
 mod clock;
 mod disk;
 mod fatal;
+pub mod generated_pages;
 mod seeded_rng;
 mod spawner;
 pub mod trace;
