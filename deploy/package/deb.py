@@ -36,6 +36,8 @@ LINTIAN_OVERRIDES = """\
 conclave: maintainer-script-calls-systemctl [prerm:*]
 # The package is not uploaded to Debian, so there is no request for it to close.
 conclave: initial-upload-closes-no-bugs [*]
+# The program does not read the database. It contains the manual, which mentions that path in the container image.
+conclave: uses-dpkg-database-directly [usr/bin/conclave]
 """
 
 
