@@ -98,7 +98,10 @@ impl KeysService {
         let receipts = status.receipts.iter().map(render::receipt).collect();
         let held = point.held(&point.authenticate(call)?);
         Ok(v1::ErasureAnswer {
-            erasure: Some(v1::Erasure { receipts, ..named(&state, &held, &erasure, &status) }),
+            erasure: Some(v1::Erasure {
+                receipts,
+                ..named(call, &state, &held, &erasure, &status)
+            }),
             statement: Some(v1::SignedText { text, node_key, signature }),
             passes: Vec::new(),
         })
@@ -131,7 +134,7 @@ impl KeysService {
                 is_selected(it.resource) && held.permit(Action::ReadErasure, it.resource).is_ok()
             });
         let shown =
-            |(_, it): (u64, Erasure)| named(&state, &held, &it, &it.status(&state, &members));
+            |(_, it): (u64, Erasure)| named(call, &state, &held, &it, &it.status(&state, &members));
         let erasures = found.by_ref().take(limit).map(shown).collect();
         let next_cursor = found.next().map(|(number, _)| number + 1);
         members.sort_by_key(|member| member.node_id);
@@ -146,8 +149,10 @@ impl KeysService {
     }
 }
 
-/// Renders an erasure with the names that still exist. A role that only purges keys does not reveal their aliases.
+/// Renders an erasure with the names that still exist. A role that only purges keys does not reveal their aliases,
+/// and an address that the instance refuses does not learn them either.
 fn named(
+    call: &CallContext,
     state: &State<'_>,
     held: &HeldRoles,
     erasure: &Erasure,
@@ -156,7 +161,10 @@ fn named(
     let instance = erasure.resource.instance().and_then(|id| state.instance(id));
     let permits = |action| held.permit(action, erasure.resource).is_ok();
     let key = erasure.subject.key().and_then(|id| state.key(id));
-    let key = key.filter(|_| permits(Action::GetKey) || permits(Action::GetHistory));
+    let rules = instance.as_ref().and_then(|it| it.rules.as_ref());
+    let is_admitted = rules.is_none_or(|rules| rules.refusing(call.peer.address()).is_none());
+    let key =
+        key.filter(|_| is_admitted && (permits(Action::GetKey) || permits(Action::GetHistory)));
     v1::Erasure {
         instance: instance.map(|it| it.name).unwrap_or_default(),
         key_aliases: key.map(|it| it.aliases).unwrap_or_default(),

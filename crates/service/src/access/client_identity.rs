@@ -21,7 +21,7 @@ pub struct PeerIdentity {
 
 impl PeerIdentity {
     /// The address that audit records show. An IPv4 client of an IPv6 socket appears with its IPv4 address.
-    pub(crate) fn address(&self) -> Option<IpAddr> {
+    pub fn address(&self) -> Option<IpAddr> {
         self.source.map(|source| source.ip().to_canonical())
     }
 }

@@ -111,12 +111,26 @@ fn csv_line(cells: [String; COLUMNS.len()]) -> String {
 }
 
 /// Quotes a cell. An apostrophe goes before text that a spreadsheet would evaluate, and before text that starts with an
-/// apostrophe itself, so that a reader can always remove one.
+/// apostrophe itself, so that a reader can always remove one. A spreadsheet that splits lines at semicolons or tabs
+/// ignores these quotes, so the text after each of those is guarded too.
 fn csv_cell(text: &str) -> String {
+    let mut cell = String::from(guard(text));
+    for (at, character) in text.char_indices() {
+        cell.push(character);
+        if matches!(character, ';' | '\t') {
+            cell.push_str(guard(&text[at + 1..]));
+        }
+    }
+    format!("\"{}\"", cell.replace('"', "\"\""))
+}
+
+/// Returns the apostrophe that `text` needs at the start of a cell, or nothing.
+fn guard(text: &str) -> &'static str {
     const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+    let visible = text.trim_start_matches(|it: char| it.is_whitespace() || it == '"');
     let needs_apostrophe =
-        text.trim_start().starts_with(FORMULA_STARTS) || text.starts_with(['\'', '\t', '\r', '\n']);
-    format!("\"{}{}\"", if needs_apostrophe { "'" } else { "" }, text.replace('"', "\"\""))
+        visible.starts_with(FORMULA_STARTS) || text.starts_with(['\'', '\t', '\r', '\n']);
+    if needs_apostrophe { "'" } else { "" }
 }
 
 fn unless_zero(number: u64) -> String {
@@ -171,6 +185,9 @@ mod tests {
             ("＝1", r#""'＝1""#),
             ("\tx", "\"'\tx\""),
             ("'x", r#""''x""#),
+            ("x;=1+1;y;", r#""x;'=1+1;y;""#),
+            ("x; \"@1;'", r#""x;' ""@1;''""#),
+            ("x\t-1", "\"x\t'-1\""),
         ] {
             assert_eq!(csv_cell(text), expected);
         }

@@ -3,11 +3,12 @@
 use crate::display::time;
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
-use crate::request::{ConsoleRequest, find};
+use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::roles::Action;
+use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use data_encoding::{BASE64, HEXLOWER};
 use futures::try_join;
@@ -49,8 +50,9 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (viewer, found) = try_join!(Viewer::of(visit), visit.call::<rpc::ListErasures>(request))?;
     let mut frame = PageLayout::new(visit, &viewer, "/erasures");
     let searched = visit.query("key").trim();
+    let is_complete = viewer.may(Action::ReadErasure, Place::Cluster);
     if !searched.is_empty() {
-        if let Some(id) = search(visit, searched).await? {
+        if let Some(id) = search(visit, searched, is_complete).await? {
             return Ok(ConsoleResponse::go(&format!("{ROOT}/erasures/{id}")));
         }
         let problem = "Your roles show no erasure of this key. A purged key has no name any more, so enter its ID.";
@@ -64,22 +66,33 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     Ok(ConsoleResponse::page(&ErasureListPage {
         frame,
         erasures: erasures.into_iter().map(with_page).collect(),
-        is_complete: viewer.may(Action::ReadErasure, Place::Cluster),
+        is_complete,
         searched: searched.to_owned(),
         next_cursor,
         passes,
     }))
 }
 
-/// Returns the ID of the key that `text` names as `ID` or `INSTANCE/ALIAS`, if the key has an erasure.
-async fn search(visit: &ConsoleRequest, text: &str) -> Result<Option<String>, ConsoleError> {
+/// Returns the ID of the key that `text` names as `ID` or `INSTANCE/ALIAS`, if the key has an erasure. The user chooses
+/// the key, so a search for one that their roles may not cover is audited like any other refused call.
+async fn search(
+    visit: &ConsoleRequest,
+    text: &str,
+    sees_all: bool,
+) -> Result<Option<String>, ConsoleError> {
+    const NOT_ERASED: &[Reason] = &[Reason::KeyState, Reason::InvalidArgument];
+    const ABSENT: &[Reason] = &[Reason::KeyState, Reason::InvalidArgument, Reason::NotFound];
     let (caller, key) = match text.split_once('/') {
         Some((instance, alias)) => (visit.within(instance)?, alias),
         None => (visit.caller.clone(), text.strip_prefix("Key ").unwrap_or(text)),
     };
     let request = v1::GetErasureRequest { key: key.to_owned(), wrapping_key: 0 };
-    let found = find::<rpc::GetErasure>(&caller, request).await?;
-    Ok(found.and_then(|it| it.erasure).map(|it| it.key_id))
+    let is_miss = |reason| reason == Reason::PermissionDenied || ABSENT.contains(&reason);
+    let unaudited = if sees_all { ABSENT } else { NOT_ERASED };
+    match caller.call_expecting::<rpc::GetErasure>(request, unaudited).await {
+        Err(error) if error.reason().is_some_and(is_miss) => Ok(None),
+        found => Ok(found?.erasure.map(|it| it.key_id)),
+    }
 }
 
 async fn read(visit: &ConsoleRequest, name: &str) -> Result<v1::ErasureAnswer, ConsoleError> {

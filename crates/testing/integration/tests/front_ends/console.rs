@@ -371,6 +371,13 @@ async fn the_erasure_of_trimmed_versions_has_a_page() {
     assert!(auditor.get("/erasures?key=shop/orders").await.header("location").ends_with(&path));
     let purger = Browser::signed_in(&node, &node.admin.colleague("paul", "KeyPurge").await).await;
     purger.get(&path).await.has("<dd>shop</dd>").lacks("orders");
+    auditor.get("/erasures").await.has("orders");
+    let networks = Some(v1::Networks { allowed: vec!["192.0.2.77".into()] });
+    let rules = Some(v1::InstanceRules { networks, ..Default::default() });
+    let request =
+        v1::SetInstancePolicyRequest { instance: "shop".into(), rules, ..Default::default() };
+    node.admin.set_instance_policy(request).await.unwrap();
+    auditor.get("/erasures").await.has("shop").lacks("orders");
 }
 
 #[tokio::test(start_paused = true)]

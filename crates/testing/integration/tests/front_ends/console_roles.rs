@@ -172,6 +172,48 @@ async fn the_last_administrator_is_warned_and_nobody_is_offered_their_own_roles(
 }
 
 #[tokio::test]
+async fn an_administrator_with_only_an_access_key_does_not_count_as_another() {
+    let node = node().await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    let principal = v1::CreatePrincipalRequest { name: "robot".into(), ..Default::default() };
+    node.admin.create_principal(principal).await.unwrap();
+    let form =
+        [("do", "bind"), ("subject", "robot"), ("role", "Administrator"), ("scope", "cluster")];
+    browser.complete("/access/grant", &form).await;
+    let key = v1::CreateAccessKeyRequest { principal: "robot".into(), ..Default::default() };
+    node.admin.create_access_key(key).await.unwrap();
+    browser.get("/access/disable?principal=admin").await.has("no other Administrator");
+}
+
+#[tokio::test]
+async fn a_mistyped_scope_grants_nothing() {
+    let node = node().await;
+    node.admin.instance("shop", v1::PolicyChange::default()).await;
+    node.admin.colleague("anna", "Auditor").await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    let form = |scope| [("do", "bind"), ("subject", "anna"), ("role", "Reader"), ("scope", scope)];
+    for scope in [" ", "instance:default/shop"] {
+        browser.submit("/access/grant", &form(scope)).await.is(400);
+    }
+    browser.get("/access/principal?principal=anna").await.lacks("Reader");
+    browser.complete("/access/grant", &form("instance:shop")).await;
+    browser.get("/access/principal?principal=anna").await.has("Reader");
+}
+
+#[tokio::test]
+async fn a_search_for_the_erasure_of_a_foreign_key_is_audited() {
+    let node = node().await;
+    node.admin.key("orders").await;
+    node.admin.instance("shop", v1::PolicyChange::default()).await;
+    for (scope, role, records) in [("instance:shop", "Manager", 1), ("cluster", "Auditor", 0)] {
+        let browser = colleague(&node, scope, role).await;
+        node.refusals.take();
+        browser.get("/erasures?key=default/orders").await.has("show no erasure of this key");
+        assert_eq!(node.refusals.take().len(), records, "{role}");
+    }
+}
+
+#[tokio::test]
 async fn a_credential_that_is_newer_than_a_request_is_offered_no_decision() {
     let node = node().await;
     let key = node.admin.key("orders").await;

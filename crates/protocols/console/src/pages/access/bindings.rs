@@ -2,7 +2,7 @@
 
 use super::navigation::{back, page_of, principal_url};
 use crate::display::{HtmlTime, time};
-use crate::error::{ConsoleError, PageResult};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
@@ -93,7 +93,14 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
 /// `ring:shop/billing`.
 pub(super) fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleError> {
     let scope = visit.form("scope");
-    let inside = scope.split_once(':').and_then(|(kind, path)| Some((kind, path.split_once('/')?)));
+    // The API would read an empty scope as the whole cluster.
+    if scope.is_empty() {
+        return Err(
+            PageError::field("Nothing was changed: enter a scope, such as instance:shop.").into()
+        );
+    }
+    let named = scope.split_once(':').filter(|(kind, _)| matches!(*kind, "ring" | "key"));
+    let inside = named.and_then(|(kind, path)| Some((kind, path.split_once('/')?)));
     let (caller, scope) = match inside {
         Some((kind, (instance, name))) => (visit.within(instance)?, format!("{kind}:{name}")),
         None => (visit.caller.clone(), scope.to_owned()),

@@ -96,7 +96,8 @@ pub(super) async fn ask_to_disable(visit: &ConsoleRequest) -> PageResult {
             it.role.parse().ok() == Some(Role::Administrator) && it.restriction.is_none()
         };
         let signs_in = |it: &v1::Credential| {
-            it.kind != "signing-key" && is_current(time(it.expires_at.as_ref()))
+            !matches!(it.kind.as_str(), "signing-key" | "access-key")
+                && is_current(time(it.expires_at.as_ref()))
         };
         !who.disabled
             && who.credentials.iter().any(signs_in)
