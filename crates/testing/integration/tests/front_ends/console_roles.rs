@@ -205,7 +205,7 @@ async fn a_search_for_the_erasure_of_a_foreign_key_is_audited() {
     let node = node().await;
     node.admin.key("orders").await;
     node.admin.instance("shop", v1::PolicyChange::default()).await;
-    for (scope, role, records) in [("instance:shop", "Manager", 1), ("cluster", "Auditor", 0)] {
+    for (scope, role, records) in [("instance:shop", "KeyPurge", 1), ("cluster", "Auditor", 0)] {
         let browser = colleague(&node, scope, role).await;
         node.refusals.take();
         browser.get("/erasures?key=default/orders").await.has("show no erasure of this key");
