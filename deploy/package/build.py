@@ -24,7 +24,7 @@ import rpm  # noqa: E402
 import tag  # noqa: E402
 import tarball  # noqa: E402
 from dependencies import licenses, sbom  # noqa: E402
-from release import ROOT, WORKSPACE, Program, Release, commit_time, metadata  # noqa: E402
+from release import MODULE, ROOT, WORKSPACE, Program, Release, commit_time, metadata  # noqa: E402
 
 DEFAULT_OUT = ROOT / "target/dist"
 DEFAULT_MAINTAINER = "The Conclave project <conclave@example.org>"
@@ -59,7 +59,7 @@ def main() -> int:
 def parse_arguments() -> argparse.Namespace:
     """Returns the options, once they are valid and the tools for them are installed."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bin", type=Path, help="package this program instead of building one")
+    parser.add_argument("--bin", type=Path, help="package this program and the module beside it; build neither")
     parser.add_argument("--out", type=Path, help="an empty or new directory (default: replace target/dist)")
     parser.add_argument("--only", action="append", choices=BUILDERS, help="build only this artifact; can be repeated")
     parser.add_argument("--revision", help="the packages' revision (default: 1 with --tag, else 0.TIME_OF_COMMIT)")
@@ -73,7 +73,8 @@ def parse_arguments() -> argparse.Namespace:
     for tool, package in (TOOLS[kind] for kind in options.only if kind in TOOLS):
         if not shutil.which(tool):
             parser.error(f"{tool} is missing; run `apt-get install {package}`, or choose artifacts with --only")
-    if {"tarball", "deb", "rpm"} & set(options.only) and not shutil.which("mdbook"):
+    has_package = bool({"tarball", "deb", "rpm"} & set(options.only))
+    if has_package and not shutil.which("mdbook"):
         parser.error(f"mdbook is missing; run `{book.INSTALL_MDBOOK}`, or choose artifacts with --only")
     if "wheel" in options.only and not importlib.util.find_spec("pip"):
         parser.error("pip is missing; run `apt-get install python3-pip`, or choose artifacts with --only")
@@ -81,6 +82,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"{options.out} is not an empty directory")
     if options.bin and not (options.bin.is_file() and os.access(options.bin, os.X_OK)):
         parser.error(f"{options.bin} is not an executable file")
+    if has_package and options.bin and not options.bin.resolve().with_name(MODULE).is_file():
+        parser.error(f"{MODULE} is not beside {options.bin}; build both with `cargo build --release`")
     if options.revision is not None and not re.fullmatch(r"[0-9]+(\.[0-9]+)*", options.revision):
         parser.error("--revision takes digits and dots, such as 2 or 20261227.1")
     # rpmbuild would expand a percent sign.
@@ -110,8 +113,8 @@ def describe(options: argparse.Namespace, work: Path) -> Release:
 
 
 def compile_program() -> Path:
-    """Builds the release binary, and returns its path."""
-    subprocess.run(["cargo", "build", "--release", "--locked", "--bin", "conclave"], cwd=ROOT, check=True)
+    """Builds the release program and the module beside it, and returns the program's path."""
+    subprocess.run(["cargo", "build", "--release", "--locked", "--bin", "conclave", "--lib"], cwd=ROOT, check=True)
     return Path(metadata()["target_directory"], "release/conclave")
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import book
 from dependencies import license_text
-from release import ROOT, Release, run, set_version, write
+from release import MODULE, ROOT, Release, run, set_version, write
 
 UNITS = ["conclave.service", "conclave-unseal.socket", "conclave-unseal@.service", "conclave-kms-plugin.service"]
 COMPLETIONS = {
@@ -38,6 +38,7 @@ def install(release: Release, directory: Path, prefix: str) -> None:
     """Writes the files that belong under `prefix`, such as `/usr`, to `directory`."""
     program = release.program.path
     write(directory / "bin/conclave", program.read_bytes(), 0o755)
+    write(directory / "lib/conclave" / MODULE, release.program.module.read_bytes())
     for unit in UNITS:
         text = (ROOT / "deploy/systemd" / unit).read_text().replace("/usr/local/bin/", f"{prefix}/bin/")
         write(directory / "lib/systemd/system" / unit, with_documentation(text, prefix))

@@ -20,6 +20,7 @@ ROOT = Path(__file__).resolve().parents[2]
 WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]
 VERSION: str = WORKSPACE["version"]
 SUMMARY = "Distributed key management service"
+MODULE = "libconclave_pkcs11.so"
 DESCRIPTION = "A Raft cluster that stores keys, manages their lifecycle, and encrypts and signs with them."
 # Not the build machine's bundle, which may trust local authorities.
 ROOT_CERTIFICATES = sorted(Path("/usr/share/ca-certificates/mozilla").glob("*.crt"))
@@ -32,6 +33,8 @@ class Program:
     path: Path
     commit: str | None
     is_debug: bool
+    # The PKCS #11 module of the same build. Only some artifacts need it to exist.
+    module: Path
 
     @classmethod
     def at(cls, path: Path) -> "Program":
@@ -40,14 +43,17 @@ class Program:
         found = re.fullmatch(rf"conclave {re.escape(VERSION)}(?: \(([0-9a-f]{{12}})\))?", first)
         if not found:
             raise SystemExit(f"error: {path} reports {first!r}, but Cargo.toml has {VERSION}; build it again")
-        return cls(path, found[1], "debug build" in others)
+        return cls(path, found[1], "debug build" in others, path.with_name(MODULE))
 
     def stripped(self, directory: Path) -> "Program":
         """Returns a copy in `directory` without symbols. A debug build keeps them, for the backtraces of tests."""
         if self.is_debug:
             return self
-        run("strip", "--remove-section=.comment", "-o", directory / "conclave", self.path)
-        return replace(self, path=directory / "conclave")
+        copy = replace(self, path=directory / "conclave", module=directory / MODULE)
+        for source, target in (self.path, copy.path), (self.module, copy.module):
+            if source.exists():
+                run("strip", "--remove-section=.comment", "-o", target, source)
+        return copy
 
     @functools.cached_property
     def libraries(self) -> list[Path]:
@@ -56,8 +62,8 @@ class Program:
 
     @property
     def glibc(self) -> str:
-        """The oldest glibc that has all the symbols that the program needs."""
-        versions = re.findall(r"GLIBC_(\d+)\.(\d+)", run("objdump", "--private-headers", self.path))
+        """The oldest glibc that has all the symbols that the program and the module need."""
+        versions = re.findall(r"GLIBC_(\d+)\.(\d+)", run("objdump", "--private-headers", self.path, self.module))
         return "{}.{}".format(*max((int(major), int(minor)) for major, minor in versions))
 
 

@@ -71,6 +71,7 @@ const NOT_RUN: &[&str] = &[
     "conclave migrate data ",
     "conclave issuer remove ",
     "--signing-key ",
+    " fullchain.pem",
     " verify deletion.json",
     " verify receipts.json",
     "conclave erasure wrapping-key ",

@@ -181,6 +181,8 @@ rules! { |client, world|
     Sign => client.sign(of_orders!(SignRequest));
     Verify => client.verify(of_orders!(VerifyRequest));
     Mac => client.mac(of_orders!(MacRequest));
+    SignJwt => client.sign_jwt(v1::SignJwtRequest { claims: "{}".into(), ..of_orders!(SignJwtRequest) });
+    CreateCsr => client.create_csr(of_orders!(CreateCsrRequest));
     GetPublicKey => client.get_public_key(of_orders!(GetPublicKeyRequest));
     DecryptAsymmetric => client.decrypt_asymmetric(of_orders!(DecryptAsymmetricRequest));
     DeriveSharedSecret => client.derive_shared_secret(of_orders!(DeriveSharedSecretRequest));
@@ -263,6 +265,10 @@ rules! { |client, world|
         }).await
     };
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
+    SetPublication => client.set_publication(of_orders!(SetPublicationRequest));
+    SetCertificate => client.set_certificate(of_orders!(SetCertificateRequest));
+    GetJwks => client.get_jwks("orders");
+    DescribeKeyPair => client.describe_key_pair(of_orders!(DescribeKeyPairRequest));
     SetVersionLimit => client.set_version_limit(v1::SetVersionLimitRequest {
         max_versions: 500,
         ..of_orders!(SetVersionLimitRequest)

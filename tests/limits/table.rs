@@ -47,6 +47,8 @@ pub(super) const KEY_SET: &str =
 pub(super) const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
 const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests.rs");
+const CERTIFICATE_TESTS: Probe = In("crates/api/src/keys/tests/certificates.rs");
+const JWKS_TESTS: Probe = In("crates/api/src/tests/public_jwks.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
 
 pub const SECTIONS: &[Section] = &[
@@ -147,6 +149,33 @@ pub const SECTIONS: &[Section] = &[
                 Size(|node, n| {
                     node.call("Crypto/Sign", json!({"key": "signer", "message": bytes(n)}))
                 }),
+            ),
+            size(
+                "Claims of a JWT",
+                MAX_JWT_CLAIMS,
+                Size(|node, n| {
+                    node.call("Crypto/SignJwt", json!({"key": "signer", "claims": padded("{}", n)}))
+                }),
+            ),
+            size(
+                "Subject and alternative names of a certificate request",
+                MAX_CHAIN_BYTES,
+                Size(|node, n| {
+                    let subject = between("CN=", n, "");
+                    node.call("Crypto/CreateCsr", json!({"key": "signer", "subject": subject}))
+                }),
+            ),
+            count("Certificates in a chain", MAX_CHAIN_CERTIFICATES, CERTIFICATE_TESTS),
+            size("Certificate chain, in DER", MAX_CHAIN_BYTES, CERTIFICATE_TESTS),
+            count(
+                "Requests per second for public JWK sets, from one address to one node",
+                service::JWKS_PER_SOURCE as usize,
+                JWKS_TESTS,
+            ),
+            count(
+                "Requests per second for public JWK sets, to one node",
+                service::JWKS_PER_NODE as usize,
+                JWKS_TESTS,
             ),
             size(
                 "Signature, public key or public-key ciphertext",

@@ -19,11 +19,13 @@ mod health;
 mod instances;
 mod keys;
 mod operator;
+mod public_jwks;
 pub mod routes;
 
 #[cfg(any(test, debug_assertions, feature = "testing"))]
 pub mod testing;
 
+pub use public_jwks::PublicJwksEndpoint;
 pub use routes::routes;
 
 #[cfg(test)]

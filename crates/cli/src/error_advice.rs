@@ -10,7 +10,7 @@ use conclave_core::access::roles::Action;
 use conclave_formats::text::redact;
 
 /// The command groups that act within one instance.
-const INSTANCE_GROUPS: [&str; 14] = [
+const INSTANCE_GROUPS: [&str; 15] = [
     "key",
     "key-ring",
     "encrypt",
@@ -21,6 +21,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
     "sign",
     "verify",
     "mac",
+    "jwt",
     "decrypt-asymmetric",
     "shared-secret",
     "encapsulate",
@@ -28,7 +29,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 63] = [
+const CLI_EQUIVALENTS: [(&str, &str); 71] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -37,6 +38,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 63] = [
     ("CancelDeletion", "conclave key cancel-deletion KEY"),
     ("ChangeMember", "conclave operator members promote NODE"),
     ("ConfirmRestore", "conclave operator confirm-restore"),
+    ("CreateCsr", "conclave key csr KEY --subject SUBJECT"),
     ("CreateImportParams", "conclave key import-params --out FILE"),
     ("CreateKey", "conclave key create NAME"),
     ("DeleteKey", "conclave key delete KEY"),
@@ -65,6 +67,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 63] = [
     ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),
     ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
     ("SetKeyExpiry", "conclave key policy KEY --expires DATE"),
+    ("SetPublication", "conclave key policy KEY --publish-ahead off"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("SetVersionLimit", "conclave key policy KEY --max-versions N"),
@@ -81,6 +84,12 @@ const CLI_EQUIVALENTS: [(&str, &str); 63] = [
     ("force", "--force"),
     ("digest", "--digest"),
     ("hash", "--hash"),
+    ("salt_length", "--salt-length"),
+    ("alternative_names", "--san"),
+    ("template", "--template"),
+    ("typ", "--typ"),
+    ("jwt_algorithm", "--jwt-algorithm"),
+    ("publish_ahead_s", "--publish-ahead"),
     ("label", "--label"),
     ("version", "--version"),
     ("instance", "--instance or CONCLAVE_INSTANCE"),

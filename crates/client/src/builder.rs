@@ -26,6 +26,7 @@ pub struct ClientBuilder {
     token_file: Option<PathBuf>,
     instance: Option<String>,
     timeout: Duration,
+    resolves_inline: bool,
 }
 
 impl ClientBuilder {
@@ -38,6 +39,7 @@ impl ClientBuilder {
             token_file: None,
             instance: None,
             timeout: DEFAULT_TIMEOUT,
+            resolves_inline: false,
         }
     }
 
@@ -101,6 +103,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Resolves host names on the thread that makes the call, for a process that must not start threads. A slow DNS server
+    /// then blocks that thread, even beyond the timeout.
+    pub fn resolve_on_calling_thread(mut self) -> Self {
+        self.resolves_inline = true;
+        self
+    }
+
     /// Reads the configured files and creates the client. Does not connect yet.
     ///
     /// # Errors
@@ -113,7 +122,10 @@ impl ClientBuilder {
         let nodes = self
             .addrs
             .iter()
-            .map(|addr| NodeEndpoint::new(addr.trim()))
+            .map(|addr| {
+                NodeEndpoint::new(addr.trim())
+                    .map(|node| node.resolving_inline(self.resolves_inline))
+            })
             .collect::<Result<Vec<_>, _>>()?;
         let ca = self.ca_cert.ok_or_else(|| missing("no CA certificate", "ca_cert"))?;
         let identity = match (self.client_cert, self.client_key) {

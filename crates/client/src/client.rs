@@ -77,6 +77,15 @@ impl Client {
         Client { timeout, ..self.clone() }
     }
 
+    /// Returns a client with the same settings and credentials that shares no connection with this one. Use it in another
+    /// runtime, or in a forked child. No file is read, so it also works after the process has dropped its privileges.
+    #[must_use]
+    pub fn detached(&self) -> Client {
+        let nodes = self.inner.nodes.iter().map(NodeEndpoint::detached).collect();
+        let Client { inner, .. } = Client::new(nodes, self.inner.caller.detached(), self.timeout);
+        Client { inner, ..self.clone() }
+    }
+
     /// Reads the token, the CA certificates and the client certificate from their files now, and returns whether any has
     /// changed. Otherwise the client reads them again only when they stop working. A pipe is not read again.
     ///

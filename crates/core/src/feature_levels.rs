@@ -140,6 +140,9 @@ pub const DEADLINES: u32 = 14;
 /// From this level on, each key has a version limit of its own, and a schedule that has stopped at it resumes.
 pub const VERSION_LIMITS: u32 = 14;
 
+/// From this level on, signing keys have publication settings, and key versions have certificates.
+pub const PUBLICATION: u32 = 14;
+
 /// From this level on, a policy forgets the oldest acceptances of credentials that no longer exist.
 pub const BOUNDED_ACCEPTANCES: u32 = 14;
 

@@ -12,6 +12,9 @@ const BYTES_PER_CHARACTER: usize = 4;
 pub const VERSIONS_PER_KEY: u32 = 100;
 /// The highest version limit, and that of transit keys: 27 years of daily rotations. One log entry erases all versions.
 pub const MAX_VERSIONS_PER_KEY: u32 = 10_000;
+
+/// The longest time for which a new version is published before it signs. It bounds how long a rotation has no effect.
+pub const MAX_PUBLISH_AHEAD_MS: u64 = 30 * DAY_MS;
 /// Maximum versions of the destroyed keys that are purged with their instance, in one log entry.
 pub const VERSIONS_PURGED_PER_ENTRY: usize = KEYS_PER_BULK * VERSIONS_PER_KEY as usize;
 /// The highest number that a key's oldest version can have, which keeps all version numbers far from overflowing.

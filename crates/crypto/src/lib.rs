@@ -18,6 +18,7 @@ pub mod hierarchy;
 pub mod secret;
 pub mod self_test;
 pub mod transit;
+pub mod x509;
 
 #[cfg(test)]
 mod golden_tests;

@@ -144,3 +144,15 @@ pub const MAX_ASSERTED: usize = 255;
 
 /// Maximum nesting of arrays and objects in JSON, which the parser enforces.
 pub const MAX_JSON_DEPTH: usize = 127;
+
+/// Maximum size of a JWT's claims. Web servers refuse far smaller tokens in a header.
+pub const MAX_JWT_CLAIMS: usize = 64 * 1024;
+
+/// Maximum number of certificates in the chain of a key version. Public CAs need at most five.
+pub const MAX_CHAIN_CERTIFICATES: usize = 10;
+
+/// Maximum size of a certificate chain in DER, and of the names in a certificate request. Four ML-DSA-87 certificates fit.
+pub const MAX_CHAIN_BYTES: usize = 32 * 1024;
+
+/// Maximum size of a file with a chain or a request. It allows for PEM in UTF-16, with explanatory text.
+pub const MAX_SAVED_CHAIN: usize = 8 * MAX_CHAIN_BYTES;

@@ -35,6 +35,11 @@ impl Hash {
         }
     }
 
+    /// The length in bytes of the longest PSS salt with this hash and an RSA key of this size (RFC 8017, section 9.1.1).
+    pub const fn longest_pss_salt(self, modulus_bits: usize) -> usize {
+        (modulus_bits / 8).saturating_sub(self.output_len() + 2)
+    }
+
     /// The hash that `algorithm` signs by default; `None` if it needs the whole message.
     pub const fn default_for(algorithm: Algorithm) -> Option<Self> {
         match algorithm {
@@ -65,7 +70,7 @@ impl FromStr for Hash {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Padding {
-    /// PSS. Signing uses a salt as long as the digest; verifying also accepts the longest possible salt.
+    /// PSS. By default, signing uses a salt as long as the digest; verifying also accepts the longest possible salt.
     Pss,
     /// PKCS #1 v1.5.
     Pkcs1,
@@ -83,6 +88,39 @@ impl FromStr for Padding {
     fn from_str(name: &str) -> Result<Self, UnknownName> {
         choose("padding", name, [Self::Pss, Self::Pkcs1])
     }
+}
+
+/// The JWS algorithms of an RSA key (RFC 7518, section 3.1), the default first.
+pub const RSA_JWS_ALGORITHMS: [(&str, Hash, Padding); 6] = [
+    ("PS256", Hash::Sha256, Padding::Pss),
+    ("PS384", Hash::Sha384, Padding::Pss),
+    ("PS512", Hash::Sha512, Padding::Pss),
+    ("RS256", Hash::Sha256, Padding::Pkcs1),
+    ("RS384", Hash::Sha384, Padding::Pkcs1),
+    ("RS512", Hash::Sha512, Padding::Pkcs1),
+];
+
+/// Returns the JWS algorithms with which a key can sign, the default first. There are none unless it is a signing key.
+pub fn jws_algorithms(algorithm: Algorithm) -> Vec<&'static str> {
+    match algorithm {
+        Algorithm::Rsa2048 | Algorithm::Rsa3072 | Algorithm::Rsa4096 => {
+            RSA_JWS_ALGORITHMS.map(|(name, ..)| name).into()
+        }
+        Algorithm::EcdsaP256 => vec!["ES256"],
+        Algorithm::EcdsaP384 => vec!["ES384"],
+        Algorithm::EcdsaP521 => vec!["ES512"],
+        Algorithm::EcdsaSecp256k1 => vec!["ES256K"],
+        Algorithm::Ed25519 => vec!["EdDSA"],
+        Algorithm::MlDsa44 => vec!["ML-DSA-44"],
+        Algorithm::MlDsa65 => vec!["ML-DSA-65"],
+        Algorithm::MlDsa87 => vec!["ML-DSA-87"],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the path at which a node serves the public JWK set of a key.
+pub fn jwks_path(key_id: &str) -> String {
+    format!("/jwks/{key_id}.json")
 }
 
 /// A signature or a MAC, with the key version and the parameters that made it.

@@ -19,6 +19,7 @@ mod yaml;
 
 pub use choice::{KeyPair, key_pair, private_key, public_key};
 pub use conclave_crypto::key_pair::import::ImportError;
+pub use conclave_crypto::x509;
 pub use encrypted::EncryptedKey;
 pub use error::KeyFileError;
 pub use key::{Key, PrivateKey, PublicKey};

@@ -627,6 +627,42 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetVersionLimit";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SetPublication`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetPublication;
+impl Rpc for SetPublication {
+type Request = crate::v1::SetPublicationRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetPublication";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Keys/GetJwks`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetJwks;
+impl Rpc for GetJwks {
+type Request = crate::v1::GetKeyRequest;
+type Answer = crate::v1::JwksAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/GetJwks";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Keys/DescribeKeyPair`.
+#[derive(Clone, Copy, Debug)]
+pub struct DescribeKeyPair;
+impl Rpc for DescribeKeyPair {
+type Request = crate::v1::DescribeKeyPairRequest;
+type Answer = crate::v1::KeyPairAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/DescribeKeyPair";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Keys/SetCertificate`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetCertificate;
+impl Rpc for SetCertificate {
+type Request = crate::v1::SetCertificateRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetCertificate";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/TrimKey`.
 #[derive(Clone, Copy, Debug)]
 pub struct TrimKey;
@@ -737,6 +773,10 @@ set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
+set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
+get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
+describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;
+set_certificate(SetCertificateRequest) -> KeyAnswer: SetCertificate;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
@@ -1090,6 +1130,24 @@ type Answer = crate::v1::TransitAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/UseTransitKey";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/SignJwt`.
+#[derive(Clone, Copy, Debug)]
+pub struct SignJwt;
+impl Rpc for SignJwt {
+type Request = crate::v1::SignJwtRequest;
+type Answer = crate::v1::SignJwtAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/SignJwt";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/CreateCsr`.
+#[derive(Clone, Copy, Debug)]
+pub struct CreateCsr;
+impl Rpc for CreateCsr {
+type Request = crate::v1::CreateCsrRequest;
+type Answer = crate::v1::CsrAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/CreateCsr";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1114,6 +1172,8 @@ batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
 batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
 batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
+sign_jwt(SignJwtRequest) -> SignJwtAnswer: SignJwt;
+create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -1755,6 +1815,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetApprovalPolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetCertificateRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SetDeletionFloorRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1768,6 +1831,9 @@ impl Change for crate::v1::SetKeyExpiryRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::SetKeyPolicyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::SetPublicationRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::SetQuotaRequest {
@@ -1871,6 +1937,10 @@ set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
+set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
+get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
+describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;
+set_certificate(SetCertificateRequest) -> KeyAnswer: SetCertificate;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
@@ -1916,6 +1986,8 @@ batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
 batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
 batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
+sign_jwt(SignJwtRequest) -> SignJwtAnswer: SignJwt;
+create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;

@@ -4242,7 +4242,7 @@ pub struct Key {
     /// Whether the key was generated or imported.
     #[prost(enumeration = "KeyOrigin", tag = "7")]
     pub origin: i32,
-    /// The version that encrypts and signs.
+    /// The newest version. It encrypts, and it signs unless `signing_version` is lower.
     #[prost(uint32, tag = "8")]
     pub primary_version: u32,
     /// Free text about the key.
@@ -4322,6 +4322,13 @@ pub struct Key {
     /// How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases.
     #[prost(uint32, tag = "31")]
     pub version_count: u32,
+    /// How the key's public keys reach its verifiers. Set only for signing keys, and not by earlier releases.
+    #[prost(message, optional, tag = "32")]
+    pub publication: ::core::option::Option<Publication>,
+    /// The version that signs by default. It is lower than `primary_version` only while a new version is published ahead.
+    /// It is 0 from earlier releases.
+    #[prost(uint32, tag = "33")]
+    pub signing_version: u32,
     /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
     #[prost(btree_map = "string, message", tag = "50")]
     pub alias_dates: ::prost::alloc::collections::BTreeMap<
@@ -4444,6 +4451,114 @@ pub struct SetVersionLimitRequest {
     /// The new limit, from the key's `version_count` to 10000.
     #[prost(uint32, tag = "3")]
     pub max_versions: u32,
+}
+/// How the public keys of a signing key reach its verifiers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Publication {
+    /// For how many seconds a new version is published before it signs by default.
+    #[prost(uint64, tag = "1")]
+    pub publish_ahead_s: u64,
+    /// Whether each node serves the key's JWK set at `/jwks/KEY_ID.json`, without a credential.
+    #[prost(bool, tag = "2")]
+    pub public_jwks: bool,
+    /// The `alg` of the key's JWTs and of its JWK set, such as "ES256".
+    #[prost(string, tag = "3")]
+    pub jwt_algorithm: ::prost::alloc::string::String,
+    /// When a newer version will replace `Key.signing_version`. Unset if the newest version signs.
+    #[prost(message, optional, tag = "4")]
+    pub next_version_signs_at: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetPublicationRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// For how many seconds a new version is published before it signs by default, up to 30 days. Versions that are already
+    /// waiting sign after this time at the latest, so 0 makes the newest version sign immediately. Unset changes nothing.
+    #[prost(uint64, optional, tag = "3")]
+    pub publish_ahead_s: ::core::option::Option<u64>,
+    /// Whether each node serves the key's JWK set without a credential. Unset changes nothing.
+    #[prost(bool, optional, tag = "4")]
+    pub public_jwks: ::core::option::Option<bool>,
+    /// For an RSA key: "PS256" (its default), "PS384", "PS512", "RS256", "RS384" or "RS512". Verifiers then refuse tokens of
+    /// the former algorithm. Empty changes nothing.
+    #[prost(string, tag = "5")]
+    pub jwt_algorithm: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JwksAnswer {
+    /// The JWK set as JSON text, newest version first. Each key has `kid` (`KEY_ID:VERSION`), `alg` and `use`.
+    #[prost(string, tag = "1")]
+    pub jwks: ::prost::alloc::string::String,
+    /// ID of the key.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeKeyPairRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The key version. Default: the key's `signing_version`.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyPairAnswer {
+    /// ID of the key.
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The key version that is described.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// The key's aliases.
+    #[prost(string, repeated, tag = "3")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The key's algorithm, for example "ecdsa-p256".
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
+    /// The public key as a SubjectPublicKeyInfo, in DER.
+    #[prost(bytes = "vec", tag = "5")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    /// The version's own certificate and then those of its issuers, in DER. Empty if none is stored.
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    pub certificates: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The same as `certificates`, in PEM.
+    #[prost(string, tag = "7")]
+    pub certificates_pem: ::prost::alloc::string::String,
+    /// Whether the version is a public key without its private key.
+    #[prost(bool, tag = "8")]
+    pub public_only: bool,
+    /// Whether the key was generated or imported.
+    #[prost(enumeration = "KeyOrigin", tag = "9")]
+    pub origin: i32,
+    /// Whether the private key can be exported, or may have been exportable before it was locked.
+    #[prost(bool, tag = "10")]
+    pub may_have_been_exported: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCertificateRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// The key version. Default: the one among the newest ten whose public key is in the chain.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The version's certificate and those of its issuers as PEM, in any order, or one certificate as DER. There may be ten
+    /// certificates, with 32 KiB of DER together.
+    #[prost(bytes = "vec", tag = "4")]
+    pub chain: ::prost::alloc::vec::Vec<u8>,
+    /// Removes the chain of `version`. `chain` must then be empty.
+    #[prost(bool, tag = "5")]
+    pub remove: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimKeyRequest {
@@ -4735,6 +4850,9 @@ pub struct KeyVersion {
     /// Whether the version is a public key without its private key. See `ImportPublicKey`.
     #[prost(bool, tag = "7")]
     pub public_only: bool,
+    /// When the version's certificate expires. Unset if it has none. See `SetCertificate`.
+    #[prost(message, optional, tag = "8")]
+    pub certificate_expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateKeyRequest {
@@ -6442,6 +6560,94 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetVersionLimit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes how the public keys of a signing key reach its verifiers.
+        pub async fn set_publication(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetPublicationRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetPublication",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetPublication"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the JSON Web Key set of a signing key, with the usable ones among its newest 100 versions. The actions `Sign`
+        /// and `Decrypt` also permit the call. It is refused while an approval policy covers `Verify`.
+        pub async fn get_jwks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::JwksAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static("/conclave.v1.Keys/GetJwks");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "GetJwks"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the public key and the certificate chain of one usable version of a key pair. Unlike `Crypto.GetPublicKey`,
+        /// the call does not count as a use of the key. The actions `Sign` and `Decrypt` also permit the call. It is refused while
+        /// an approval policy covers `Verify`.
+        pub async fn describe_key_pair(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeKeyPairRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyPairAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/DescribeKeyPair",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "DescribeKeyPair"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores, replaces or removes the certificate chain of one version of a key pair.
+        pub async fn set_certificate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCertificateRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetCertificate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetCertificate"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a key's oldest versions. They must be below both `min_encryption_version` and `min_decryption_version` of
         /// the key's `TransitSettings`. The versions are erased after the key's grace period and restore window. Until then,
         /// another call with a lower `min_available_version` restores them.
@@ -6813,6 +7019,29 @@ pub mod keys_server {
         async fn set_version_limit(
             &self,
             request: tonic::Request<super::SetVersionLimitRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes how the public keys of a signing key reach its verifiers.
+        async fn set_publication(
+            &self,
+            request: tonic::Request<super::SetPublicationRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Returns the JSON Web Key set of a signing key, with the usable ones among its newest 100 versions. The actions `Sign`
+        /// and `Decrypt` also permit the call. It is refused while an approval policy covers `Verify`.
+        async fn get_jwks(
+            &self,
+            request: tonic::Request<super::GetKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::JwksAnswer>, tonic::Status>;
+        /// Returns the public key and the certificate chain of one usable version of a key pair. Unlike `Crypto.GetPublicKey`,
+        /// the call does not count as a use of the key. The actions `Sign` and `Decrypt` also permit the call. It is refused while
+        /// an approval policy covers `Verify`.
+        async fn describe_key_pair(
+            &self,
+            request: tonic::Request<super::DescribeKeyPairRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyPairAnswer>, tonic::Status>;
+        /// Stores, replaces or removes the certificate chain of one version of a key pair.
+        async fn set_certificate(
+            &self,
+            request: tonic::Request<super::SetCertificateRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Deletes a key's oldest versions. They must be below both `min_encryption_version` and `min_decryption_version` of
         /// the key's `TransitSettings`. The versions are erased after the key's grace period and restore window. Until then,
@@ -8068,6 +8297,184 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetVersionLimitSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetPublication" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetPublicationSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::SetPublicationRequest>
+                    for SetPublicationSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetPublicationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_publication(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetPublicationSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/GetJwks" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetJwksSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::GetKeyRequest>
+                    for GetJwksSvc<T> {
+                        type Response = super::JwksAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::get_jwks(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetJwksSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/DescribeKeyPair" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeKeyPairSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::DescribeKeyPairRequest>
+                    for DescribeKeyPairSvc<T> {
+                        type Response = super::KeyPairAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeKeyPairRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::describe_key_pair(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeKeyPairSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetCertificate" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCertificateSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::SetCertificateRequest>
+                    for SetCertificateSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCertificateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_certificate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetCertificateSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10474,6 +10881,14 @@ pub struct SignRequest {
     /// signatures have only one form. Check `jws` in the response: earlier releases ignore this field.
     #[prost(bool, tag = "6")]
     pub jws: bool,
+    /// The key version. Default: the key's `signing_version`. Check `version` in the response: earlier releases ignore this
+    /// field.
+    #[prost(uint32, tag = "7")]
+    pub version: u32,
+    /// The length of the salt in bytes, for RSA-PSS. Default: the length of the digest. Check `salt_length` in the response:
+    /// earlier releases ignore this field.
+    #[prost(uint32, optional, tag = "8")]
+    pub salt_length: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignAnswer {
@@ -10495,6 +10910,75 @@ pub struct SignAnswer {
     /// True if the signature is in the form of JWS, as requested.
     #[prost(bool, tag = "6")]
     pub jws: bool,
+    /// The length of the salt in bytes, if the request chose one.
+    #[prost(uint32, optional, tag = "7")]
+    pub salt_length: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignJwtRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The claims, as the text of a JSON object of at most 64 KiB. They are signed as given, without the whitespace between
+    /// values. The node adds no claim, so set `exp` yourself.
+    #[prost(string, tag = "2")]
+    pub claims: ::prost::alloc::string::String,
+    /// The key version. Default: the key's `signing_version`.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The header parameter `typ`, such as "at+jwt". Default: "JWT".
+    #[prost(string, tag = "4")]
+    pub typ: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignJwtAnswer {
+    /// The token, in the compact serialization.
+    #[prost(string, tag = "1")]
+    pub jwt: ::prost::alloc::string::String,
+    /// ID of the key.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The key version that signed the token.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The header parameter `alg`, such as "ES256".
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateCsrRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The key version. Default: the newest version, even if it does not sign by default yet.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+    /// The subject, such as "CN=shop.example.org,O=Example" (RFC 4514) or "/O=Example/CN=shop.example.org" (OpenSSL).
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
+    /// Subject alternative names: host names, IP addresses, email addresses or URIs. Each may start with "DNS:", "IP:",
+    /// "email:" or "URI:".
+    #[prost(string, repeated, tag = "4")]
+    pub alternative_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A request of any other key, in PEM or DER, whose subject and extensions are copied. It cannot be combined with
+    /// `subject` or `alternative_names`.
+    #[prost(bytes = "vec", tag = "5")]
+    pub template: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CsrAnswer {
+    /// The request, in PEM.
+    #[prost(string, tag = "1")]
+    pub pem: ::prost::alloc::string::String,
+    /// ID of the key.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The key version whose public key the request has.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The key's algorithm, for example "ecdsa-p256".
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VerifyRequest {
@@ -10523,6 +11007,9 @@ pub struct VerifyRequest {
     /// Accept only the bytes that OpenSSL verifies, and neither the JWS form nor the text form.
     #[prost(bool, tag = "8")]
     pub raw_only: bool,
+    /// Accept only RSA-PSS with a salt of this many bytes. Default: the length of the digest, or the longest salt.
+    #[prost(uint32, optional, tag = "9")]
+    pub salt_length: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VerifyAnswer {
@@ -10548,6 +11035,9 @@ pub struct MacRequest {
     /// The message, at most 512 KiB.
     #[prost(bytes = "vec", tag = "2")]
     pub message: ::prost::alloc::vec::Vec<u8>,
+    /// The key version. Default: the primary version. Check `version` in the response: earlier releases ignore this field.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MacAnswer {
@@ -10566,7 +11056,7 @@ pub struct GetPublicKeyRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// The key version. Default: the primary version.
+    /// The key version. Default: the key's `signing_version`.
     #[prost(uint32, tag = "2")]
     pub version: u32,
 }
@@ -11249,7 +11739,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchDecrypt"));
             self.inner.unary(req, path, codec).await
         }
-        /// Signs a message or a digest with the primary version of a signing key.
+        /// Signs a message or a digest with a signing key.
         pub async fn sign(
             &mut self,
             request: impl tonic::IntoRequest<super::SignRequest>,
@@ -11291,7 +11781,7 @@ pub mod crypto_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Verify"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a MAC with the primary version of an HMAC key.
+        /// Makes a MAC with an HMAC key.
         pub async fn mac(
             &mut self,
             request: impl tonic::IntoRequest<super::MacRequest>,
@@ -11550,6 +12040,52 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "UseTransitKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Signs a JSON Web Token. Its header names the key version as `Keys.GetJwks` does. The call is authorized, approved and
+        /// audited as `Sign`.
+        pub async fn sign_jwt(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SignJwtRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignJwtAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/SignJwt",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "SignJwt"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates a certificate signing request (PKCS #10) for a signing key. The call is authorized, approved and audited as
+        /// `Sign`.
+        pub async fn create_csr(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateCsrRequest>,
+        ) -> std::result::Result<tonic::Response<super::CsrAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/CreateCsr",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "CreateCsr"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -11615,7 +12151,7 @@ pub mod crypto_server {
             tonic::Response<super::BatchDecryptAnswer>,
             tonic::Status,
         >;
-        /// Signs a message or a digest with the primary version of a signing key.
+        /// Signs a message or a digest with a signing key.
         async fn sign(
             &self,
             request: tonic::Request<super::SignRequest>,
@@ -11627,7 +12163,7 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::VerifyRequest>,
         ) -> std::result::Result<tonic::Response<super::VerifyAnswer>, tonic::Status>;
-        /// Makes a MAC with the primary version of an HMAC key.
+        /// Makes a MAC with an HMAC key.
         async fn mac(
             &self,
             request: tonic::Request<super::MacRequest>,
@@ -11696,6 +12232,18 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::TransitRequest>,
         ) -> std::result::Result<tonic::Response<super::TransitAnswer>, tonic::Status>;
+        /// Signs a JSON Web Token. Its header names the key version as `Keys.GetJwks` does. The call is authorized, approved and
+        /// audited as `Sign`.
+        async fn sign_jwt(
+            &self,
+            request: tonic::Request<super::SignJwtRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignJwtAnswer>, tonic::Status>;
+        /// Creates a certificate signing request (PKCS #10) for a signing key. The call is authorized, approved and audited as
+        /// `Sign`.
+        async fn create_csr(
+            &self,
+            request: tonic::Request<super::CreateCsrRequest>,
+        ) -> std::result::Result<tonic::Response<super::CsrAnswer>, tonic::Status>;
     }
     /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
@@ -12700,6 +13248,92 @@ pub mod crypto_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Crypto/SignJwt" => {
+                    #[allow(non_camel_case_types)]
+                    struct SignJwtSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::SignJwtRequest>
+                    for SignJwtSvc<T> {
+                        type Response = super::SignJwtAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SignJwtRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::sign_jwt(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SignJwtSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/CreateCsr" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateCsrSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::CreateCsrRequest>
+                    for CreateCsrSvc<T> {
+                        type Response = super::CsrAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateCsrRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::create_csr(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateCsrSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -13408,8 +14042,8 @@ pub struct Deadline {
     #[prost(message, optional, tag = "1")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
     /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
-    /// "node_certificate", "ca_certificate", "share", "key_expiry", "version_limit", "usage_limit", "disk_space" and
-    /// "audit_space". Later releases may add kinds.
+    /// "node_certificate", "ca_certificate", "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
+    /// "audit_space" and "key_certificate". Later releases may add kinds.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// What it is, for people, such as "the key orders".

@@ -68,6 +68,7 @@ enum TopLevelCommand {
 
 /// Runs the command line, and ends the process with its exit code.
 pub fn main(build: Build, pages: ManualFiles) -> ! {
+    conclave_node::process::hardening::abort_on_panic();
     conclave_formats::text::remember_pipes();
     let code = match conclave_cli::parse(|| command_line(build)) {
         Ok((ConclaveArgs { globals, command }, arguments)) => {

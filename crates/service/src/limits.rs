@@ -26,6 +26,21 @@ pub const LIST_SCANNED: usize = 5_000;
 pub const VERSIONS_IN_RESPONSE: u32 = 100;
 /// A verification without a version tries only this many of a key's newest versions. Bounds the cost of a wrong signature.
 pub const VERSIONS_SEARCHED: usize = 100;
+
+/// How many of a key's newest versions are searched for a certificate, or for the public key in one.
+pub const CERTIFICATE_VERSIONS_SEARCHED: usize = 10;
+
+/// Requests for public JWK sets that a node serves each second to one address. A fleet behind one NAT may start at once.
+pub const JWKS_PER_SOURCE: u64 = 50;
+
+/// Requests for public JWK sets that a node serves each second in total. Each costs a read barrier.
+pub const JWKS_PER_NODE: u64 = 500;
+
+/// The longest time for which a public JWK set may be cached, and so for which a cache keeps a disabled version.
+pub const JWKS_MAX_AGE_S: u64 = 60;
+
+/// How long a request for a public JWK set waits for a leader. Common verifiers give up after five seconds.
+pub const JWKS_TIMEOUT: Duration = Duration::from_secs(4);
 /// The most changes in one `CheckKeyChanges` call. Each copies the effects of the earlier ones, so the cost is quadratic.
 pub const CHANGES_CHECKED: usize = 100;
 /// A page of keys is cut short once its keys have this many registrations, because the response includes them.

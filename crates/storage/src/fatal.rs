@@ -64,7 +64,7 @@ impl FatalHook {
     }
 
     /// Raises the hook and never returns. If the hook returns, the calling thread or task unwinds with
-    /// [`FatalPanicPayload`], which terminates the process in a build with `panic = "abort"`.
+    /// [`FatalPanicPayload`]. Only the hooks of tests return.
     pub fn stop(&self, reason: &str) -> ! {
         self.raise(reason);
         unwind(reason)

@@ -3,13 +3,14 @@
 import copy
 import dataclasses
 import datetime
+import json
 import os
 import re
 import time
 import urllib.parse
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import IO, Self
+from typing import IO, Any, Self
 
 from . import _settings, _streams, services, v1
 from ._calls import Caller, Cluster
@@ -94,9 +95,30 @@ class Client:
         """Decrypts a ciphertext, also as `conclave:v1:…`, base64 or hex. With `key`, that of another key is refused."""
         return _streams.decrypt_envelope(self.crypto, key, ciphertext, associated_data)
 
-    def sign(self, key: str, message: bytes, *, hash: str = "", padding: str = "", jws: bool = False) -> v1.SignAnswer:
-        """Signs with the primary version. With `jws`, an ECDSA signature is r and s side by side instead of DER."""
-        return self.crypto.sign(key=key, message=message, hash=hash, padding=padding, jws=jws)
+    def sign(
+        self,
+        key: str,
+        message: bytes,
+        *,
+        hash: str = "",
+        padding: str = "",
+        jws: bool = False,
+        version: int = 0,
+        salt_length: int | None = None,
+    ) -> v1.SignAnswer:
+        """Signs a message. With `jws`, an ECDSA signature is r and s side by side instead of DER."""
+        return self.crypto.sign(
+            key=key, message=message, hash=hash, padding=padding, jws=jws, version=version, salt_length=salt_length
+        )
+
+    def sign_jwt(self, key: str, claims: Mapping[str, Any], *, version: int = 0, typ: str = "") -> str:
+        """Returns a JSON Web Token with these claims. No claim is added, so set `exp` yourself, in seconds."""
+        text = json.dumps(dict(claims), allow_nan=False)
+        return self.crypto.sign_jwt(key=key, claims=text, version=version, typ=typ).jwt
+
+    def jwks(self, key: str) -> dict[str, Any]:
+        """Returns the JSON Web Key set that verifies the tokens of `sign_jwt`."""
+        return dict(json.loads(self.keys.get_jwks(key=key).jwks))
 
     def verify(
         self, key: str, message: bytes, signature: bytes | str, *, version: int = 0, hash: str = "", padding: str = ""

@@ -276,6 +276,22 @@ class Keys(Service):
         """Changes how many versions a key may have. If the key's rotation schedule had stopped at the former limit, it resumes."""
         return self._call("Keys/SetVersionLimit", Effect.CHANGE, v1.SetVersionLimitRequest(request_id=request_id, key=key, max_versions=max_versions), v1.KeyAnswer)
 
+    def set_publication(self, *, request_id: str = "", key: str = "", publish_ahead_s: int | None = None, public_jwks: bool | None = None, jwt_algorithm: str = "") -> v1.KeyAnswer:
+        """Changes how the public keys of a signing key reach its verifiers."""
+        return self._call("Keys/SetPublication", Effect.CHANGE, v1.SetPublicationRequest(request_id=request_id, key=key, publish_ahead_s=publish_ahead_s, public_jwks=public_jwks, jwt_algorithm=jwt_algorithm), v1.KeyAnswer)
+
+    def get_jwks(self, *, key: str = "") -> v1.JwksAnswer:
+        """Returns the JSON Web Key set of a signing key, with the usable ones among its newest 100 versions. The actions `Sign` and `Decrypt` also permit the call. It is refused while an approval policy covers `Verify`."""
+        return self._call("Keys/GetJwks", Effect.NONE, v1.GetKeyRequest(key=key), v1.JwksAnswer)
+
+    def describe_key_pair(self, *, key: str = "", version: int = 0) -> v1.KeyPairAnswer:
+        """Returns the public key and the certificate chain of one usable version of a key pair. Unlike `Crypto.GetPublicKey`, the call does not count as a use of the key. The actions `Sign` and `Decrypt` also permit the call. It is refused while an approval policy covers `Verify`."""
+        return self._call("Keys/DescribeKeyPair", Effect.NONE, v1.DescribeKeyPairRequest(key=key, version=version), v1.KeyPairAnswer)
+
+    def set_certificate(self, *, request_id: str = "", key: str = "", version: int = 0, chain: builtins.bytes = b"", remove: bool = False) -> v1.KeyAnswer:
+        """Stores, replaces or removes the certificate chain of one version of a key pair."""
+        return self._call("Keys/SetCertificate", Effect.CHANGE, v1.SetCertificateRequest(request_id=request_id, key=key, version=version, chain=chain, remove=remove), v1.KeyAnswer)
+
     def trim_key(self, *, request_id: str = "", key: str = "", min_available_version: int = 0) -> v1.KeyAnswer:
         """Deletes a key's oldest versions. They must be below both `min_encryption_version` and `min_decryption_version` of the key's `TransitSettings`. The versions are erased after the key's grace period and restore window. Until then, another call with a lower `min_available_version` restores them."""
         return self._call("Keys/TrimKey", Effect.CHANGE, v1.TrimKeyRequest(request_id=request_id, key=key, min_available_version=min_available_version), v1.KeyAnswer)
@@ -412,17 +428,17 @@ class Crypto(Service):
         """Decrypts up to 1000 items, with the same rules as `BatchEncrypt`."""
         return self._call("Crypto/BatchDecrypt", Effect.NONE, v1.BatchDecryptRequest(items=items or []), v1.BatchDecryptAnswer)
 
-    def sign(self, *, key: str = "", message: builtins.bytes = b"", digest: builtins.bytes | None = None, hash: str = "", padding: str = "", jws: bool = False) -> v1.SignAnswer:
-        """Signs a message or a digest with the primary version of a signing key."""
-        return self._call("Crypto/Sign", Effect.NONE, v1.SignRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, jws=jws), v1.SignAnswer)
+    def sign(self, *, key: str = "", message: builtins.bytes = b"", digest: builtins.bytes | None = None, hash: str = "", padding: str = "", jws: bool = False, version: int = 0, salt_length: int | None = None) -> v1.SignAnswer:
+        """Signs a message or a digest with a signing key."""
+        return self._call("Crypto/Sign", Effect.NONE, v1.SignRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, jws=jws, version=version, salt_length=salt_length), v1.SignAnswer)
 
-    def verify(self, *, key: str = "", message: builtins.bytes = b"", digest: builtins.bytes | None = None, hash: str = "", padding: str = "", signature: builtins.bytes = b"", version: int = 0, raw_only: bool = False) -> v1.VerifyAnswer:
+    def verify(self, *, key: str = "", message: builtins.bytes = b"", digest: builtins.bytes | None = None, hash: str = "", padding: str = "", signature: builtins.bytes = b"", version: int = 0, raw_only: bool = False, salt_length: int | None = None) -> v1.VerifyAnswer:
         """Verifies a signature or a MAC. A signature that does not match is not an error: `valid` is false. Without a version, the node tries every usable version. If none matches and the key has other versions that the node cannot try, the call fails with `VERSION_STATE`."""
-        return self._call("Crypto/Verify", Effect.NONE, v1.VerifyRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, signature=signature, version=version, raw_only=raw_only), v1.VerifyAnswer)
+        return self._call("Crypto/Verify", Effect.NONE, v1.VerifyRequest(key=key, message=message, digest=digest, hash=hash, padding=padding, signature=signature, version=version, raw_only=raw_only, salt_length=salt_length), v1.VerifyAnswer)
 
-    def mac(self, *, key: str = "", message: builtins.bytes = b"") -> v1.MacAnswer:
-        """Makes a MAC with the primary version of an HMAC key."""
-        return self._call("Crypto/Mac", Effect.NONE, v1.MacRequest(key=key, message=message), v1.MacAnswer)
+    def mac(self, *, key: str = "", message: builtins.bytes = b"", version: int = 0) -> v1.MacAnswer:
+        """Makes a MAC with an HMAC key."""
+        return self._call("Crypto/Mac", Effect.NONE, v1.MacRequest(key=key, message=message, version=version), v1.MacAnswer)
 
     def get_public_key(self, *, key: str = "", version: int = 0) -> v1.PublicKeyAnswer:
         """Returns the public key of a key pair."""
@@ -463,6 +479,14 @@ class Crypto(Service):
     def use_transit_key(self, *, key: str = "", operation: v1.TransitOperation = v1.TransitOperation.default(), items: list[v1.TransitItem] | None = None, hash: str = "", prehashed: bool = False, signature_algorithm: str = "", salt_length: str = "", jws: bool = False) -> v1.TransitAnswer:
         """Runs one operation on up to 1000 items, in the formats of Vault's transit engine and with the rules of `BatchEncrypt`. Each item is authorized and audited as the call that `TransitOperation` names, so the action depends on `operation`."""
         return self._call("Crypto/UseTransitKey", Effect.NONE, v1.TransitRequest(key=key, operation=operation, items=items or [], hash=hash, prehashed=prehashed, signature_algorithm=signature_algorithm, salt_length=salt_length, jws=jws), v1.TransitAnswer)
+
+    def sign_jwt(self, *, key: str = "", claims: str = "", version: int = 0, typ: str = "") -> v1.SignJwtAnswer:
+        """Signs a JSON Web Token. Its header names the key version as `Keys.GetJwks` does. The call is authorized, approved and audited as `Sign`."""
+        return self._call("Crypto/SignJwt", Effect.NONE, v1.SignJwtRequest(key=key, claims=claims, version=version, typ=typ), v1.SignJwtAnswer)
+
+    def create_csr(self, *, key: str = "", version: int = 0, subject: str = "", alternative_names: list[str] | None = None, template: builtins.bytes = b"") -> v1.CsrAnswer:
+        """Creates a certificate signing request (PKCS #10) for a signing key. The call is authorized, approved and audited as `Sign`."""
+        return self._call("Crypto/CreateCsr", Effect.NONE, v1.CreateCsrRequest(key=key, version=version, subject=subject, alternative_names=alternative_names or [], template=template), v1.CsrAnswer)
 
 
 class Operator(Service):

@@ -944,7 +944,7 @@ class Key:
     origin: KeyOrigin = KeyOrigin.default()
     """Whether the key was generated or imported."""
     primary_version: int = 0
-    """The version that encrypts and signs."""
+    """The newest version. It encrypts, and it signs unless `signing_version` is lower."""
     description: str = ""
     """Free text about the key."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
@@ -991,6 +991,10 @@ class Key:
     """How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100."""
     version_count: int = 0
     """How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases."""
+    publication: Publication | None = None
+    """How the key's public keys reach its verifiers. Set only for signing keys, and not by earlier releases."""
+    signing_version: int = 0
+    """The version that signs by default. It is lower than `primary_version` only while a new version is published ahead. It is 0 from earlier releases."""
     alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
     """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
 
@@ -1087,6 +1091,88 @@ class SetVersionLimitRequest:
     """Key ID (UUID) or alias."""
     max_versions: int = 0
     """The new limit, from the key's `version_count` to 10000."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Publication:
+    """How the public keys of a signing key reach its verifiers."""
+
+    publish_ahead_s: int = 0
+    """For how many seconds a new version is published before it signs by default."""
+    public_jwks: bool = False
+    """Whether each node serves the key's JWK set at `/jwks/KEY_ID.json`, without a credential."""
+    jwt_algorithm: str = ""
+    """The `alg` of the key's JWTs and of its JWK set, such as \"ES256\"."""
+    next_version_signs_at: datetime.datetime | None = None
+    """When a newer version will replace `Key.signing_version`. Unset if the newest version signs."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetPublicationRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    publish_ahead_s: int | None = None
+    """For how many seconds a new version is published before it signs by default, up to 30 days. Versions that are already waiting sign after this time at the latest, so 0 makes the newest version sign immediately. Unset changes nothing."""
+    public_jwks: bool | None = None
+    """Whether each node serves the key's JWK set without a credential. Unset changes nothing."""
+    jwt_algorithm: str = ""
+    """For an RSA key: \"PS256\" (its default), \"PS384\", \"PS512\", \"RS256\", \"RS384\" or \"RS512\". Verifiers then refuse tokens of the former algorithm. Empty changes nothing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class JwksAnswer:
+    jwks: str = ""
+    """The JWK set as JSON text, newest version first. Each key has `kid` (`KEY_ID:VERSION`), `alg` and `use`."""
+    key_id: str = ""
+    """ID of the key."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DescribeKeyPairRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    version: int = 0
+    """The key version. Default: the key's `signing_version`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class KeyPairAnswer:
+    key_id: str = ""
+    """ID of the key."""
+    version: int = 0
+    """The key version that is described."""
+    aliases: list[str] = dataclasses.field(default_factory=list)
+    """The key's aliases."""
+    algorithm: str = ""
+    """The key's algorithm, for example \"ecdsa-p256\"."""
+    public_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The public key as a SubjectPublicKeyInfo, in DER."""
+    certificates: list[builtins.bytes] = dataclasses.field(default_factory=list, repr=False)
+    """The version's own certificate and then those of its issuers, in DER. Empty if none is stored."""
+    certificates_pem: str = ""
+    """The same as `certificates`, in PEM."""
+    public_only: bool = False
+    """Whether the version is a public key without its private key."""
+    origin: KeyOrigin = KeyOrigin.default()
+    """Whether the key was generated or imported."""
+    may_have_been_exported: bool = False
+    """Whether the private key can be exported, or may have been exportable before it was locked."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetCertificateRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    version: int = 0
+    """The key version. Default: the one among the newest ten whose public key is in the chain."""
+    chain: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The version's certificate and those of its issuers as PEM, in any order, or one certificate as DER. There may be ten certificates, with 32 KiB of DER together."""
+    remove: bool = False
+    """Removes the chain of `version`. `chain` must then be empty."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1311,6 +1397,8 @@ class KeyVersion:
     """Uses counted against the usage limit, including those that nodes have reserved but not used."""
     public_only: bool = False
     """Whether the version is a public key without its private key. See `ImportPublicKey`."""
+    certificate_expires_at: datetime.datetime | None = None
+    """When the version's certificate expires. Unset if it has none. See `SetCertificate`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2393,6 +2481,10 @@ class SignRequest:
     """\"pss\" (the default) or \"pkcs1\", for RSA."""
     jws: bool = False
     """Returns an ECDSA signature as r and s side by side, as JWS and WebCrypto need it (RFC 7518, section 3.4). Other signatures have only one form. Check `jws` in the response: earlier releases ignore this field."""
+    version: int = 0
+    """The key version. Default: the key's `signing_version`. Check `version` in the response: earlier releases ignore this field."""
+    salt_length: int | None = None
+    """The length of the salt in bytes, for RSA-PSS. Default: the length of the digest. Check `salt_length` in the response: earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2409,6 +2501,58 @@ class SignAnswer:
     """The padding that was used. Empty unless the key is an RSA key."""
     jws: bool = False
     """True if the signature is in the form of JWS, as requested."""
+    salt_length: int | None = None
+    """The length of the salt in bytes, if the request chose one."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SignJwtRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    claims: str = ""
+    """The claims, as the text of a JSON object of at most 64 KiB. They are signed as given, without the whitespace between values. The node adds no claim, so set `exp` yourself."""
+    version: int = 0
+    """The key version. Default: the key's `signing_version`."""
+    typ: str = ""
+    """The header parameter `typ`, such as \"at+jwt\". Default: \"JWT\"."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SignJwtAnswer:
+    jwt: str = ""
+    """The token, in the compact serialization."""
+    key_id: str = ""
+    """ID of the key."""
+    version: int = 0
+    """The key version that signed the token."""
+    algorithm: str = ""
+    """The header parameter `alg`, such as \"ES256\"."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateCsrRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    version: int = 0
+    """The key version. Default: the newest version, even if it does not sign by default yet."""
+    subject: str = ""
+    """The subject, such as \"CN=shop.example.org,O=Example\" (RFC 4514) or \"/O=Example/CN=shop.example.org\" (OpenSSL)."""
+    alternative_names: list[str] = dataclasses.field(default_factory=list)
+    """Subject alternative names: host names, IP addresses, email addresses or URIs. Each may start with \"DNS:\", \"IP:\", \"email:\" or \"URI:\"."""
+    template: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """A request of any other key, in PEM or DER, whose subject and extensions are copied. It cannot be combined with `subject` or `alternative_names`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CsrAnswer:
+    pem: str = ""
+    """The request, in PEM."""
+    key_id: str = ""
+    """ID of the key."""
+    version: int = 0
+    """The key version whose public key the request has."""
+    algorithm: str = ""
+    """The key's algorithm, for example \"ecdsa-p256\"."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2429,6 +2573,8 @@ class VerifyRequest:
     """Accept only this version. Default: any usable version."""
     raw_only: bool = False
     """Accept only the bytes that OpenSSL verifies, and neither the JWS form nor the text form."""
+    salt_length: int | None = None
+    """Accept only RSA-PSS with a salt of this many bytes. Default: the length of the digest, or the longest salt."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2449,6 +2595,8 @@ class MacRequest:
     """Key ID (UUID) or alias."""
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The message, at most 512 KiB."""
+    version: int = 0
+    """The key version. Default: the primary version. Check `version` in the response: earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2466,7 +2614,7 @@ class GetPublicKeyRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     version: int = 0
-    """The key version. Default: the primary version."""
+    """The key version. Default: the key's `signing_version`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3261,7 +3409,7 @@ class Deadline:
     at: datetime.datetime | None = None
     """When the item expires or runs out."""
     kind: str = ""
-    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\" and \"audit_space\". Later releases may add kinds."""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\" and \"key_certificate\". Later releases may add kinds."""
     subject: str = ""
     """What it is, for people, such as \"the key orders\"."""
     next: str = ""

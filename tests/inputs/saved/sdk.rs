@@ -140,7 +140,11 @@ async fn signatures(client: &Client) {
             KeyKind::Mac => {
                 vec![
                     client
-                        .mac(v1::MacRequest { key: key.clone(), message: MESSAGE.into() })
+                        .mac(v1::MacRequest {
+                            key: key.clone(),
+                            message: MESSAGE.into(),
+                            version: 0,
+                        })
                         .await
                         .unwrap()
                         .mac,

@@ -152,6 +152,21 @@ def key_pairs(s: Session) -> None:
         s.ok("key public-key legacy --out legacy.pub")
         s.ok("key import vendor --public-key-file legacy.pub")
         s.fails("KEY_KIND", "sign vendor plain")
+    if s.offers("key jwks"):
+        tokens_and_certificates(s)
+
+
+def tokens_and_certificates(s: Session) -> None:
+    """Signs a JWT, and requests and stores a certificate."""
+    (s.work / "claims.json").write_text('{"sub": "ann"}')
+    s.ok("key policy legacy --publish-ahead 1h --public-jwks yes")
+    s.ok("jwt sign legacy claims.json --ttl 5m")
+    s.ok("key jwks legacy")
+    s.ok("key csr legacy --subject CN=shop --san shop.example.org --out legacy.csr")
+    output(["openssl", "x509", "-req", "-in", "legacy.csr", "-key", "legacy.pem", "-out", "legacy.crt"], s.work)
+    s.ok("key certificate set legacy legacy.crt")
+    s.ok("key certificate show legacy")
+    s.ok("key certificate remove legacy --version 1")
 
 
 def derived_keys(s: Session) -> None:

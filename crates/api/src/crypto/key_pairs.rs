@@ -19,6 +19,7 @@ use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::KeyUseAuthorization;
+use conclave_service::keyring::public_keys::jwk_id;
 use conclave_service::keyring::purpose::{Purpose, WithAssociatedData};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
@@ -43,7 +44,7 @@ impl CryptoService {
         let der = self.key_use.with_any_key(&decision, 0, public_half).await?;
         let (algorithm, key_id, version) =
             (decision.algorithm(), decision.key().to_string(), decision.version());
-        let name = format!("{key_id}:{version}");
+        let name = jwk_id(decision.key(), version);
         Ok(der.map(|der| v1::PublicKeyAnswer {
             pem: public_key::pem(&der),
             jwk: public_key::jwk(algorithm, &der, &name).unwrap_or_default(),

@@ -1,6 +1,8 @@
 //! The service `conclave.v1.Crypto`.
 
 mod batches;
+mod csr;
+mod jwt;
 mod key_pairs;
 mod signatures;
 mod transit;
@@ -84,6 +86,12 @@ macro_rules! answered {
     ($holder:ident, $request:ident, $method:ident: UseTransitKey) => {
         CryptoService::$method($holder, $request).await
     };
+    ($holder:ident, $request:ident, $method:ident: SignJwt) => {
+        answered!($holder, $request, $method: Sign)
+    };
+    ($holder:ident, $request:ident, $method:ident: CreateCsr) => {
+        answered!($holder, $request, $method: Sign)
+    };
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
         let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
         let call = draft.requested(&$request).and_then(|()| $holder.ctx.call(&$request));
@@ -128,6 +136,8 @@ audited_byte_counts! {
     SignRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
     VerifyRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
     MacRequest: |request| request.message.len();
+    SignJwtRequest: |request| request.claims.len();
+    CreateCsrRequest: |request| csr::content_len(request);
     GetPublicKeyRequest: |_| 0;
     DecryptAsymmetricRequest: |request| request.ciphertext.len();
     DeriveSharedSecretRequest: |request| request.peer_public_key.len();
@@ -377,7 +387,7 @@ impl<'a> BoundData<'a> {
     }
 }
 
-/// Selects a version of a key, where 0 stands for the primary one.
+/// Selects a version of a key, where 0 stands for the default one.
 fn version_of(key: &KeySelector, version: u32) -> KeyVersionSelector<'_> {
     if version == 0 {
         KeyVersionSelector::Primary(key)

@@ -7,7 +7,7 @@ use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
 use conclave_crypto::algorithm::mac::MacKey;
 use conclave_crypto::algorithm::signing::ecdsa_format::to_jws;
 use conclave_crypto::algorithm::signing::{
-    SignatureInput, SignatureRequest, SignatureRequestError, SigningKey,
+    PssSalt, SignatureInput, SignatureRequest, SignatureRequestError, SigningKey,
 };
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_SIGNED_MESSAGE;
@@ -16,6 +16,7 @@ use conclave_formats::values::name::UnknownName;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
+use conclave_service::keyring::KeyUseAuthorization;
 use conclave_service::keyring::purpose::{LazyKeyUsePurpose, Purpose};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
@@ -30,12 +31,29 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SignAnswer>, ApiError> {
         let key = validate::key(&request.key)?;
-        let wanted = parse(request.message, request.digest, &request.hash, &request.padding)?;
-        let purpose = SignPurpose(&wanted);
-        let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
+        let wanted = parse(
+            request.message,
+            request.digest,
+            &request.hash,
+            &request.padding,
+            request.salt_length,
+        )?;
+        let target = version_of(&key, request.version);
+        let decision = self.key_use.permit_use(call, &SignPurpose(&wanted), &target, draft).await?;
+        let signed = self.sign_with(&decision, wanted, request.jws).await?;
+        Ok(signed.map(|answer| v1::SignAnswer { salt_length: request.salt_length, ..answer }))
+    }
+
+    /// Signs with an authorized key version. With `jws`, an ECDSA signature is r and s side by side.
+    pub(super) async fn sign_with(
+        &self,
+        decision: &KeyUseAuthorization,
+        wanted: SignatureRequest,
+        jws: bool,
+    ) -> Result<Unaudited<v1::SignAnswer>, ApiError> {
         let (algorithm, key_id, version) =
             (decision.algorithm(), decision.key(), decision.version());
-        let (bytes, jws) = (wanted.data.len(), request.jws);
+        let bytes = wanted.data.len();
         let sign = move |key: &SigningKey| {
             let input = input(&wanted, algorithm)?;
             let signature =
@@ -47,9 +65,10 @@ impl CryptoService {
                 hash: input.hash.map(|it| it.to_string()).unwrap_or_default(),
                 padding: input.padding.map(|it| it.to_string()).unwrap_or_default(),
                 jws,
+                salt_length: None,
             })
         };
-        self.key_use.with_any_key(&decision, bytes, sign).await
+        self.key_use.with_any_key(decision, bytes, sign).await
     }
 
     pub(super) async fn mac(
@@ -63,7 +82,10 @@ impl CryptoService {
         let purpose = Purpose(Operation::Mac, |_, version| {
             Ok(KeyUsePurpose::Mac { version, message: sha256(&message) })
         });
-        let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
+        let decision = self
+            .key_use
+            .permit_use(call, &purpose, &version_of(&key, request.version), draft)
+            .await?;
         let mac = self
             .key_use
             .with_any_key(&decision, message.len(), move |key: &MacKey| Ok(key.mac(&message)))
@@ -81,6 +103,7 @@ pub(super) fn parse(
     digest: Option<Vec<u8>>,
     hash: &str,
     padding: &str,
+    salt_length: Option<u32>,
 ) -> Result<SignatureRequest, ApiError> {
     check_size(&message)?;
     if digest.is_some() && !message.is_empty() {
@@ -98,7 +121,8 @@ pub(super) fn parse(
         is_digest,
         hash,
         padding,
-        ..SignatureRequest::default()
+        salt: salt_length
+            .map_or(PssSalt::Usual, |len| PssSalt::Exact(len.try_into().unwrap_or(u16::MAX))),
     })
 }
 
@@ -133,6 +157,9 @@ fn unfit(error: SignatureRequestError) -> ApiError {
         }
         SignatureRequestError::Hash(_) => ApiError::field("hash", error),
         SignatureRequestError::Padding(_) => ApiError::field("padding", error),
+        SignatureRequestError::Salt | SignatureRequestError::SaltLength(_) => {
+            ApiError::field("salt_length", error)
+        }
     }
 }
 

@@ -6,8 +6,8 @@ use conclave_core::ids::KeyId;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
 use conclave_crypto::algorithm::LoadedKey;
-use conclave_crypto::algorithm::signing::SignatureRequest;
 use conclave_crypto::algorithm::signing::ecdsa_format::from_jws;
+use conclave_crypto::algorithm::signing::{PssSalt, SignatureRequest};
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use conclave_formats::signature::{Hash, Padding, SavedSignature, SignatureText};
@@ -46,7 +46,13 @@ impl CryptoService {
         let (bytes, text) = found.map_or((request.signature, None), |it| (it.bytes, it.text));
         within("signature", bytes.len(), MAX_PUBLIC_VALUE)?;
         let given = Arc::new(GivenSignature {
-            request: parse(request.message, request.digest, &request.hash, &request.padding)?,
+            request: parse(
+                request.message,
+                request.digest,
+                &request.hash,
+                &request.padding,
+                request.salt_length,
+            )?,
             bytes,
             text,
             raw_only: request.raw_only,
@@ -97,7 +103,10 @@ impl SignedMessage for GivenSignature {
         if key.verify(&input, &self.bytes) {
             return Ok(true);
         }
-        if algorithm.rsa_bits().is_some() && request.padding.is_none() {
+        if algorithm.rsa_bits().is_some()
+            && request.padding.is_none()
+            && request.salt == PssSalt::Usual
+        {
             input.padding = Some(Padding::Pkcs1);
             return Ok(key.verify(&input, &self.bytes));
         }

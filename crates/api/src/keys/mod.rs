@@ -1,5 +1,6 @@
 //! The service `conclave.v1.Keys`.
 
+mod certificates;
 mod check_changes;
 mod create_and_rotate;
 mod erasure;
@@ -12,6 +13,7 @@ mod metadata;
 mod new_material;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
+mod publication;
 mod read;
 mod renewal;
 mod scan;

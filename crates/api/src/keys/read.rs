@@ -9,6 +9,7 @@ use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
+use conclave_service::keyring::public_keys::{check_needs_no_approval, check_readable};
 use conclave_service::keys::render;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
@@ -28,7 +29,36 @@ impl KeysService {
         action: Action,
         selector: &KeySelector,
     ) -> Result<AuthorizedKeyRead, ApiError> {
+        self.see_at(self.ctx.fresh(call).await?, call, action, selector)
+    }
+
+    /// Returns a key whose public keys the caller may read. A program that uses a private key needs its public key too.
+    pub(super) async fn see_public_keys(
+        &self,
+        call: &CallContext,
+        selector: &KeySelector,
+    ) -> Result<AuthorizedKeyRead, ApiError> {
         let point = self.ctx.fresh(call).await?;
+        let held = point.held(&point.authenticate(call)?);
+        let place =
+            point.place(call, &State(&*self.ctx.replica().state()), AccessTarget::Key(selector));
+        let is_held =
+            |action: &Action| place.is_some_and(|place| held.permit(*action, place).is_ok());
+        let action =
+            [Action::Sign, Action::Decrypt].into_iter().find(is_held).unwrap_or(Action::Verify);
+        let read = self.see_at(point, call, action, selector)?;
+        check_readable(&read.point, &read.key)?;
+        check_needs_no_approval(&read.point, &read.key)?;
+        Ok(read)
+    }
+
+    fn see_at(
+        &self,
+        point: ViewAndTime,
+        call: &CallContext,
+        action: Action,
+        selector: &KeySelector,
+    ) -> Result<AuthorizedKeyRead, ApiError> {
         let snapshot = self.ctx.replica().state();
         let on = AccessTarget::Key(selector);
         match &call.lookup_purpose {
@@ -37,11 +67,19 @@ impl KeysService {
         }
         let found = point.key(call, &State(&*snapshot), selector);
         let key = found.and_then(|key| timers::as_of(&key, point.now.at_ms));
-        let key = key.ok_or_else(|| AccessTarget::Key(selector).missing(call))?;
+        let mut key = key.ok_or_else(|| AccessTarget::Key(selector).missing(call))?;
+        key.prune_outgoing_versions(point.now.at_ms);
         Ok(AuthorizedKeyRead { point, snapshot, key })
     }
 
-    pub(super) fn shown(&self, state: &State<'_>, point: &ViewAndTime, key: KeyRecord) -> v1::Key {
+    pub(super) fn shown(
+        &self,
+        state: &State<'_>,
+        point: &ViewAndTime,
+        mut key: KeyRecord,
+    ) -> v1::Key {
+        // Rendering knows only the time of the last log entry.
+        key.prune_outgoing_versions(point.now.at_ms);
         let backup = self.backups.with_key(&key);
         v1::Key { backup, ..render::key(state, &point.view, key) }
     }

@@ -23,10 +23,10 @@ use conclave_service::request::validate::{self, KeySelector};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A request to change one key: its idempotency data, the target key and the action to authorize.
-struct KeyChangeRequest<'a> {
-    asked: IdempotencyKey,
-    key: &'a KeySelector,
-    action: Action,
+pub(super) struct KeyChangeRequest<'a> {
+    pub(super) asked: IdempotencyKey,
+    pub(super) key: &'a KeySelector,
+    pub(super) action: Action,
 }
 
 fn alias_release(
@@ -130,7 +130,7 @@ impl KeysService {
             .await
     }
 
-    async fn change_key(
+    pub(super) async fn change_key(
         &self,
         call: &CallContext,
         change: KeyChangeRequest<'_>,

@@ -6,6 +6,7 @@
 mod actor;
 mod call_errors;
 mod ceremonies;
+mod certificates;
 mod cluster;
 mod eraser;
 mod node;

@@ -6,6 +6,7 @@ mod jwt;
 mod member_reports;
 mod mutation;
 mod proposal_signer;
+mod public_jwks;
 mod quota;
 mod shared_logins;
 mod validation;

@@ -22,6 +22,10 @@ pub(super) struct SchemeArgs {
     /// Padding, for RSA [default: pss]
     #[arg(long, value_parser = choice::one_of(["pss", "pkcs1"]))]
     pub(super) padding: Option<String>,
+    /// Length of the salt in bytes, for RSA with the padding pss [default: that of the digest; `verify` also accepts the
+    /// longest salt]
+    #[arg(long, value_name = "BYTES")]
+    pub(super) salt_length: Option<u32>,
     /// Digest of the message in hex, as `sha256sum` prints it, instead of a file; for ECDSA and RSA
     #[arg(long, value_name = "HEX", conflicts_with = "file")]
     digest: Option<String>,

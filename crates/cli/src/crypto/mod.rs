@@ -1,8 +1,10 @@
 //! The commands that use a key, such as `conclave encrypt` and `conclave sign`.
 
+pub(crate) mod certificate;
 mod data_key;
 mod decrypt;
 mod encrypt;
+pub(crate) mod jwt;
 mod message;
 pub(crate) mod public_key;
 mod random;
@@ -52,6 +54,9 @@ pub enum CryptoSubcommand {
     ///
     /// The input can be at most 512 KiB. Check a MAC with `conclave verify`.
     Mac(sign::MacArgs),
+    /// Sign JSON Web Tokens
+    #[command(subcommand)]
+    Jwt(jwt::JwtSubcommand),
     /// Decrypt data that was encrypted with the public key of an RSA-OAEP key
     DecryptAsymmetric(secrets::DecryptAsymmetricArgs),
     /// Derive a secret from an ECDH or X25519 key and another party's public key
@@ -73,6 +78,7 @@ pub(crate) async fn run(verb: CryptoSubcommand, globals: &GlobalArgs) -> CliResu
         CryptoSubcommand::Sign(args) => sign::sign(args, globals).await,
         CryptoSubcommand::Verify(args) => verify::run(args, globals).await,
         CryptoSubcommand::Mac(args) => sign::mac(args, globals).await,
+        CryptoSubcommand::Jwt(jwt::JwtSubcommand::Sign(args)) => jwt::sign(args, globals).await,
         CryptoSubcommand::DecryptAsymmetric(args) => secrets::decrypt(args, globals).await,
         CryptoSubcommand::SharedSecret(args) => secrets::shared_secret(args, globals).await,
         CryptoSubcommand::Encapsulate(args) => secrets::encapsulate(args, globals).await,

@@ -19,7 +19,7 @@ use crate::io::{choice, text_file};
 pub struct PublicKeyArgs {
     /// Key ID (UUID) or alias
     key: String,
-    /// Key version [default: the primary version]
+    /// Key version [default: the newest version, unless it is still being published]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     version: Option<u32>,
     /// Write the public key to this file
@@ -42,7 +42,8 @@ enum Format {
     Ssh,
 }
 
-pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+/// Opens the output for a public key or a certificate. Its file name is easily confused with that of a private key.
+pub(super) fn open_output(out: Option<&Path>) -> Result<OutputTarget, CliError> {
     let has_private_key = |path: &&Path| {
         path.is_file()
             && text_file::read(path).is_ok_and(|text| {
@@ -50,13 +51,17 @@ pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Clie
                     .is_ok()
             })
     };
-    if let Some(path) = args.out.as_deref().filter(has_private_key) {
+    if let Some(path) = out.filter(has_private_key) {
         return Err(CliError::usage(
             format!("{} holds a private key", path.display()),
             "choose another output file",
         ));
     }
-    let target = OutputTarget::open(args.out.as_deref())?;
+    OutputTarget::open(out)
+}
+
+pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let target = open_output(args.out.as_deref())?;
     if args.format == Format::Der {
         target.check_not_terminal(globals)?;
     }

@@ -25,6 +25,9 @@ pub struct MacArgs {
     key: String,
     /// File with the message; omit it or use `-` for stdin
     file: Option<PathBuf>,
+    /// Key version [default: the newest version, unless it is still being published]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    version: Option<u32>,
     /// Write the result to this file; on failure nothing is written
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -50,6 +53,8 @@ enum Format {
     Raw,
     /// The last part of a JWT, in base64url. An ECDSA signature is the numbers r and s concatenated
     Jws,
+    /// The bytes of `raw`, in base64
+    Base64,
 }
 
 pub(crate) async fn sign(SignArgs { common, scheme }: SignArgs, globals: &GlobalArgs) -> CliResult {
@@ -62,6 +67,8 @@ pub(crate) async fn sign(SignArgs { common, scheme }: SignArgs, globals: &Global
         hash: scheme.hash.unwrap_or_default(),
         padding: scheme.padding.unwrap_or_default(),
         jws: common.format == Format::Jws,
+        version: common.version.unwrap_or_default(),
+        salt_length: scheme.salt_length,
     };
     put("signature", client.sign(request).await?, common.format, target, globals)
 }
@@ -74,8 +81,13 @@ pub(crate) async fn mac(args: MacArgs, globals: &GlobalArgs) -> CliResult {
         let text = format!("the input exceeds {MAX_SIGNED_MESSAGE} bytes, the limit for a MAC");
         return Err(Error::new(Reason::TooLarge, text, "use a checksum file as the message").into());
     };
-    let v1::MacAnswer { mac, key_id, version } =
-        client.mac(v1::MacRequest { key: args.key, message: message.to_vec() }).await?;
+    let v1::MacAnswer { mac, key_id, version } = client
+        .mac(v1::MacRequest {
+            key: args.key,
+            message: message.to_vec(),
+            version: args.version.unwrap_or_default(),
+        })
+        .await?;
     let answer = v1::SignAnswer { signature: mac, key_id, version, ..Default::default() };
     put("mac", answer, args.format, target, globals)
 }
@@ -106,13 +118,12 @@ fn put(
         &answer.padding,
         answer.signature,
     );
+    let line = |text: String, name| (text.clone(), format!("{text}\n").into_bytes(), name);
     let (shown, bytes, format) = match format {
-        Format::Text => (text.to_string(), format!("{text}\n").into_bytes(), "text"),
+        Format::Text => line(text.to_string(), "text"),
         Format::Raw => (BASE64.encode(&text.signature), text.signature, "raw"),
-        Format::Jws => {
-            let encoded = BASE64URL_NOPAD.encode(&text.signature);
-            (encoded.clone(), format!("{encoded}\n").into_bytes(), "jws")
-        }
+        Format::Jws => line(BASE64URL_NOPAD.encode(&text.signature), "jws"),
+        Format::Base64 => line(BASE64.encode(&text.signature), "base64"),
     };
     let json = json!({
         field: shown,

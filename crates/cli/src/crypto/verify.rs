@@ -106,6 +106,7 @@ impl VerifyArgs {
             digest: message.digest,
             hash: self.scheme.hash.clone().unwrap_or_default(),
             padding: self.scheme.padding.clone().unwrap_or_default(),
+            salt_length: self.scheme.salt_length,
             signature,
             version: self.version.unwrap_or_default(),
             ..Default::default()

@@ -29,7 +29,7 @@ const TOP_LEVEL: &[CommandGroup] = &[
     group("Introductory commands", &["dev", "status", "manual"]),
     group("Key management commands", &["key", "key-ring", "instance"]),
     group("Encryption commands", &["encrypt", "decrypt", "rewrap", "data-key", "random"]),
-    group("Signature commands", &["sign", "mac", "verify"]),
+    group("Signature commands", &["sign", "mac", "verify", "jwt"]),
     group(
         "Public-key encryption commands",
         &["decrypt-asymmetric", "shared-secret", "encapsulate", "decapsulate"],
@@ -41,10 +41,8 @@ const TOP_LEVEL: &[CommandGroup] = &[
 ];
 
 const KEY: &[CommandGroup] = &[
-    group(
-        "Creation and export commands",
-        &["create", "import-params", "import", "export", "public-key"],
-    ),
+    group("Creation and export commands", &["create", "import-params", "import", "export"]),
+    group("Public key commands", &["public-key", "jwks", "csr", "certificate"]),
     group("Inspection commands", &["list", "show", "versions", "history", "usage", "impact"]),
     group(
         "Rotation and state commands",

@@ -16,6 +16,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("guide/access", &["principal", "role"]),
     ("guide/approvals", &["policy", "approval"]),
     ("guide/approvers", &["policy accept", "policy unaccepted"]),
+    ("guide/certificates", &["key csr", "key certificate"]),
     ("guide/credentials", &["token", "principal credential"]),
     (
         "guide/deletion",
@@ -36,6 +37,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("guide/home-rings", &["principal home"]),
     ("guide/imports", &["key import", "key import-params"]),
     ("guide/instances", &["instance", "key-ring"]),
+    ("guide/jwt", &["jwt", "key jwks"]),
     ("guide/key-usage", &["key usage", "key impact", "key history"]),
     ("guide/keys", &["key"]),
     ("guide/notifications", &["notify"]),

@@ -174,6 +174,23 @@ pub(crate) fn is_stdin(path: &Path) -> bool {
     is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path)
 }
 
+/// Reads a small document from a file or, without one, from stdin.
+pub(crate) async fn read_whole(file: Option<&Path>) -> Result<Zeroizing<Vec<u8>>, CliError> {
+    const LIMIT: usize = conclave_formats::limits::MAX_MESSAGE;
+    match Input::open(file)?.start(LIMIT).await? {
+        InputPrefix::Whole(bytes) => Ok(bytes),
+        InputPrefix::Partial(..) => Err(CliError::usage(
+            format!("{} is larger than {LIMIT} bytes", name_of(file).display()),
+            "check that you have named the right file",
+        )),
+    }
+}
+
+/// Names an optional input file in a message.
+pub(crate) fn name_of(file: Option<&Path>) -> &Path {
+    file.filter(|path| !is_stdin(path)).unwrap_or(Path::new("stdin"))
+}
+
 /// Reads a small file that is not secret, unchanged, such as associated data or a wrapped key.
 pub(crate) fn read_public(path: &Path) -> Result<Vec<u8>, CliError> {
     let bytes = conclave_formats::text::read_bytes(path);

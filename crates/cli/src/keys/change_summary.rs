@@ -3,7 +3,8 @@
 use conclave_client::v1::{self, KeyState};
 
 use super::deletion_policy::windows_text;
-use super::text;
+use super::{publication, text};
+use crate::io::table;
 use crate::io::value_formats::time_text;
 
 /// A change that a `key` command has made.
@@ -22,6 +23,9 @@ pub(super) enum KeyChange {
     PolicyChanged,
     ExpiryChanged,
     VersionLimitChanged,
+    PublicationChanged,
+    CertificateStored,
+    CertificateRemoved(u32),
     DualAuthRequired,
     ExportLocked,
     Registered {
@@ -63,8 +67,14 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         C::VersionEnabled(version) => format!("Enabled version {version} of key {name}."),
         C::VersionDisabled(version) => format!("Disabled version {version} of key {name}."),
         C::Updated => format!("Updated key {name}."),
+        C::CertificateStored => format!("Stored the certificate chain with key {name}."),
+        C::CertificateRemoved(version) => {
+            format!("Version {version} of key {name} now has no certificate.")
+        }
         C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
-        C::PolicyChanged | C::DualAuthRequired => format!("Changed the policy of key {name}."),
+        C::PolicyChanged | C::PublicationChanged | C::DualAuthRequired => {
+            format!("Changed the policy of key {name}.")
+        }
         C::ExportLocked => format!("Locked key {name} against export."),
         C::VersionLimitChanged => format!("Key {name} has {} versions.", text::version_count(key)),
         C::ExpiryChanged => match time_text(key.expires_at) {
@@ -95,6 +105,12 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "Version {} is now the primary version. It is a public key: it verifies, and cannot sign.",
             key.primary_version
         ),
+        C::Rotated | C::VersionImported(_) if publication::signing_until(key).is_some() => format!(
+            "Version {} is published. Version {} keeps signing until {}.",
+            key.primary_version,
+            key.signing_version,
+            publication::signing_until(key).unwrap_or_default()
+        ),
         // The private key of a public one adds no version.
         C::VersionImported(_) if is_key_pair(key) => format!(
             "Version {} is the primary version. Get its public key: conclave key public-key {}",
@@ -123,6 +139,8 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "The lock is permanent. Copies that were exported earlier keep working.".to_owned()
         }
         C::PolicyChanged => policy(key),
+        C::PublicationChanged => table::fields(&publication::fields(key)),
+        C::CertificateStored => format!("Certificates: {}", publication::certificates(key)),
         C::VersionLimitChanged => key
             .rotation
             .as_ref()
@@ -133,9 +151,11 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "The key cannot be deleted until you remove this registration.".to_owned()
         }
         C::Registered { .. } => "Deleting the key now requires --force.".to_owned(),
-        C::VersionEnabled(_) | C::Updated | C::ExpiryChanged | C::Unregistered { .. } => {
-            String::new()
-        }
+        C::CertificateRemoved(_)
+        | C::VersionEnabled(_)
+        | C::Updated
+        | C::ExpiryChanged
+        | C::Unregistered { .. } => String::new(),
     }
 }
 

@@ -18,6 +18,7 @@ pub(super) fn example() -> v1::Key {
         created_at,
         erased: false,
         uses: None,
+        certificate_expires_at: None,
     };
     v1::Key {
         id: "0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10".to_owned(),

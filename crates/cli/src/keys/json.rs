@@ -31,6 +31,7 @@ pub(super) fn versions(key: &v1::Key) -> Vec<Value> {
             "created_at": time_json(version.created_at),
             "uses": version.uses,
             "material": material(version),
+            "certificate_expires_at": time_json(version.certificate_expires_at),
         })
     };
     key.versions.iter().map(version).collect()
@@ -83,6 +84,7 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "version_count": version_count(key),
         "max_versions": (key.max_versions > 0).then_some(key.max_versions),
         "transit": key.transit.map(transit),
+        "publication": super::publication::json(key),
         "rotation": key.rotation.as_ref().map(rotation),
         "usage_limit": key.usage_limit.map(|it| json!({"uses": it.uses, "at_limit": at_limit(it)})),
         "deletion_policy": key.deletion_policy.as_ref().map(policy_json),

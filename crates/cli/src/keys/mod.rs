@@ -1,5 +1,6 @@
 //! `conclave key …`.
 
+mod certificate;
 mod change_summary;
 mod create;
 pub(crate) mod deletion_policy;
@@ -13,13 +14,15 @@ mod import_material;
 mod json;
 mod list;
 mod policy;
+mod publication;
 mod registration;
 mod state_names;
 mod text;
 mod update;
 mod usage;
 
-use crate::crypto::public_key;
+use crate::crypto::certificate::{CsrArgs, csr};
+use crate::crypto::{jwt, public_key};
 use crate::erasure;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
@@ -46,6 +49,15 @@ pub enum KeySubcommand {
     Export(import_export::ExportArgs),
     /// Get the public key of a key pair
     PublicKey(public_key::PublicKeyArgs),
+    /// Print the JSON Web Key set with the usable versions of a signing key
+    Jwks(jwt::JwksArgs),
+    /// Create a certificate signing request (CSR) for a signing key
+    ///
+    /// Give --subject, --san or both, or else --template.
+    Csr(CsrArgs),
+    /// Store and show the certificate chains of a key pair
+    #[command(subcommand)]
+    Certificate(certificate::CertificateSubcommand),
     /// List keys
     List(list::ListArgs),
     /// Show a key
@@ -75,7 +87,7 @@ pub enum KeySubcommand {
     /// Add or remove aliases of a key
     #[command(subcommand)]
     Alias(update::AliasSubcommand),
-    /// Set the rotation, limits, expiry or deletion periods of one key
+    /// Set the rotation, publication, limits, expiry or deletion periods of one key
     ///
     /// Give at least one option that changes a setting. To set the deletion periods of an instance's future keys, use
     /// `conclave instance policy`. To require several people for an action, use `conclave policy`; --dual-auth is a
@@ -174,6 +186,9 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         }
         KeySubcommand::Export(args) => return import_export::export(args, &client).await,
         KeySubcommand::PublicKey(args) => return public_key::run(args, globals, &client).await,
+        KeySubcommand::Jwks(args) => return jwt::jwks(args, globals, &client).await,
+        KeySubcommand::Csr(args) => return csr(args, globals, &client).await,
+        KeySubcommand::Certificate(verb) => return certificate::run(verb, globals, &client).await,
         KeySubcommand::Create(args) => (KeyChange::Created, args.create(globals, &client).await?),
         KeySubcommand::Show(arg) => return Ok(answer_of(&client.get_key(&arg.key).await?)),
         KeySubcommand::Rotate(arg) => (KeyChange::Rotated, client.rotate_key(request(arg)).await?),

@@ -3,6 +3,7 @@
 use super::change_output;
 use super::change_summary::KeyChange;
 use super::deletion_policy::{DeletionWindowArgs, WINDOW_FLAGS};
+use super::publication::{PUBLICATION_FLAGS, PublicationArgs};
 use crate::approvals::policy;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
@@ -16,7 +17,7 @@ use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"]).args(WINDOW_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"]).args(WINDOW_FLAGS).args(PUBLICATION_FLAGS))]
 #[command(override_usage = "conclave key policy [OPTIONS] <KEY>")]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
@@ -50,6 +51,8 @@ pub struct PolicyArgs {
     #[arg(long, value_name = "N", value_parser = parse_version_limit,
         conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"], conflicts_with_all = WINDOW_FLAGS)]
     max_versions: Option<u32>,
+    #[command(flatten)]
+    publication: PublicationArgs,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -88,6 +91,17 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
         };
         let answer = client.set_version_limit(request).await?;
         return Ok(change_output(&KeyChange::VersionLimitChanged, &answer));
+    }
+    if let Some(request) = args.publication.request() {
+        let request = v1::SetPublicationRequest {
+            request_id: globals.request_id(),
+            key: args.key,
+            ..request
+        };
+        return Ok(change_output(
+            &KeyChange::PublicationChanged,
+            &client.set_publication(request).await?,
+        ));
     }
     let refuses = args.at_limit.as_deref() == Some("refuse");
     let request = v1::SetKeyPolicyRequest {

@@ -19,7 +19,11 @@ pub(super) fn answer(answer: &v1::KeyAnswer) -> String {
 
 pub(super) fn versions(key: &v1::Key) -> String {
     let rows = key.versions.iter().map(|version| {
-        let primary = if version.version == key.primary_version { "primary" } else { "" };
+        let primary = match version.version {
+            it if it == key.primary_version => "primary",
+            it if it == key.signing_version => "signing",
+            _ => "",
+        };
         [
             version.version.to_string(),
             yes_no(version.enabled).to_owned(),
@@ -116,6 +120,10 @@ fn key(key: &v1::Key) -> String {
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
         ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
         ("primary version", key.primary_version.to_string()),
+    ]);
+    fields.extend(super::publication::fields(key));
+    fields.extend([
+        ("certificates", super::publication::certificates(key)),
         ("versions", version_count(key)),
         ("minimum versions", key.transit.map(min_versions).unwrap_or_default()),
         ("pending trim", key.transit.and_then(pending_trim).unwrap_or_default()),

@@ -1,6 +1,6 @@
 //! Batches of up to 1000 cryptographic calls in one request of at most 1 MiB.
 
-use super::earlier_releases::{check_sign, check_verify, unchecked};
+use super::earlier_releases::{check_mac, check_sign, check_verify, unchecked};
 use crate::client::Client;
 use crate::error::Error;
 use conclave_proto::{rpc, v1};
@@ -43,7 +43,7 @@ batches! {
     /// Verifies several signatures or MACs.
     fn batch_verify(VerifyRequest) -> VerifyAnswer = BatchVerify(BatchVerifyRequest), verify_result, check_verify;
     /// Makes several MACs.
-    fn batch_mac(MacRequest) -> MacAnswer = BatchMac(BatchMacRequest), mac_result, unchecked;
+    fn batch_mac(MacRequest) -> MacAnswer = BatchMac(BatchMacRequest), mac_result, check_mac;
 }
 
 impl Client {

@@ -7,18 +7,40 @@ use conclave_formats::limits::MAX_SAVED_PUBLIC_VALUE;
 use conclave_formats::signature::SavedSignature;
 use conclave_proto::v1;
 
-/// Such a node ignores `jws`.
+/// Such a node ignores `jws`, `version` and `salt_length`.
 pub(super) fn check_sign(
     request: &v1::SignRequest,
 ) -> impl FnOnce(v1::SignAnswer) -> Result<v1::SignAnswer, Error> + use<> {
-    let jws = request.jws;
+    let v1::SignRequest { jws, version, salt_length, .. } = *request;
     move |answer: v1::SignAnswer| {
+        check_version(version, answer.version)?;
+        if answer.salt_length != salt_length {
+            let problem = "the node cannot choose the length of the salt";
+            return Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"));
+        }
         if answer.jws || !jws {
             return Ok(answer);
         }
         let problem = "the node cannot return a signature in the form of JWS";
         Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"))
     }
+}
+
+/// Such a node ignores `version`.
+pub(super) fn check_mac(
+    request: &v1::MacRequest,
+) -> impl FnOnce(v1::MacAnswer) -> Result<v1::MacAnswer, Error> + use<> {
+    let version = request.version;
+    move |answer: v1::MacAnswer| check_version(version, answer.version).map(|()| answer)
+}
+
+fn check_version(requested: u32, used: u32) -> Result<(), Error> {
+    if requested == 0 || requested == used {
+        return Ok(());
+    }
+    let problem =
+        format!("the node cannot select version {requested}, and has used version {used}");
+    Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"))
 }
 
 /// Such a node reads only raw signatures, and tries only the primary version.
@@ -29,7 +51,12 @@ pub(super) fn check_verify(
     let is_encoded = !request.raw_only
         && request.signature.len() <= MAX_SAVED_PUBLIC_VALUE
         && matches!(SavedSignature::find(&request.signature), Ok(Some(_)));
+    let names_salt = request.salt_length.is_some();
     move |answer: v1::VerifyAnswer| {
+        if names_salt && answer.versions_tried == 0 {
+            let problem = "the node cannot check the length of the salt";
+            return Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"));
+        }
         if is_encoded && !answer.valid && answer.versions_tried == 0 {
             let problem = "the signature is not raw, and the node cannot decode it";
             let next = "pass its bytes, or upgrade all nodes";
@@ -79,6 +106,19 @@ mod tests {
         let answer = |versions_tried| v1::VerifyAnswer { versions_tried, ..Default::default() };
         assert_eq!(check_verify(&request)(answer(0)).unwrap_err().reason, Reason::FeatureLevel);
         assert!(!check_verify(&request)(answer(1)).unwrap().valid);
+    }
+
+    #[test]
+    fn an_ignored_version_or_salt_length_is_an_error() {
+        let request = v1::SignRequest { version: 1, salt_length: Some(0), ..Default::default() };
+        for (version, salt_length, is_ok) in
+            [(1, Some(0), true), (2, Some(0), false), (1, None, false)]
+        {
+            let answer = v1::SignAnswer { version, salt_length, ..Default::default() };
+            assert_eq!(check_sign(&request)(answer).is_ok(), is_ok);
+        }
+        let request = v1::MacRequest { version: 1, ..Default::default() };
+        assert!(check_mac(&request)(v1::MacAnswer { version: 2, ..Default::default() }).is_err());
     }
 
     #[test]

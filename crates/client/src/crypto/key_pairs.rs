@@ -1,6 +1,6 @@
 //! Signatures, MACs and the other operations of key pairs.
 
-use super::earlier_releases::{check_sign, check_verify};
+use super::earlier_releases::{check_mac, check_sign, check_verify};
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -34,7 +34,24 @@ impl Client {
     /// # Errors
     /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND`, or a [common error](crate#common-errors).
     pub async fn mac(&self, request: v1::MacRequest) -> Result<v1::MacAnswer, Error> {
-        self.call::<rpc::Mac>(request).await
+        let check = check_mac(&request);
+        check(self.call::<rpc::Mac>(request).await?)
+    }
+
+    /// Signs a JSON Web Token, which verifies with the set that [`Client::get_jwks`] returns.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` unless the claims are a JSON object, or an error of [`Client::sign`].
+    pub async fn sign_jwt(&self, request: v1::SignJwtRequest) -> Result<v1::SignJwtAnswer, Error> {
+        self.call::<rpc::SignJwt>(request).await
+    }
+
+    /// Creates a certificate signing request for a signing key.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for an invalid name or template, or an error of [`Client::sign`].
+    pub async fn create_csr(&self, request: v1::CreateCsrRequest) -> Result<v1::CsrAnswer, Error> {
+        self.call::<rpc::CreateCsr>(request).await
     }
 
     /// Returns a public key as DER, PEM, JWK and OpenSSH line.

@@ -2,6 +2,7 @@
 
 mod deletion;
 mod erasure;
+mod public_keys;
 mod resources_and_history;
 
 use conclave_proto::{rpc, v1};

@@ -82,9 +82,19 @@ impl AttemptSender {
         self.credentials.current().tls.config.clone()
     }
 
+    /// Returns a sender with the same credentials and instance, which has seen no response yet.
+    pub(crate) fn detached(&self) -> Self {
+        Self::new(self.credentials.detached(), self.instance.clone())
+    }
+
     /// The highest log index seen so far.
     pub(crate) fn index(&self) -> u64 {
         self.index.load(Ordering::Relaxed)
+    }
+
+    /// Forgets the log index, so that the next response sets it.
+    pub(crate) fn forget_index(&self) {
+        self.index.store(0, Ordering::Relaxed);
     }
 
     /// See [`crate::Client::first_index`].

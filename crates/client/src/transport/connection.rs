@@ -23,6 +23,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
 
+use super::socket::Socket;
 use super::tls::ALPN_H2;
 
 const AGENT: HeaderValue =
@@ -84,10 +85,10 @@ async fn tls_stream(
     address: &[SocketAddr],
     name: ServerName<'static>,
     tls: Arc<ClientConfig>,
-) -> Result<TlsStream<TcpStream>, String> {
+) -> Result<TlsStream<Socket>, String> {
     let tcp = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
     tcp.set_nodelay(true).map_err(|error| error.to_string())?;
-    let stream = TlsConnector::from(tls).connect(name, tcp).await;
+    let stream = TlsConnector::from(tls).connect(name, Socket(tcp)).await;
     stream.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             "the connection was closed during the TLS handshake; a load balancer does that if no node is ready".to_owned()

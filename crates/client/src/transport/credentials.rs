@@ -11,6 +11,7 @@ use super::token;
 use crate::error::Error;
 
 /// The files that a client authenticates with.
+#[derive(Clone)]
 pub(crate) struct CredentialFiles {
     pub(crate) ca: PathBuf,
     /// The client certificate and its key.
@@ -35,6 +36,11 @@ impl CredentialStore {
         let tls = files.tls()?;
         let bearer = files.token.as_deref().map(token::bearer_from_file).transpose()?;
         Ok(Self { files, current: RwLock::new(Arc::new(Credentials { tls, bearer })) })
+    }
+
+    /// Returns a store that starts with the same credentials, and renews them by itself.
+    pub(crate) fn detached(&self) -> Self {
+        Self { files: self.files.clone(), current: RwLock::new(self.current()) }
     }
 
     pub(crate) fn current(&self) -> Arc<Credentials> {

@@ -8,5 +8,6 @@ pub(crate) mod instance_header;
 pub(crate) mod node;
 mod rerouting;
 pub(crate) mod retry;
+mod socket;
 pub(crate) mod tls;
 mod token;

@@ -1,7 +1,7 @@
 //! One node of the cluster as the client sees it: its address and, once used, a connection.
 
 use conclave_formats::values::address::{Address, AddressError};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http::Uri;
@@ -20,6 +20,8 @@ pub(crate) struct NodeEndpoint {
     port: u16,
     name: ServerName<'static>,
     origin: Uri,
+    /// Whether the host name is resolved on the calling thread, instead of one that the runtime starts.
+    resolves_inline: bool,
     state: Mutex<EndpointState>,
     /// Held while a connection is opened, so that concurrent calls share it.
     connecting: tokio::sync::Mutex<()>,
@@ -71,11 +73,23 @@ impl NodeEndpoint {
                 .map_err(|_| invalid(AddressError::NoHost))?,
             host: address.host,
             port: address.port,
+            resolves_inline: false,
             state: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
             probing: tokio::sync::Mutex::default(),
             searched: tokio::sync::Mutex::default(),
         })
+    }
+
+    pub(crate) fn resolving_inline(self, resolves_inline: bool) -> Self {
+        Self { resolves_inline, ..self }
+    }
+
+    /// Returns an endpoint for the same node, without a connection.
+    pub(crate) fn detached(&self) -> Self {
+        Self::new(&self.addr)
+            .expect("the address was parsed before")
+            .resolving_inline(self.resolves_inline)
     }
 
     /// The address as `HOST:PORT`.
@@ -125,8 +139,11 @@ impl NodeEndpoint {
     }
 
     async fn resolve(&self, skip: usize) -> Result<Vec<SocketAddr>, String> {
-        let found = tokio::net::lookup_host((&*self.host, self.port)).await;
-        let mut addresses: Vec<_> = found.map_err(|error| error.to_string())?.collect();
+        let found = match self.resolves_inline {
+            true => (&*self.host, self.port).to_socket_addrs().map(Vec::from_iter),
+            false => tokio::net::lookup_host((&*self.host, self.port)).await.map(Vec::from_iter),
+        };
+        let mut addresses = found.map_err(|error| error.to_string())?;
         let skip = skip.checked_rem(addresses.len()).unwrap_or(0);
         addresses.rotate_left(skip);
         Ok(addresses)

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_formats::metadata::MIN_INDEX;
 use conclave_proto::rpc::{self, Change, Effect, Rpc};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -279,7 +280,16 @@ impl Client {
     ) -> AttemptOutcome {
         let caller = &self.inner.caller;
         let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
-            return caller.attempt(node, call, caller.index(), time.budget(*kind), is_sent).await;
+            return match caller
+                .attempt(node, call, caller.index(), time.budget(*kind), is_sent)
+                .await
+            {
+                AttemptOutcome::Refused(error) if is_ahead_of_cluster(&error) => {
+                    caller.forget_index();
+                    caller.attempt(node, call, 0, time.budget(*kind), is_sent).await
+                }
+                attempt => attempt,
+            };
         };
         if is_first && seen_index.is_none() {
             if let Err(error) = caller.look(node, time.budget(*kind)).await {
@@ -290,10 +300,19 @@ impl Client {
         caller.begins(kind.since());
         match caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await {
             // The client's index is stale: other clients of this principal have sent many mutations since its last
-            // response. This request id is new and cannot be a duplicate, so retry with the current index.
+            // response, or the cluster was restored. This request id is new and cannot be a duplicate, so retry with the
+            // current index.
             AttemptOutcome::Refused(error)
-                if is_new && is_first && error.reason == Reason::RequestTooOld =>
+                if is_new
+                    && is_first
+                    && (error.reason == Reason::RequestTooOld || is_ahead_of_cluster(&error)) =>
             {
+                if is_ahead_of_cluster(&error) {
+                    caller.forget_index();
+                    if caller.look(node, time.budget(*kind)).await.is_err() {
+                        return AttemptOutcome::Refused(error);
+                    }
+                }
                 *kind = RetryKind::Mutation { id: RequestId { id, seen_index: None }, is_new };
                 kind.saw(caller.index());
                 caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await
@@ -301,6 +320,11 @@ impl Client {
             attempt => attempt,
         }
     }
+}
+
+/// Whether the client has seen a higher log index than the cluster has, as it does after a restore from a backup.
+fn is_ahead_of_cluster(error: &Error) -> bool {
+    error.metadata.get("field").is_some_and(|field| field == MIN_INDEX)
 }
 
 /// The deadline of a call, to be divided among the nodes not yet tried.

@@ -59,6 +59,9 @@ crate::named_enum::named_enum! {
     /// A node without an audit sink starts to delete its oldest use records.
     #[n(12)]
     AuditSpace => "audit_space",
+    /// The newest certificate that is stored with a key expires.
+    #[n(13)]
+    KeyCertificate => "key_certificate",
 }
 
 /// One row of the table of deadlines.
@@ -97,6 +100,8 @@ impl DeadlineKind {
             Self::CaCertificate => (Some(A::CertificateExpires), Status, NODES, false),
             Self::Share => (Some(A::ShareUnproven), Status, NODES, false),
             Self::KeyExpiry => (Some(A::KeyExpires), GetKey, KEYS, false),
+            // Conclave keeps signing, so it concerns only the key's managers.
+            Self::KeyCertificate => (None, GetKey, &[Action::UpdateKey] as &[_], false),
             Self::VersionLimit => (Some(A::VersionsRunOut), GetKey, KEYS, true),
             Self::UsageLimit => (Some(A::UsesRunOut), GetKey, KEYS, true),
             Self::DiskSpace => (Some(A::DiskRunsOut), Status, NODES, true),

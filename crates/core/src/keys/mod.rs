@@ -1,6 +1,7 @@
 //! Helpers shared by the commands on keys. Every command that changes an existing key goes through [`on_key`], which
 //! maintains the key's history and derived records.
 
+pub mod certificates;
 pub(crate) mod commands;
 pub(crate) mod due_timers;
 mod export_lock;
@@ -12,6 +13,7 @@ pub mod metadata;
 pub mod model;
 pub mod operation;
 mod public_only;
+pub mod publication;
 mod repeated_import;
 pub(crate) mod rotation;
 mod store;

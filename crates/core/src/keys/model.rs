@@ -1,7 +1,9 @@
 //! Records of keys, key versions and the resources that keys protect.
 
+use super::certificates::Validity;
 use super::lifecycle::{self, Allowed, DeletionPolicy, KeyAction, KeyState, LifecycleStatus};
 use super::lost_versions::LostVersion;
+use super::publication::{OutgoingVersion, Publication};
 use super::transit::TransitSettings;
 use super::trims::PendingTrim;
 use super::wrapped::WrappedMaterial;
@@ -40,7 +42,7 @@ pub struct KeyRecord {
     /// User-defined labels.
     #[n(7)]
     pub labels: BTreeMap<String, String>,
-    /// The version that protects new data.
+    /// The newest version, which protects new data. See [`KeyRecord::signing_version`] for signatures.
     #[n(8)]
     pub primary_version: u32,
     /// The creation time, in milliseconds since the Unix epoch.
@@ -137,6 +139,12 @@ pub struct KeyRecord {
     /// Set if the expiry is that of imported material; see [`super::material_expiry`].
     #[n(41)]
     pub material_expires: Option<bool>,
+    /// The publication settings, unless they are the defaults. Read them with [`KeyRecord::publication`].
+    #[n(42)]
+    pub publication: Option<Box<Publication>>,
+    /// The versions that sign while newer ones are published, oldest first.
+    #[n(43)]
+    pub outgoing_versions: Option<Vec<OutgoingVersion>>,
 }
 
 /// When an alias was created, and when it was given to its present key, in milliseconds since the Unix epoch.
@@ -372,6 +380,9 @@ pub struct VersionRecord {
     /// Set if the material is a public key without its private key.
     #[n(6)]
     pub public_only: Option<bool>,
+    /// Set if the version has a [`super::certificates::CertificateChain`].
+    #[n(7)]
+    pub certificate: Option<Validity>,
 }
 
 impl Encodable for VersionRecord {}

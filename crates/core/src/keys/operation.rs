@@ -88,7 +88,7 @@ operations! {
     WriteBackup = 9 => OperationSpec::AuditOnly,
     /// The node sent its state to another member.
     SendSnapshot = 10 => OperationSpec::AuditOnly,
-    /// A signature with the primary version of a key.
+    /// A signature.
     Sign = 11 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Sign,
         lifecycle: KeyAction::Sign,
@@ -104,7 +104,7 @@ operations! {
         counts_against_limit: false,
         bypassed_by_export: false,
     }),
-    /// A MAC with the primary version of a key.
+    /// A MAC.
     Mac = 13 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Sign,
         lifecycle: KeyAction::Sign,

@@ -33,6 +33,7 @@ pub(crate) fn put_version(
         // A restore may have given a placeholder the count of the material that it lost.
         reserved: step.read().version(key.id, version).and_then(|it| it.reserved),
         public_only: None,
+        certificate: None,
     };
     step.state.put_version(key.id, &version);
 }

@@ -87,7 +87,7 @@ fn erase_trimmed(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
             (version.material, version.changed_at) = (None, step.index);
             step.state.put_version(key.id, &version);
         } else {
-            step.state.delete_version(key.id, version.version);
+            step.state.delete_version(key.id, &version);
         }
     }
     erasure::record(step, ErasureSubject::TrimmedVersions(key.id), at_ms);
@@ -226,7 +226,7 @@ pub(crate) fn remove(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
         state.delete_alias(key.instance, alias);
     }
     for version in state.read().versions(key.id) {
-        state.delete_version(key.id, version.version);
+        state.delete_version(key.id, &version);
     }
     for registration in state.read().registrations(key.id) {
         state.delete_registration(key.id, &registration.resource);

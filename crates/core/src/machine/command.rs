@@ -165,6 +165,8 @@ commands! {
     93 = RetireGrant since 14,
     94 = AnnounceDeadlines since 14,
     95 = SetVersionLimit since 14,
+    96 = SetPublication since 14,
+    97 = SetCertificate since 14,
 }
 
 encodable_compiled_once!(Command);

@@ -29,6 +29,7 @@ impl Command {
             // Keys. A deletion that is pending in the restored state is always cancelled.
             Self::CreateKey(_)
             | Self::SetAlias(_)
+            | Self::SetCertificate(_)
             | Self::UnregisterResource(_)
             | Self::SyncKey(_) => Lost,
             Self::EnableKey(_) | Self::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
@@ -52,9 +53,10 @@ impl Command {
             Self::SetKeyPolicy(it) if it.extras.is_some() => {
                 Holds(&[R::KeyPolicies, R::ApprovalPolicies])
             }
-            Self::SetKeyPolicy(_) | Self::SetKeyExpiry(_) | Self::SetVersionLimit(_) => {
-                Holds(&[R::KeyPolicies])
-            }
+            Self::SetKeyPolicy(_)
+            | Self::SetKeyExpiry(_)
+            | Self::SetVersionLimit(_)
+            | Self::SetPublication(_) => Holds(&[R::KeyPolicies]),
             Self::ReserveUses(_) => Holds(&[R::UseCounts]),
             Self::RegisterResource(_) => Holds(&[R::Registrations]),
 

@@ -19,6 +19,7 @@ use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::lost_versions::LostVersion;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::keys::publication::Publication;
 use crate::machine::model::MachineRecord;
 use crate::membership::{MembersRecord, RevokedCertificate};
 use crate::seal::model::SealRecord;
@@ -183,6 +184,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) max_versions: Option<u32>,
     #[n(16)]
     pub(super) material_expires: Option<bool>,
+    #[n(17)]
+    pub(super) publication: Option<Box<Publication>>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -343,6 +346,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         Table::ImportFingerprints => return None,
         // Acceptances only grant rights, and a restore takes no grants from a ledger.
         Table::Accepted => return None,
+        // A certificate neither grants a right nor protects a key.
+        Table::CertificateChains => return None,
         // Historical records, which neither grant rights nor protect keys.
         Table::Requests
         | Table::RequestOrder
@@ -410,6 +415,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         lost_versions: key.lost_versions.clone(),
         export_locked: key.export_locked,
         material_expires: key.material_expires,
+        publication: key.publication.clone(),
         max_versions: key.max_versions,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),

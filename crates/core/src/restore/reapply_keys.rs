@@ -8,6 +8,7 @@ use super::ledger::v1::V1KeyOutcome;
 use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::keys::publication::Publication;
 use crate::keys::{self, rotation, timers};
 use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
@@ -41,12 +42,13 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         key.cancel_trims();
     }
     // Reserving uses changes only the version, so a key without a fact can have versions with one.
-    let (mut parts_changed, has_disabled_version) = versions(step, merge, &key);
+    let (mut parts_changed, has_disabled_version) = versions(step, merge, &mut key);
     if let Some(later) = &later {
         policies(step, merge, &mut key, later);
         transit_settings(merge, &mut key, later);
         export_lock(step, merge, &mut key, later);
         version_limit(step, merge, &mut key, later);
+        publication(step, merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
     let is_changed = parts_changed || key != before;
@@ -229,6 +231,27 @@ fn version_limit(
     }
 }
 
+/// Reapplies a longer publication time, and withdraws a JWK set that is no longer public.
+fn publication(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &KeyLedgerFact,
+) {
+    let (present, later) = (key.publication(), later.publication.clone().unwrap_or_default());
+    let merged = Publication {
+        ahead_ms: present.ahead_ms.max(later.ahead_ms.min(limits::MAX_PUBLISH_AHEAD_MS)),
+        public_jwks: present.public_jwks && later.public_jwks,
+        ..present.clone()
+    };
+    if merged != present && key.jwt_algorithm().is_some() {
+        key.set_publication(merged, step.now_ms);
+        // An earlier release would drop the settings. No old members remain, so the level can be raised.
+        raise_level(step, feature_levels::PUBLICATION);
+        merge.count(ReappliedChange::KeyPolicies);
+    }
+}
+
 /// Raises the minimum versions, and erases trimmed versions again. If that includes the primary version, the key waits
 /// for a rotation.
 fn min_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
@@ -294,9 +317,15 @@ fn make_room(step: &mut ApplyContext, key: &mut KeyRecord, later: &[Registration
 }
 
 /// Disables versions and raises their use counts. Returns whether any has changed, and whether any was disabled.
-fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord) -> (bool, bool) {
+fn versions(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+) -> (bool, bool) {
     let (mut is_changed, mut has_disabled) = (false, false);
-    for (number, fact) in merge.ledger.into_iter().flat_map(|ledger| ledger.version_facts(key.id)) {
+    for (number, fact) in
+        merge.ledger.map(|ledger| ledger.version_facts(key.id)).into_iter().flatten()
+    {
         let LedgerFact::Version { enabled, reserved, .. } = fact else { continue };
         let Some(before) = step.read().version(key.id, number) else { continue };
         let mut version = before.clone();
@@ -311,6 +340,9 @@ fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord
             step.state.put_version(key.id, &version);
             is_changed = true;
             has_disabled |= version.enabled != before.enabled;
+            if !version.enabled {
+                key.skip_outgoing_version(number, step.now_ms);
+            }
         }
     }
     (is_changed, has_disabled)

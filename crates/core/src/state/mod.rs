@@ -28,6 +28,7 @@ use crate::approvals::request_record::ApprovalRecord;
 use crate::codec::{self, Encodable};
 use crate::ids::{ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
+use crate::keys::certificates::CertificateChain;
 use crate::keys::history::Tombstone;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::timers::HELD;
@@ -298,6 +299,11 @@ impl State<'_> {
     /// A version of a key.
     pub fn version(&self, key: KeyId, version: u32) -> Option<VersionRecord> {
         self.read(Table::Versions, &version_key(key, version))
+    }
+
+    /// Returns the certificate chain of a key version.
+    pub fn certificate_chain(&self, key: KeyId, version: u32) -> Option<CertificateChain> {
+        self.read(Table::CertificateChains, &version_key(key, version))
     }
 
     /// All versions of a key, ascending.

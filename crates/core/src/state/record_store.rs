@@ -128,6 +128,8 @@ crate::named_enum::named_enum! {
     AccessDocuments = 52 => "access_documents",
     /// Time in ms (u64 big endian), then the key of a role binding -> nothing: when the binding expires.
     BindingExpiries = 53 => "binding_expiries",
+    /// Key id (16 bytes), version (u32 big endian) -> the certificate chain of that version.
+    CertificateChains = 54 => "certificate_chains",
 }
 
 impl Table {

@@ -20,6 +20,7 @@ use crate::events::announced::AnnouncedDeadlines;
 use crate::events::model::{DeliveryRecord, SubscriptionRecord};
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
+use crate::keys::certificates::CertificateChain;
 use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::usage_counts::{LastUse, UsageRecord};
@@ -46,6 +47,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Meta if key == DEADLINES => is::<AnnouncedDeadlines>(value),
         Table::Keys => is_id && is::<KeyRecord>(value),
         Table::Versions => is::<VersionRecord>(value),
+        Table::CertificateChains => key.len() == 20 && is::<CertificateChain>(value),
         Table::Aliases => alias_of(key).is_some() && is::<KeyId>(value),
         Table::Principals => is_id && is::<PrincipalRecord>(value),
         Table::PrincipalNames | Table::CertificateNames => is_text && is::<PrincipalId>(value),

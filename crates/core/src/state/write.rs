@@ -9,6 +9,7 @@ use crate::approvals::request_record::ApprovalRecord;
 use crate::codec::{self, Encodable};
 use crate::ids::{ImportId, InstanceId, KeyId, TokenId};
 use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
+use crate::keys::certificates::CertificateChain;
 use crate::keys::history::Tombstone;
 use crate::keys::model::{RegistrationRecord, VersionRecord};
 use crate::machine::model::MachineRecord;
@@ -132,8 +133,25 @@ impl StateMut<'_> {
     }
 
     /// Removes a version of a key.
-    pub(crate) fn delete_version(&mut self, key: KeyId, version: u32) {
-        self.0.delete(Table::Versions, &version_key(key, version));
+    pub(crate) fn delete_version(&mut self, key: KeyId, version: &VersionRecord) {
+        self.0.delete(Table::Versions, &version_key(key, version.version));
+        if version.certificate.is_some() {
+            self.set_certificate_chain(key, version.version, None);
+        }
+    }
+
+    /// Writes or removes the certificate chain of a key version.
+    pub(crate) fn set_certificate_chain(
+        &mut self,
+        key: KeyId,
+        version: u32,
+        chain: Option<&CertificateChain>,
+    ) {
+        let place = version_key(key, version);
+        match chain {
+            Some(chain) => self.put(Table::CertificateChains, &place, chain),
+            None => self.0.delete(Table::CertificateChains, &place),
+        }
     }
 
     /// Adds a key to, or removes it from, the key index of an instance or key ring (`group`).

@@ -16,7 +16,7 @@ const SEED: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(0
 const PUBLIC_KEY: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(1) };
 const IS_SHORT: &str = "DER has room for far longer values than any key";
 
-fn encode(tag: Tag, content: &[u8]) -> Vec<u8> {
+pub(crate) fn encode(tag: Tag, content: &[u8]) -> Vec<u8> {
     AnyRef::new(tag, content).and_then(|it| it.to_der()).expect(IS_SHORT)
 }
 
@@ -24,7 +24,7 @@ fn content(tag: Tag, der: &[u8]) -> Option<Der> {
     AnyRef::from_der(der).ok().filter(|it| it.tag() == tag).map(|it| Der::new(it.value().to_vec()))
 }
 
-fn oid(dotted: &str) -> Vec<u8> {
+pub(crate) fn oid(dotted: &str) -> Vec<u8> {
     encode(Tag::ObjectIdentifier, ObjectIdentifier::new_unwrap(dotted).as_bytes())
 }
 
@@ -58,7 +58,7 @@ pub fn identifier(algorithm: Algorithm) -> Vec<u8> {
 }
 
 /// Encodes a SEQUENCE of encoded fields.
-fn sequence(fields: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn sequence(fields: &[&[u8]]) -> Vec<u8> {
     encode(Tag::Sequence, &Der::new(fields.concat()))
 }
 

@@ -1,6 +1,7 @@
 //! Writes a public key as PEM, as a JSON Web Key and as an OpenSSH line.
 
 use super::der;
+use conclave_formats::signature::jws_algorithms;
 use conclave_formats::{Algorithm, KeyKind};
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use num_bigint::BigInt;
@@ -18,6 +19,18 @@ pub(crate) fn labelled_pem(label: &str, der: &[u8]) -> String {
 
 /// Returns the key as a JWK (RFC 7518, 8037 and 8812; key type `AKP` for ML-DSA). ML-KEM has no standard form.
 pub fn jwk(algorithm: Algorithm, spki: &[u8], id: &str) -> Option<String> {
+    // Verifiers accept only the algorithm that a JWK names, so it names one only where its key type requires that.
+    let required = jws_algorithms(algorithm).into_iter().find(|it| it.starts_with("ML-DSA"));
+    jwk_with_alg(algorithm, spki, id, required)
+}
+
+/// Like [`jwk`], with this JWS algorithm as `alg`.
+pub fn jwk_with_alg(
+    algorithm: Algorithm,
+    spki: &[u8],
+    id: &str,
+    alg: Option<&str>,
+) -> Option<String> {
     let (_, key) = der::read_public_key(spki)?;
     let member =
         |name: &str, bytes: &[u8]| format!(r#""{name}":"{}""#, BASE64URL_NOPAD.encode(bytes));
@@ -33,11 +46,7 @@ pub fn jwk(algorithm: Algorithm, spki: &[u8], id: &str) -> Option<String> {
         Algorithm::EcdsaP521 | Algorithm::EcdhP521 => point("P-521"),
         Algorithm::EcdsaSecp256k1 => point("secp256k1"),
         Algorithm::MlDsa44 | Algorithm::MlDsa65 | Algorithm::MlDsa87 => {
-            format!(
-                r#""kty":"AKP","alg":"{}",{}"#,
-                algorithm.name().to_uppercase(),
-                member("pub", &key)
-            )
+            format!(r#""kty":"AKP",{}"#, member("pub", &key))
         }
         _ => {
             algorithm.rsa_bits()?;
@@ -50,7 +59,8 @@ pub fn jwk(algorithm: Algorithm, spki: &[u8], id: &str) -> Option<String> {
         }
     };
     let usage = if algorithm.spec().kind == KeyKind::Signing { "sig" } else { "enc" };
-    Some(format!(r#"{{{members},"use":"{usage}","kid":"{id}"}}"#))
+    let alg = alg.map(|alg| format!(r#""alg":"{alg}","#)).unwrap_or_default();
+    Some(format!(r#"{{{members},{alg}"use":"{usage}","kid":"{id}"}}"#))
 }
 
 /// Returns the key as a line of `authorized_keys`, if OpenSSH has its algorithm.

@@ -59,20 +59,20 @@ impl SignatureOptions {
         self.hash
             .native
             .ok_or(("hash_algorithm", "RSA signs with sha2-256, sha2-384 or sha2-512"))?;
-        let len = hash.ok_or(("input", "is no digest of the hash algorithm"))?.output_len();
+        let hash = hash.ok_or(("input", "is no digest of the hash algorithm"))?;
         let padding = match self.signature_algorithm.as_str() {
             "" | "pss" => Padding::Pss,
             "pkcs1v15" => Padding::Pkcs1,
             _ => return Err(("signature_algorithm", "must be pss or pkcs1v15")),
         };
         let exact = |salt: usize| {
-            let salt = u16::try_from(salt).ok().filter(|_| salt <= bits / 8 - len - 2);
+            let salt = u16::try_from(salt).ok().filter(|_| salt <= hash.longest_pss_salt(bits));
             salt.map(PssSalt::Exact)
         };
         let salt = match self.salt_length.to_ascii_lowercase().as_str() {
             _ if padding == Padding::Pkcs1 => Some(PssSalt::Usual),
             "" | "auto" | "0" => Some(PssSalt::Auto),
-            "hash" | "-1" => exact(len),
+            "hash" | "-1" => exact(hash.output_len()),
             number => number.parse().ok().and_then(exact),
         };
         let salt = salt

@@ -59,7 +59,7 @@ pub fn run(args: &ServerArgs, build: Build) -> Result<u8, ExitError> {
         let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());
         return Ok(exit::DONE);
     }
-    hardening::abort_on_panic();
+    hardening::log_and_abort_on_panic();
     hardening::harden();
     node::run(&config, build)
 }

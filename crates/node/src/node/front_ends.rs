@@ -2,6 +2,7 @@
 
 use crate::listen::health_probes::HealthProbes;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
+use conclave_api::PublicJwksEndpoint;
 use conclave_aws_kms::AwsKms;
 use conclave_console::{Console, ConsoleTlsMode, SingleSignOn};
 use conclave_core::ports::platform::random_uuid;
@@ -37,6 +38,7 @@ pub(super) fn api(
     let key_protect = KeyProtect::new(Arc::new(SystemClock));
     let transit = Transit::new(Arc::new(SystemClock), health_probe(services.clone()));
     let front_ends = vec![
+        Box::new(PublicJwksEndpoint(services.clone())) as Box<dyn FrontEnd>,
         Box::new(HealthProbes(services)),
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls, sso)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),

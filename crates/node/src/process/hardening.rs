@@ -46,9 +46,18 @@ fn lock_memory() {
     }
 }
 
-/// Installs a panic hook that logs and aborts, in every build profile: the node must not keep serving with
-/// half-finished work.
+/// Makes a panic on any thread abort the process after its usual message, so that no command goes on with half-finished
+/// work. The build profile cannot do this, because the PKCS #11 module needs unwinding.
 pub fn abort_on_panic() {
+    let print_message = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        print_message(panic);
+        std::process::abort()
+    }));
+}
+
+/// Like [`abort_on_panic`], with the message in the node's log.
+pub fn log_and_abort_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         tracing::error!(location, message = message(panic), "panic; aborting");
@@ -72,4 +81,35 @@ fn message<'a>(panic: &'a PanicHookInfo<'_>) -> &'a str {
     let payload = panic.payload();
     let text = payload.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("(no message)")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt;
+
+    /// A hook applies to the whole process, so the test runs itself as a child process.
+    #[test]
+    fn a_panic_on_any_thread_aborts_the_process() {
+        const HOOK: &str = "CONCLAVE_TEST_PANIC_HOOK";
+        if let Ok(hook) = std::env::var(HOOK) {
+            set_dumpable_behavior(DumpableBehavior::NotDumpable).unwrap();
+            if hook == "node" {
+                log_and_abort_on_panic()
+            } else {
+                abort_on_panic()
+            }
+            std::thread::spawn(|| panic!("on purpose")).join().unwrap_err();
+            return;
+        }
+        for hook in ["command", "node"] {
+            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            child.arg("a_panic_on_any_thread_aborts_the_process").env(HOOK, hook);
+            assert_eq!(
+                child.output().unwrap().status.signal(),
+                Some(Signal::ABORT.as_raw()),
+                "{hook}"
+            );
+        }
+    }
 }

@@ -50,6 +50,8 @@ fn known(endpoint: &[&str]) -> &'static [&'static str] {
             "min_decryption_version",
         ],
         ["keys", _, "trim"] => &["min_available_version"],
+        ["keys", _, "csr"] => &["csr", "version"],
+        ["keys", _, "set-certificate"] => &["certificate_chain", "version"],
         ["export", ..] => &["format", "context"],
         ["byok-export", ..] => &["hash"],
         ["config", "keys"] => &["disable_upsert"],

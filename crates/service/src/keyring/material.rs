@@ -199,15 +199,27 @@ impl KeyUseAuthorizer {
         stored: &WrappedMaterial,
         private: &KeyMaterial,
     ) -> Result<Option<KeyMaterial>, ApiError> {
-        let (algorithm, generation) = (private.algorithm(), stored.generation);
+        Ok(self
+            .unwrap_stored(point, key, version, private.algorithm(), stored)?
+            .completed_by(private))
+    }
+
+    /// Unwraps material without a permit. Nothing secret in it may leave the keyring.
+    pub(super) fn unwrap_stored(
+        &self,
+        point: &ViewAndTime,
+        key: KeyId,
+        version: u32,
+        algorithm: Algorithm,
+        stored: &WrappedMaterial,
+    ) -> Result<KeyMaterial, ApiError> {
+        let generation = stored.generation;
         let unwrapped = self.with_wrapping(point, Some(generation), |keyspace, wrapping| {
             let (keyspace_id, key_id) = (keyspace.0, key.0);
             let context = MaterialContext { keyspace_id, key_id, version, algorithm, generation };
             wrap::unwrap_material(wrapping, &context, &stored.wrapped)
         })?;
-        let unwrapped =
-            unwrapped.map_err(|_| ApiError::alarm("stored key material could not be unwrapped"))?;
-        Ok(unwrapped.completed_by(private))
+        unwrapped.map_err(|_| ApiError::alarm("stored key material could not be unwrapped"))
     }
 
     /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.

@@ -2,6 +2,7 @@
 
 pub(crate) mod login_keys;
 mod material;
+pub mod public_keys;
 pub mod purpose;
 mod record_cache;
 mod scoped_keys;
@@ -52,6 +53,8 @@ pub struct KeyRecordCaches {
     pub(crate) keys: RecordCache<KeyId, KeyRecord>,
     pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
     pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
+    /// The SubjectPublicKeyInfo of each version, which is derived from its record.
+    pub(crate) public_keys: RecordCache<(KeyId, u32), Vec<u8>>,
 }
 
 impl KeyRecordCaches {
@@ -60,13 +63,14 @@ impl KeyRecordCaches {
         self.keys.clear(index);
         self.versions.clear(index);
         self.aliases.clear(index);
+        self.public_keys.clear(index);
     }
 }
 
 /// The key version that a caller wants to use.
 #[allow(missing_docs, reason = "the names say what they hold")]
 pub enum KeyVersionSelector<'a> {
-    /// The primary version of a key.
+    /// The [default version](KeyRecord::default_version) of a key, which is usually the primary one.
     Primary(&'a KeySelector),
     /// A specific version of a key.
     Version(&'a KeySelector, u32),
@@ -324,7 +328,7 @@ impl KeyUseAuthorizer {
             return Err(ApiError::sealed().into());
         }
         point.check_level(operation.since())?;
-        let version = self.selected_version(&key, operation, target, view.index(), draft)?;
+        let version = self.selected_version(&key, operation, target, point, draft)?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
         if version.public_only.is_some() && purpose.needs_private_key() {
             // Before an approval is requested, but after the errors that concern the whole key.
@@ -396,25 +400,25 @@ impl KeyUseAuthorizer {
         }
     }
 
-    /// Returns the version of `key` that `target` selects, as of the view at `index`.
+    /// Returns the version of `key` that `target` selects at `point`.
     #[inline(always)]
     fn selected_version(
         &self,
         key: &KeyRecord,
         operation: Operation,
         target: &KeyVersionSelector<'_>,
-        index: u64,
+        point: &ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<Arc<VersionRecord>, KeyUseBlocker> {
         let version = match target {
-            KeyVersionSelector::Primary(_) => key.primary_version,
+            KeyVersionSelector::Primary(_) => key.default_version(operation, point.now.at_ms),
             KeyVersionSelector::Named { version, .. } | KeyVersionSelector::Version(_, version) => {
                 *version
             }
         };
         draft.with(key.id, Some(version));
         key.check_min_version(operation, version)?;
-        self.version(key.id, version, index, || match target {
+        self.version(key.id, version, point.view.index(), || match target {
             _ if key.has_skipped(version) => lost_version(key.id, version),
             KeyVersionSelector::Version(..) => ApiError::not_found(ObjectKind::Version, version),
             // A version number that the key never had can only come from a corrupted ciphertext.

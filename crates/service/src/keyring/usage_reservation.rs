@@ -156,7 +156,11 @@ impl KeyUseAuthorizer {
             return Ok(());
         }
         let message = format!("version {version} of the key may have reached its usage limit");
-        Err(ApiError::new(Reason::UsageLimit, message, "use the latest version"))
+        let next = match key.outgoing_versions {
+            Some(_) => "use the latest version, or let it sign by default now: `SetPublication`",
+            None => "use the latest version",
+        };
+        Err(ApiError::new(Reason::UsageLimit, message, next))
     }
 
     /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.

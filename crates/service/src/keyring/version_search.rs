@@ -59,7 +59,7 @@ impl KeyUseAuthorizer {
             let target = KeyVersionSelector::Version(key, version);
             self.permit_use(call, &**signed, &target, draft).await?
         } else {
-            let (record, point) = self.key_to_verify_with(call, key, draft).await?;
+            let (record, point) = self.authorized_key(call, Action::Verify, key, draft).await?;
             // Another key may have the same material, imported elsewhere, so its signature counts as a raw one.
             let Some((id, version)) = signed.origin().filter(|(id, _)| *id == record.id) else {
                 return self.search(call, &record, &point, signed, draft).await.map(Unaudited::new);
@@ -73,10 +73,12 @@ impl KeyUseAuthorizer {
         Ok(Unaudited::new(Verification { valid, key, version, versions_tried: 1 }))
     }
 
-    /// Waits for a read barrier, and returns the key if the caller may verify with it.
-    async fn key_to_verify_with(
+    /// Waits for a read barrier, and returns the key if the caller has `action` on it. This is for calls that choose their
+    /// version from the key's record, and then pass it to [`Self::decide`].
+    pub async fn authorized_key(
         &self,
         call: &CallContext,
+        action: Action,
         key: &KeySelector,
         draft: &mut AuditDraft,
     ) -> Result<(Arc<KeyRecord>, ViewAndTime), ApiError> {
@@ -86,7 +88,7 @@ impl KeyUseAuthorizer {
         };
         loop {
             let who = point.identified(call, draft)?;
-            let wanted = WantedUse { action: Action::Verify, context: LazyContext::of(None) };
+            let wanted = WantedUse { action, context: LazyContext::of(None) };
             match self.usable(call, &who, &wanted, key, &point) {
                 Ok((record, _)) => return Ok((record, point)),
                 Err(KeyUseBlocker::Refused(error)) => return Err(error),

@@ -1,6 +1,7 @@
 //! Background jobs on keys, and keys as API messages.
 
 pub mod impact_report;
+pub mod public_jwks;
 pub mod render;
 pub mod scheduled_rotation;
 pub mod usage_counters;

@@ -113,6 +113,8 @@ fn key_of(
         backup: None,
         last_used_at: state.last_use(record.id).map(|last| timestamp(last.at_ms)),
         primary_version: record.primary_version,
+        signing_version: record.signing_version(view.time().at_ms),
+        publication: publication(&record, view.time().at_ms),
         created_at: Some(timestamp(record.created_at_ms)),
         created_by: name_of(view, record.created_by),
         versions: versions.collect(),
@@ -130,6 +132,16 @@ fn key_of(
         description: record.description,
         labels: record.labels.into_iter().collect(),
     }
+}
+
+fn publication(key: &KeyRecord, now_ms: u64) -> Option<v1::Publication> {
+    let settings = key.publication();
+    Some(v1::Publication {
+        jwt_algorithm: key.jwt_algorithm()?.to_owned(),
+        publish_ahead_s: settings.ahead_ms / 1_000,
+        public_jwks: settings.public_jwks,
+        next_version_signs_at: key.outgoing_version(now_ms).map(|it| timestamp(it.signs_until_ms)),
+    })
 }
 
 fn alias_dates((alias, dates): (String, AliasDates)) -> (String, v1::AliasDates) {
@@ -186,6 +198,7 @@ fn key_version(version: &VersionRecord, state: KeyState, key_erased: bool) -> v1
         version: version.version,
         uses: version.reserved,
         public_only: version.public_only.is_some(),
+        certificate_expires_at: version.certificate.map(|it| timestamp(it.not_after_ms)),
         enabled: version.enabled,
         usable: version.enabled && state.is_usable() && !erased,
         created_at: Some(timestamp(version.created_at_ms)),

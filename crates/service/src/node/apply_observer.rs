@@ -82,6 +82,10 @@ impl NodeApplyObserver {
         match version {
             Some(version) => {
                 self.key_use.tables.versions.invalidate(&(key, u32::from_be_bytes(version)), index);
+                self.key_use
+                    .tables
+                    .public_keys
+                    .invalidate(&(key, u32::from_be_bytes(version)), index);
             }
             None => self.key_use.tables.keys.invalidate(&key, index),
         }

@@ -7,6 +7,7 @@ use crate::access::client_identity::network_of;
 use crate::access::credential_uses::CredentialUses;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
+use crate::limits::{JWKS_PER_NODE, JWKS_PER_SOURCE};
 use conclave_core::access::request_charges::{RateLimit, RequestCharges};
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::limits::INSTANCES;
@@ -21,6 +22,8 @@ use std::time::Duration;
 pub struct CallRateLimits {
     of_sources: Option<RateLimiter<Option<IpAddr>>>,
     of_principals: Option<RateLimiter<PrincipalId>>,
+    jwks_of_sources: RateLimiter<Option<IpAddr>>,
+    jwks_of_node: RateLimiter<()>,
     /// Limiters only for the instances that have a quota in the replicated state.
     of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
     /// The number of calls in each instance whose rules ask for metrics.
@@ -35,6 +38,8 @@ impl CallRateLimits {
         Self {
             of_sources: config.calls_per_source.map(limiter),
             of_principals: config.calls_per_principal.map(limiter),
+            jwks_of_sources: RateLimiter::new(JWKS_PER_SOURCE, JWKS_PER_SOURCE),
+            jwks_of_node: RateLimiter::new(JWKS_PER_NODE, JWKS_PER_NODE),
             of_instances: Mutex::default(),
             requests: Mutex::default(),
             credential_uses: CredentialUses::default(),
@@ -54,6 +59,19 @@ impl CallRateLimits {
         counted.map_err(|pause| {
             too_many("this address", limiter.per_second(), pause, BY_CONFIGURATION)
         })
+    }
+
+    /// Counts a request for a public JWK set. One that its source's limit refuses takes nothing from other sources.
+    pub(crate) fn count_public_jwks(
+        &self,
+        source: Option<IpAddr>,
+        now_ms: u64,
+    ) -> Result<(), ApiError> {
+        const ADVICE: &str = "cache the JWK set";
+        let of_source = self.jwks_of_sources.count(source.map(network_of), now_ms);
+        of_source.map_err(|pause| too_many("this address", JWKS_PER_SOURCE, pause, ADVICE))?;
+        let of_node = self.jwks_of_node.count((), now_ms);
+        of_node.map_err(|pause| too_many("JWK sets", JWKS_PER_NODE, pause, ADVICE))
     }
 
     /// Counts a call against the rate limit of its principal.

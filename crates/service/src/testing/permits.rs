@@ -99,6 +99,7 @@ pub fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
         changed_at,
         reserved: None,
         public_only: None,
+        certificate: None,
     };
     let consent =
         ApprovalClearance::free(None, &record, conclave_core::keys::operation::Operation::Encrypt)
@@ -145,6 +146,8 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         lost_versions: None,
         holds_copy: None,
         material_expires: None,
+        publication: None,
+        outgoing_versions: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,

@@ -9,6 +9,7 @@
 
 mod audit;
 mod backups;
+mod certificates;
 mod ciphertexts;
 mod connections;
 mod input;
@@ -19,6 +20,7 @@ mod text;
 
 pub use audit::{audit_exports, audit_files};
 pub use backups::{backups, ledgers};
+pub use certificates::certificates;
 pub use ciphertexts::{envelopes, saved_values, streams};
 pub use connections::{connection_prefaces, peer_messages, sigv4, vault_responses};
 pub use node_files::{identity_files, log_segments, old_records, records, snapshots};

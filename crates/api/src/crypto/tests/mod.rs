@@ -1,5 +1,6 @@
 mod batches;
 mod cluster_time;
+mod jwt_and_csr;
 mod key_pairs;
 mod key_use;
 mod signatures;

@@ -44,7 +44,9 @@ async fn signatures_and_macs_outlive_rotation_and_a_new_wrapping_key() {
         let (key, kind) = (algorithm.name(), algorithm.spec().kind);
         admin.key_of(key).await.unwrap();
         let signed = admin.sign(message(key, b"release")).await;
-        let mac = admin.mac(v1::MacRequest { key: key.into(), message: b"release".into() }).await;
+        let mac = admin
+            .mac(v1::MacRequest { key: key.into(), message: b"release".into(), version: 0 })
+            .await;
         let mac = mac.map(|it| v1::SignAnswer {
             signature: it.mac,
             key_id: it.key_id,
@@ -258,4 +260,61 @@ async fn new_algorithms_wait_until_all_members_support_them() {
     cluster.upgrade();
     assert!(admin.encrypt(derived).await.unwrap().derived);
     admin.generate_data_key_pair(pair).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_older_version_signs_on_request_until_it_is_disabled() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    for key in ["ed25519", "hmac-sha256"] {
+        let sign = async |version| match key {
+            "ed25519" => admin
+                .sign(v1::SignRequest { version, ..message(key, b"") })
+                .await
+                .map(|it| it.signature),
+            _ => admin
+                .mac(v1::MacRequest { key: key.into(), version, message: vec![] })
+                .await
+                .map(|it| it.mac),
+        };
+        admin.key_of(key).await.unwrap();
+        let first = sign(0).await.unwrap();
+        admin.rotate_key(TestCaller::of_key(key)).await.unwrap();
+        assert_eq!(sign(1).await.unwrap(), first);
+        assert_ne!(sign(0).await.unwrap(), first);
+        assert_eq!(reason(&sign(3).await.unwrap_err()), "NOT_FOUND");
+        admin
+            .set_version_enabled(v1::SetVersionEnabledRequest {
+                key: key.into(),
+                version: 1,
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+        assert_eq!(reason(&sign(1).await.unwrap_err()), "VERSION_STATE");
+    }
+}
+
+#[tokio::test]
+async fn a_salt_has_the_chosen_length_if_that_fits() {
+    let ((_, admin, _), key) = (FakeCluster::current(1).await, "rsa-2048");
+    admin.key_of(key).await.unwrap();
+    let salted = |len| v1::SignRequest { salt_length: Some(len), ..message(key, b"") };
+    for len in [0, 20, 222] {
+        let signature = admin.sign(salted(len)).await.unwrap().signature;
+        for tried in [len, 32] {
+            let (key, signature) = (key.into(), signature.clone());
+            let request = v1::VerifyRequest {
+                key,
+                signature,
+                salt_length: Some(tried),
+                ..Default::default()
+            };
+            assert_eq!(admin.verify(request).await.unwrap().valid, tried == len);
+        }
+    }
+    for request in
+        [salted(223), salted(1 << 16), v1::SignRequest { padding: "pkcs1".into(), ..salted(0) }]
+    {
+        assert_eq!(fact(&admin.sign(request).await.unwrap_err(), "field"), "salt_length");
+    }
 }

@@ -26,7 +26,11 @@ fn with_version(request: &v1::VerifyRequest, version: u32) -> v1::VerifyRequest 
 
 async fn signed(caller: &TestCaller, key: &str) -> v1::VerifyRequest {
     let signature = if key.starts_with("hmac") {
-        caller.mac(v1::MacRequest { key: key.into(), message: MESSAGE.into() }).await.unwrap().mac
+        caller
+            .mac(v1::MacRequest { key: key.into(), message: MESSAGE.into(), version: 0 })
+            .await
+            .unwrap()
+            .mac
     } else {
         caller.sign(to_sign(key)).await.unwrap().signature
     };

@@ -1,3 +1,4 @@
+mod certificates;
 mod changes;
 mod checked_changes;
 mod deletion;
@@ -6,6 +7,7 @@ mod generation_queue;
 mod imports;
 mod listing;
 mod public_keys;
+mod publication;
 mod scheduled_rotation;
 mod usage_counters;
 

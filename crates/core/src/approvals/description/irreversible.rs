@@ -97,6 +97,8 @@ pub fn irreversible_effects(
         | Command::UpdateKey(_)
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)
+        | Command::SetPublication(_)
+        | Command::SetCertificate(_)
         | Command::CancelDeletion(_)
         | Command::RestoreKey(_)
         | Command::SyncKey(_)

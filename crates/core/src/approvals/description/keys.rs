@@ -152,6 +152,36 @@ impl CommandDescriber<'_> {
         format!("limit {} to {}", self.key(key), counted((*max_versions).into(), "version"))
     }
 
+    pub(super) fn set_publication(&self, command: &SetPublication) -> String {
+        let SetPublication { key, ahead_ms, public_jwks, jwt_algorithm } = command;
+        let changes = [
+            ahead_ms.map(|ms| match ms {
+                0 => "let new versions sign immediately".to_owned(),
+                ms => format!("publish new versions {} before they sign", duration(ms)),
+            }),
+            public_jwks.map(|is_public| match is_public {
+                true => "serve its JWK set without a credential".to_owned(),
+                false => "stop serving its JWK set without a credential".to_owned(),
+            }),
+            jwt_algorithm.as_ref().map(|name| format!("sign JWTs with {}", quoted(name))),
+        ];
+        let changes = list(changes.into_iter().flatten(), "no change");
+        format!("change the publication of {}: {changes}", self.key(key))
+    }
+
+    pub(super) fn set_certificate(&self, command: &SetCertificate) -> String {
+        let SetCertificate { key, version, chain } = command;
+        let holder = format!("version {version} of {}", self.key(key));
+        match chain {
+            Some(chain) => format!(
+                "store a chain of {} (SHA-256 of the first: {}) with {holder}",
+                counted(chain.certificates.len() as u64, "certificate"),
+                chain.fingerprint()
+            ),
+            None => format!("remove the certificate chain of {holder}"),
+        }
+    }
+
     pub(super) fn cancel_deletion(&self, CancelDeletion { key }: &CancelDeletion) -> String {
         format!("cancel the deletion of {}", self.key(key))
     }

@@ -58,6 +58,8 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::TrimKey(command) => words.trim_key(command),
         Command::SetKeyExpiry(command) => words.set_key_expiry(command),
         Command::SetVersionLimit(command) => words.set_version_limit(command),
+        Command::SetPublication(command) => words.set_publication(command),
+        Command::SetCertificate(command) => words.set_certificate(command),
         Command::LockKeyExport(LockKeyExport { key }) => format!("lock {} against export", words.key(key)),
         Command::ReplaceKey(command) => words.replace_key(command),
         Command::CancelDeletion(command) => words.cancel_deletion(command),

@@ -161,6 +161,8 @@ impl CommandRules for CreateKey {
             lost_versions: None,
             holds_copy: None,
             material_expires: None,
+            publication: None,
+            outgoing_versions: None,
             export_locked: None,
             alias_dates: None,
             max_versions: options.max_versions,

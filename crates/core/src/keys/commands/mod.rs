@@ -20,8 +20,10 @@ mod rotate_at_limit;
 mod rotate_key;
 mod scheduled_rotation;
 mod set_alias;
+mod set_certificate;
 mod set_key_expiry;
 mod set_key_policy;
+mod set_publication;
 mod set_version_enabled;
 mod set_version_limit;
 mod sync_key;
@@ -41,6 +43,7 @@ use crate::access::grant::Scope;
 use crate::access::last_use::CredentialUse;
 use crate::approvals::policy::PolicyExtras;
 use crate::ids::{ImportId, InstanceId, KeyId, MemberId, PrincipalId, RingId};
+use crate::keys::certificates::CertificateChain;
 use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
@@ -576,4 +579,35 @@ pub struct SetVersionLimit {
     /// The new limit, which must not be below the key's number of versions.
     #[n(1)]
     pub max_versions: u32,
+}
+
+/// Changes how the public keys of a signing key reach its verifiers. `None` changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetPublication {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// For how long a new version is published before it signs by default, in milliseconds.
+    #[n(1)]
+    pub ahead_ms: Option<u64>,
+    /// Whether nodes serve the key's JWK set without a credential.
+    #[n(2)]
+    pub public_jwks: Option<bool>,
+    /// The JWS algorithm, which must fit the key.
+    #[n(3)]
+    pub jwt_algorithm: Option<String>,
+}
+
+/// Stores or removes the certificate chain of a version of a key pair.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetCertificate {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The version. The proposing node has compared its public key, which cannot change, with the chain.
+    #[n(1)]
+    pub version: u32,
+    /// The chain, or `None` to remove it.
+    #[n(2)]
+    pub chain: Option<CertificateChain>,
 }

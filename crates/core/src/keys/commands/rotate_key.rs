@@ -169,6 +169,9 @@ impl RotateKey {
     /// Stores a lost version as the ledger last knew it. It becomes the primary version only if it is the highest.
     fn add_lost_version(&self, step: &mut ApplyContext, key: &mut KeyRecord) {
         let known = key.take_lost_version(self.version);
+        if self.version > key.primary_version {
+            delay_signing(step, key);
+        }
         key.primary_version = key.primary_version.max(self.version);
         let record = VersionRecord {
             version: self.version,
@@ -178,6 +181,7 @@ impl RotateKey {
             changed_at: step.index,
             reserved: known.and_then(|known| known.reserved),
             public_only: self.supplies_public_key().then_some(true),
+            certificate: None,
         };
         step.state.put_version(key.id, &record);
     }
@@ -192,6 +196,7 @@ impl RotateKey {
     }
 
     pub(super) fn add_version(&self, step: &mut ApplyContext, key: &mut KeyRecord) {
+        delay_signing(step, key);
         key.primary_version = self.version;
         if key.awaits_import.take().is_none() {
             key.rotated_at_ms = Some(step.now_ms);
@@ -211,5 +216,15 @@ impl RotateKey {
             };
             step.raise(key, step.now_ms, kind);
         }
+    }
+}
+
+/// Lets the present version sign until the one that is about to become primary has been published.
+fn delay_signing(step: &ApplyContext, key: &mut KeyRecord) {
+    if key.publication.is_some() {
+        let primary = step.read().version(key.id, key.primary_version);
+        let can_sign =
+            |it: VersionRecord| it.enabled && it.material.is_some() && it.public_only.is_none();
+        key.delay_next_version(primary.is_some_and(can_sign), step.now_ms);
     }
 }

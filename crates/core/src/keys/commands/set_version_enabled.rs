@@ -45,6 +45,7 @@ impl CommandRules for SetVersionEnabled {
             record.changed_at = step.index;
             step.state.put_version(key.id, &record);
             if !enabled {
+                key.skip_outgoing_version(version, step.now_ms);
                 step.raise(key, step.now_ms, EventKind::VersionDisabled { version });
             }
             Ok(next)

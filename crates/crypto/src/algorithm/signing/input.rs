@@ -45,6 +45,12 @@ pub enum SignatureRequestError {
     /// A padding was named for an algorithm other than RSA.
     #[error("only RSA has a padding, and the key is {0}")]
     Padding(Algorithm),
+    /// A salt length was given for a signature that is not RSA-PSS.
+    #[error("only RSA with the padding pss has a salt")]
+    Salt,
+    /// The salt does not fit into a signature.
+    #[error("a salt has at most {0} bytes with this key and hash")]
+    SaltLength(usize),
     /// The digest is not of the hash function.
     #[error("a {hash} digest has {} bytes, not {found}", hash.output_len())]
     DigestLength {
@@ -75,7 +81,26 @@ impl SignatureRequest {
             (Some(hash), true) if self.data.len() != hash.output_len() => {
                 Err(SignatureRequestError::DigestLength { hash, found: self.data.len() })
             }
-            (hash, _) => Ok((hash, padding)),
+            (hash, _) => self.check_salt(algorithm, hash, padding).map(|()| (hash, padding)),
+        }
+    }
+
+    fn check_salt(
+        &self,
+        algorithm: Algorithm,
+        hash: Option<Hash>,
+        padding: Option<Padding>,
+    ) -> Result<(), SignatureRequestError> {
+        let PssSalt::Exact(len) = self.salt else { return Ok(()) };
+        let (Some(bits), Some(hash), Some(Padding::Pss)) = (algorithm.rsa_bits(), hash, padding)
+        else {
+            return Err(SignatureRequestError::Salt);
+        };
+        let longest = hash.longest_pss_salt(bits);
+        if usize::from(len) <= longest {
+            Ok(())
+        } else {
+            Err(SignatureRequestError::SaltLength(longest))
         }
     }
 

@@ -95,7 +95,7 @@ async fn authenticated_message(
     let scheme = KeySpec::read_scheme(request.input(), "MacAlgorithm", MAC)?;
     let key = request.key_for(action, &request.key("KeyId")?).await?;
     KeySpec::for_use(&key, MAC, scheme)?;
-    Ok((v1::MacRequest { key: key.id, message }, scheme))
+    Ok((v1::MacRequest { key: key.id, message, version: 0 }, scheme))
 }
 
 pub(crate) async fn mac(request: &AwsRequest) -> AwsResult {
@@ -108,7 +108,7 @@ pub(crate) async fn mac(request: &AwsRequest) -> AwsResult {
 
 pub(crate) async fn verify_mac(request: &AwsRequest) -> AwsResult {
     let signature = request.input().blob("Mac", MAX_CIPHERTEXT)?;
-    let (v1::MacRequest { key, message }, scheme) =
+    let (v1::MacRequest { key, message, .. }, scheme) =
         authenticated_message(request, Action::Verify).await?;
     let call = v1::VerifyRequest { key, message, signature, ..Default::default() };
     let checked = check(request, call, "KMSInvalidMacException", "MAC").await?;

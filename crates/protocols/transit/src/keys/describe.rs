@@ -134,10 +134,25 @@ impl NamedKey<'_> {
             .collect()
     }
 
+    /// Returns each of [`Self::public_keys`] with its certificate chain.
+    async fn public_parts(
+        &self,
+        key: &v1::Key,
+        shown: &PortableKey,
+    ) -> TransitResult<Vec<[String; 2]>> {
+        let mut parts = Vec::new();
+        for (public_key, version) in
+            self.public_keys(key, shown).await?.into_iter().zip(listed_versions(key))
+        {
+            parts.push([public_key, self.certificate_chain(key, version).await?]);
+        }
+        Ok(parts)
+    }
+
     pub(super) async fn read(&self) -> TransitResult {
         let key = self.get().await?;
         let shown = self.portable(&key)?;
-        Ok(describe(&key, &shown, &self.public_keys(&key, &shown).await?))
+        Ok(describe(&key, &shown, &self.public_parts(&key, &shown).await?))
     }
 
     /// Describes a key that has just changed. The change has succeeded, even if its public keys cannot be read.
@@ -154,11 +169,11 @@ impl NamedKey<'_> {
         }
         let key = complete.as_ref().unwrap_or(key);
         let shown = self.portable(key)?;
-        Ok(describe(key, &shown, &self.public_keys(key, &shown).await.unwrap_or_default()))
+        Ok(describe(key, &shown, &self.public_parts(key, &shown).await.unwrap_or_default()))
     }
 }
 
-fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply {
+fn describe(key: &v1::Key, shown: &PortableKey, public_parts: &[[String; 2]]) -> Reply {
     let PortableKey { algorithm, features, config, .. } = *shown;
     let is_transit_key = super::is_transit_key(key);
     let encrypts = algorithm.is_cipher() || (is_transit_key && algorithm.rsa_bits().is_some());
@@ -209,8 +224,8 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
             true => json!({
                 "name": type_of(algorithm).replace("ecdsa-p", "P-"),
                 "creation_time": time_text(it.created_at),
-                "public_key": public_keys.get(at).map_or("", String::as_str),
-                "certificate_chain": "",
+                "public_key": public_parts.get(at).map_or("", |[public_key, _]| public_key),
+                "certificate_chain": public_parts.get(at).map_or("", |[_, chain]| chain),
             }),
             false => it.created_at.unwrap_or_default().seconds.into(),
         };

@@ -1,6 +1,7 @@
 //! The endpoints that create, configure, list and delete keys.
 
 mod byok;
+mod certificates;
 mod describe;
 mod transfer;
 mod unmount;
@@ -24,8 +25,17 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 /// What can follow a key's name in a path.
-pub(crate) const ACTIONS: [&str; 7] =
-    ["config", "trim", "rotate", "soft-delete", "soft-delete-restore", "import", "import_version"];
+pub(crate) const ACTIONS: [&str; 9] = [
+    "config",
+    "trim",
+    "rotate",
+    "soft-delete",
+    "soft-delete-restore",
+    "import",
+    "import_version",
+    "csr",
+    "set-certificate",
+];
 const PAGE_SIZE: u32 = 1_000;
 
 /// A key's name in a request, and its alias.
@@ -54,6 +64,9 @@ conclave_front::routes! {
         SoftDeleteRestore as EnableKey: (Write, ["keys", name, "soft-delete-restore"]) => NamedKey::new(request, name)?.change::<rpc::EnableKey>().await,
         Import as ImportKey: (Write, ["keys", name, "import"]) => NamedKey::new(request, name)?.import().await,
         ImportVersion as ImportKey: (Write, ["keys", name, "import_version"]) => NamedKey::new(request, name)?.import_version().await,
+        Csr as CreateCsr: (Write, ["keys", name, "csr"]) => NamedKey::new(request, name)?.csr().await,
+        SetCertificate as SetCertificate: (Write, ["keys", name, "set-certificate"]) => NamedKey::new(request, name)?.set_certificate().await,
+        ExportCertificates as DescribeKeyPair: (Read, ["export", "certificate-chain", name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export_certificates(version.first().copied()).await,
         WrappingKey as GetImportParams: (Read, ["wrapping_key"]) => transfer::wrapping_key(request, now_ms).await,
         ExportPublicKey as GetPublicKey: (Read, ["export", part @ "public-key", name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export(part, version.first().copied()).await,
         Export as ExportKey: (Read, ["export", part, name, version @ ..]) if version.len() < 2 => NamedKey::new(request, name)?.export(part, version.first().copied()).await,

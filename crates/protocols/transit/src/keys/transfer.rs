@@ -130,7 +130,7 @@ impl NamedKey<'_> {
     pub(super) async fn export(&self, part: &str, version: Option<&str>) -> TransitResult {
         if !matches!(part, "encryption-key" | "signing-key" | "hmac-key" | "public-key") {
             return Err(Failure::bad(
-                "invalid export type; use encryption-key, signing-key, hmac-key or public-key",
+                "invalid export type; use encryption-key, signing-key, hmac-key, public-key or certificate-chain",
             ));
         }
         let (action, operation) = match part {

@@ -15,16 +15,15 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         "EnableKey" => &[Action::EnableKey],
         "DisableKey" => &[Action::DisableKey],
         "SetVersionEnabled" => &[Action::EnableKey, Action::DisableKey],
-        "UpdateKey" => &[Action::UpdateKey],
+        "UpdateKey" | "SetCertificate" => &[Action::UpdateKey],
         "DeleteKey" | "DeleteNow" | "TrimKey" => &[Action::DeleteKey],
         "CancelDeletion" | "CancelTrim" | "ReopenInstance" => &[Action::CancelDeletion],
         "ReplaceKey" => &[Action::DeleteKey, Action::BindRole],
         "RestoreKey" => &[Action::RestoreKey],
         "PurgeKey" | "DeleteInstance" => &[Action::PurgeKey],
         "AddAlias" | "RemoveAlias" => &[Action::ManageAliases],
-        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" | "SetVersionLimit" => {
-            &[Action::SetKeyPolicy]
-        }
+        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" | "SetVersionLimit"
+        | "SetPublication" => &[Action::SetKeyPolicy],
         "RegisterResource" | "UnregisterResource" => &[Action::RegisterResource],
         "SyncKey" => &[Action::SyncKey],
         "CreateRing" | "DeleteRing" => &[Action::ManageRings],

@@ -47,6 +47,7 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         | DeadlineKind::CaCertificate
         | DeadlineKind::KeyExpiry => "expires",
         DeadlineKind::Share => "is due for a drill",
+        DeadlineKind::KeyCertificate => "needs a new certificate",
         DeadlineKind::VersionLimit => "runs out of versions",
         DeadlineKind::UsageLimit => "reaches its usage limit",
         DeadlineKind::DiskSpace | DeadlineKind::AuditSpace => "is full",
@@ -308,6 +309,11 @@ impl<'a> Advisor<'a> {
         };
         let next = match (kind, &key) {
             (DeadlineKind::VersionLimit, _) => more_versions,
+            (DeadlineKind::KeyCertificate, _) => {
+                format!(
+                    "conclave key certificate set {id} FILE  # with a renewed certificate from your CA"
+                )
+            }
             (DeadlineKind::UsageLimit, Some(key)) if !key.generates_versions() => {
                 format!("conclave key import --into {id} --key-file FILE  # with new material")
             }

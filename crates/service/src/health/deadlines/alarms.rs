@@ -51,6 +51,7 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
             ("scope", "will have too few approvers for a policy", "had too few approvers")
         }
         DeadlineKind::KeyExpiry => ("used key", "will expire", "expired"),
+        DeadlineKind::KeyCertificate => ("certificate", "will expire", "expired"),
         DeadlineKind::VersionLimit => {
             ("key", "will have no room to rotate", "ran out of room to rotate")
         }

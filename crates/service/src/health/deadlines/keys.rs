@@ -1,7 +1,9 @@
-//! The deadlines of one key: its expiry, and forecasts for its version limit and its usage limit.
+//! The deadlines of one key: its expiry, that of its certificate, and forecasts for its version limit and its usage limit.
 
 use super::CalendarEntry;
+use crate::limits::CERTIFICATE_VERSIONS_SEARCHED;
 use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
+use conclave_core::keys::certificates::Validity;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
@@ -48,6 +50,12 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
     found.extend(stops_ms.map(|at_ms| entry(DeadlineKind::VersionLimit, key.created_at_ms, at_ms)));
     let used_up = usage_stop_ms(state, &key, now_ms);
     found.extend(used_up.map(|(since_ms, at_ms)| entry(DeadlineKind::UsageLimit, since_ms, at_ms)));
+    let certificate = newest_certificate(state, &key)
+        .filter(|it| now_ms < it.not_after_ms.saturating_add(EXPIRED_SHOWN_MS));
+    found.extend(
+        certificate
+            .map(|it| entry(DeadlineKind::KeyCertificate, it.not_before_ms, it.not_after_ms)),
+    );
     let Some(expires_ms) = key.expires_at_ms else { return found };
     found.retain(|it| it.deadline.at_ms < expires_ms);
     let mut expiry = entry(DeadlineKind::KeyExpiry, key.created_at_ms, expires_ms);
@@ -60,6 +68,13 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
     }
     found.push(expiry);
     found
+}
+
+/// Returns the validity of the certificate of the newest enabled version that has one, which replaces the older ones.
+fn newest_certificate(state: &State<'_>, key: &KeyRecord) -> Option<Validity> {
+    key.algorithm.is_key_pair().then_some(())?;
+    let mut newest = key.version_numbers().take(CERTIFICATE_VERSIONS_SEARCHED);
+    newest.find_map(|number| state.version(key.id, number).filter(|it| it.enabled)?.certificate)
 }
 
 /// Returns the date of the first scheduled rotation that finds no room. Pending trims make room on their dates.

@@ -44,6 +44,18 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     assert_eq!(purged(Table::Deadlines, 8..24), past);
     let versions: u64 = keys.iter().map(|key| u64::from(key.version_count())).sum();
     assert_eq!(all(Table::Versions).len() as u64, versions);
+    let has_certificate = |value: &[u8]| {
+        conclave_core::codec::decode::<conclave_core::keys::model::VersionRecord>(value)
+            .unwrap()
+            .certificate
+            .is_some()
+    };
+    let certified = records
+        .range(Table::Versions, Bound::Unbounded, Bound::Unbounded, usize::MAX)
+        .into_iter()
+        .filter(|(_, value)| has_certificate(value))
+        .map(|(place, _)| place);
+    assert!(certified.eq(all(Table::CertificateChains)), "a chain is missing or orphaned");
     let registrations: u64 = keys.iter().map(|key| u64::from(key.registrations)).sum();
     assert_eq!(all(Table::Registrations).len() as u64, registrations);
     keys.iter().for_each(|key| assert_whole(&state, key));

@@ -24,6 +24,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
     ("kms-plugin", &["client", "formats", "proto"]),
+    ("pkcs11", &["client", "formats"]),
     // The Python SDK has an exception for each error reason.
     ("protogen", &["formats"]),
     ("bench", &["client", "formats", "git-commit", "proto", "version"]),
@@ -118,8 +119,8 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 11] = [
     // Only storage makes bytes durable.
     ("redb", &["storage", "testkit"]),
     // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates,
-    // and decrypt key files.
-    ("aws-lc-rs", &["core", "crypto", "client", "cli", "key-file", "bench", "fuzz"]),
+    // decrypt key files, and hash messages.
+    ("aws-lc-rs", &["core", "crypto", "client", "cli", "key-file", "pkcs11", "bench", "fuzz"]),
     ("aes-siv", &["crypto"]),
     ("sha3", &["crypto"]),
     ("hmac", &["crypto"]),

@@ -128,6 +128,7 @@ fn growth_of(table: Table, keys: u64) -> Growth {
         Table::Meta
         | Table::Keys
         | Table::Versions
+        | Table::CertificateChains
         | Table::Aliases
         | Table::InstanceKeys
         | Table::RingKeys

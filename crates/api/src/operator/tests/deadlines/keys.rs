@@ -157,3 +157,16 @@ async fn many_keys_are_examined_in_pages_and_a_fix_shows_at_once() {
         assert_eq!(look().await, (false, 4 - fixed));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_certificate_is_announced_also_after_its_key_has_rotated() {
+    let (cluster, carol) = cluster().await;
+    let key = carol.key_of("ed25519").await.unwrap();
+    carol.store_chain(&key, &carol.certificate(&key, 1, "shop", "ca").await).await.unwrap();
+    assert_eq!(carol.days("key_certificate").await, [(90, false)]);
+    rotate(&carol, &key).await;
+    pass_ms(&cluster, 70 * DAY_MS).await;
+    assert_eq!(carol.days("key_certificate").await, [(90, true)]);
+    pass_ms(&cluster, 30 * DAY_MS).await;
+    assert_eq!(carol.days("key_certificate").await, []);
+}

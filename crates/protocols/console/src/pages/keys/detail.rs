@@ -13,6 +13,7 @@ use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::{Action, Role};
+use conclave_formats::signature::jwks_path;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::rpc::Rpc;
 use conclave_proto::{rpc, v1};
@@ -135,7 +136,7 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
     let coming = upcoming_key_events::of(&key, now_ms).into_iter();
     let kind = key.algorithm.parse().map_or(KeyKind::Secret, |it: Algorithm| it.spec().kind);
     // An expired key protects no new data.
-    let protecting = if key.state() == v1::KeyState::Enabled { key.primary_version } else { 0 };
+    let protecting = if key.state() == v1::KeyState::Enabled { key.signing_version } else { 0 };
     let waits = Reason::ApprovalRequired.as_str();
     let past = entries.into_iter().flatten().rev().take(HISTORY).map(|entry| KeyHistoryRow {
         at: time(entry.at.as_ref()),
@@ -195,7 +196,7 @@ fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) 
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
-    const WORDS: [(&str, &str); 20] = [
+    const WORDS: [(&str, &str); 22] = [
         ("CreateKey", "Created"),
         ("RotateKey", "Rotated"),
         ("ScheduledRotation", "Rotated on schedule"),
@@ -209,6 +210,8 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         ("SetAlias", "Aliases changed"),
         ("SetKeyExpiry", "Expiry changed"),
         ("SetVersionLimit", "Version limit changed"),
+        ("SetPublication", "Publication changed"),
+        ("SetCertificate", "Certificate changed"),
         ("LockKeyExport", "Locked against export"),
         ("SetKeyPolicy", "Policy changed"),
         ("RegisterResource", "Resource registered"),
@@ -261,12 +264,19 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
         it if it.exportable => ", exportable",
         _ => "",
     };
+    let is_waiting = key.signing_version != key.primary_version;
+    let is_public = key.publication.as_ref().is_some_and(|it| it.public_jwks);
     let facts = [
         ("Instance", key.instance.clone()),
         ("Key ring", key.ring.clone()),
         ("Aliases", key.aliases.join(", ")),
         ("Algorithm", key.algorithm.clone()),
         ("Primary version", key.primary_version.to_string()),
+        (
+            "Signing version",
+            if is_waiting { key.signing_version.to_string() } else { String::new() },
+        ),
+        ("Public JWK set", if is_public { jwks_path(&key.id) } else { String::new() }),
         ("Versions", format!("{} of at most {}", key.version_count, key.max_versions)),
         ("Rotation", rotation),
         ("Key material", format!("{origin}{export}")),

@@ -69,7 +69,11 @@ async fn sign(
     let caller = visit.with_reason(visit.caller.clone())?;
     let answer = if algorithm.spec().kind == KeyKind::Mac {
         let made = caller
-            .call::<rpc::Mac>(v1::MacRequest { key: request.key, message: request.message })
+            .call::<rpc::Mac>(v1::MacRequest {
+                key: request.key,
+                message: request.message,
+                version: 0,
+            })
             .await?;
         v1::SignAnswer {
             signature: made.mac,

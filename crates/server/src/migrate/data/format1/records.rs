@@ -107,6 +107,8 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         lost_versions: None,
         holds_copy: None,
         material_expires: None,
+        publication: None,
+        outgoing_versions: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,
@@ -164,6 +166,7 @@ pub fn version(from: &mut PostcardReader<'_>) -> PostcardResult<VersionRecord> {
         changed_at: from.u64()?,
         reserved: None,
         public_only: None,
+        certificate: None,
     })
 }
 

@@ -92,6 +92,21 @@ fn keys() -> Vec<Row> {
         Row::new(K::Read, "GetKey", Signing, "GET keys/$ALIAS", none)
             .revealing("Verify", PUBLIC_KEY),
         Row::new(K::ExportPublicKey, "Verify", Signing, "GET export/public-key/$ALIAS", none),
+        Row::new(K::Csr, "Sign", Signing, "PUT keys/$ALIAS/csr", none),
+        Row::new(
+            K::SetCertificate,
+            "UpdateKey",
+            Signing,
+            "PUT keys/$ALIAS/set-certificate",
+            &json!({"certificate_chain": "$PEM_CHAIN"}),
+        ),
+        Row::new(
+            K::ExportCertificates,
+            "Verify",
+            Signing,
+            "GET export/certificate-chain/$ALIAS",
+            none,
+        ),
         Row::new(K::Export, "ExportKey", Signing, "GET export/signing-key/$ALIAS", none),
         Row::new(K::Export, "ExportKey", Cipher, "GET export/encryption-key/$ALIAS/latest", none),
         Row::new(

@@ -215,7 +215,7 @@ impl World {
         let (mut line, mut body) = (row.line.clone(), row.body.clone());
         // `$NEW` is last, so that its name is the newest.
         let placeholders = "$KEY $ALIAS $OTHER_KEY $AAD $OLD_CIPHERTEXT $CIPHERTEXT $RAW_CIPHERTEXT $SIGNATURE $RAW_SIGNATURE \
-            $PUBLIC_KEY $MATERIAL $WRAPPED $IMPORT_TOKEN $BACKUP $ACCOUNT $GRANT $RING $NEW";
+            $PUBLIC_KEY $MATERIAL $WRAPPED $IMPORT_TOKEN $BACKUP $ACCOUNT $GRANT $RING $CHAIN $PEM_CHAIN $NEW";
         for placeholder in placeholders.split(' ').filter(|it| row.mentions(it)) {
             let value = match placeholder {
                 "$KEY" => key.id.clone(),
@@ -228,6 +228,11 @@ impl World {
                 "$AAD" => context.base64(),
                 "$OLD_CIPHERTEXT" => key.old_ciphertext.clone(),
                 "$MATERIAL" => self.material(),
+                "$CHAIN" => BASE64
+                    .encode(self.node.admin.certificate(&key.id, 0, "shop", "ca").await.as_bytes()),
+                "$PEM_CHAIN" => {
+                    self.node.admin.certificate(&key.id, 0, "shop", "ca").await.replace('\n', "\\n")
+                }
                 "$WRAPPED" => {
                     let material = BASE64.decode(self.material().as_bytes()).unwrap();
                     wrap(&self.wrapping_key, &material)

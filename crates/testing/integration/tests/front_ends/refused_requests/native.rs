@@ -163,6 +163,17 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
         }),
         SetKeyExpiry => json!({"key": w.key().await.id, "expiresAt": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}),
         SetVersionLimit => json!({"key": w.key().await.id, "maxVersions": w.pick(&[0, 50, 500])}),
+        SetPublication => json!({
+            "key": w.key_of_kind(KeyKind::Signing).await.id,
+            "publishAheadS": w.maybe(w.pick(&[0, 60, 9_000_000])),
+            "publicJwks": w.maybe(w.chance(50)),
+            "jwtAlgorithm": w.rarely("RS256"),
+        }),
+        SetCertificate => {
+            let key = w.key_of_kind(KeyKind::Signing).await.id;
+            let chain = data_encoding::BASE64.encode(w.node.admin.certificate(&key, 0, "shop", "ca").await.as_bytes());
+            json!({"key": key, "chain": chain, "version": w.rarely(2)})
+        }
         TrimKey => json!({"key": trimmable_key(w).await, "minAvailableVersion": w.pick(&[2, 2, 3])}),
         RegisterResource => json!({"key": w.key().await.id, "resource": "bucket", "preventDeletion": w.chance(30)}),
         UnregisterResource => {
@@ -170,7 +181,8 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             w.prepare::<rpc::RegisterResource>(request.clone()).await;
             request
         }
-        CheckKeyChanges | GetKey | ListKeys | ListUpcoming | GetHistory | GetUsage | GetImpact | GetErasure | ListErasures => return None,
+        CheckKeyChanges | GetKey | ListKeys | ListUpcoming | GetHistory | GetUsage | GetImpact | GetErasure | ListErasures
+        | GetJwks | DescribeKeyPair => return None,
     }))
 }
 
@@ -207,6 +219,12 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
         ExportKey => json!({"key": w.key().await.id, "version": w.rarely(2)}),
         Random => json!({"bytes": 16}),
         Sign | BatchSign => json!({"key": key(KeyKind::Signing).await, "message": HELLO}),
+        SignJwt => {
+            json!({"key": key(KeyKind::Signing).await, "claims": "{}", "version": w.rarely(2)})
+        }
+        CreateCsr => {
+            json!({"key": key(KeyKind::Signing).await, "subject": "CN=shop", "version": w.rarely(2)})
+        }
         Mac | BatchMac => json!({"key": key(KeyKind::Mac).await, "message": HELLO}),
         Verify | BatchVerify => {
             let mut request = json!({"key": key(KeyKind::Signing).await, "message": HELLO});

@@ -208,6 +208,25 @@ async fn keys(operation: KeyOperation, w: Rc<World>) -> Option<Request> {
             w.select("default");
             ("GET", "wrapping_key".to_owned(), Value::Null)
         }
+        Csr => (
+            "PUT",
+            format!("keys/{}/csr", w.key_of_kind(KeyKind::Signing).await.name),
+            json!({"version": w.rarely(2)}),
+        ),
+        SetCertificate => {
+            let key = w.key_of_kind(KeyKind::Signing).await;
+            let chain = w.node.admin.certificate(&key.id, 0, "shop", "ca").await;
+            (
+                "PUT",
+                format!("keys/{}/set-certificate", key.name),
+                json!({"certificate_chain": chain}),
+            )
+        }
+        ExportCertificates => (
+            "GET",
+            format!("export/certificate-chain/{}", w.key_of_kind(KeyKind::Signing).await.name),
+            Value::Null,
+        ),
         ExportPublicKey => (
             "GET",
             format!("export/public-key/{}", w.key_of_kind(KeyKind::Signing).await.name),

@@ -274,6 +274,17 @@ pub fn commands() -> Vec<Command> {
         Command::RetireGrant(RetireGrant { key: key_id("orders"), grant: access_document().id.id }),
         Command::AnnounceDeadlines(AnnounceDeadlines { deadlines: deadlines() }),
         Command::SetVersionLimit(SetVersionLimit { key: key_id("orders"), max_versions: 500 }),
+        Command::SetPublication(SetPublication {
+            key: key_id("orders"),
+            ahead_ms: Some(3_600_000),
+            public_jwks: Some(true),
+            jwt_algorithm: Some("RS256".into()),
+        }),
+        Command::SetCertificate(SetCertificate {
+            key: key_id("orders"),
+            version: 2,
+            chain: Some(crate::machine::script::certificate_chain("shop")),
+        }),
     ]
 }
 
@@ -442,6 +453,8 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::RemoveAccessDocument(_) => 92,
         Command::RetireGrant(_) => 93,
         Command::SetVersionLimit(_) => 95,
+        Command::SetPublication(_) => 96,
+        Command::SetCertificate(_) => 97,
     }
 }
 

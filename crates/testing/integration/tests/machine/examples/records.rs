@@ -100,6 +100,8 @@ pub fn key_record() -> KeyRecord {
         lost_versions: None,
         holds_copy: None,
         material_expires: None,
+        publication: None,
+        outgoing_versions: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,
@@ -129,6 +131,7 @@ pub fn version_record() -> VersionRecord {
         changed_at: 300,
         reserved: Some(625),
         public_only: None,
+        certificate: None,
     }
 }
 

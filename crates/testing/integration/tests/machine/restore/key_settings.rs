@@ -339,3 +339,45 @@ fn a_key_whose_private_key_came_after_the_backup_is_named() {
     let report = restored(&backup, Some(&lost)).1;
     assert_eq!(problems(&report), [(RestoreProblem::PrivateKeyLost, "default/vendor")]);
 }
+
+#[test]
+fn a_restore_keeps_a_withdrawn_jwk_set_private_and_a_disabled_version_from_signing() {
+    let (mut backup, key) = (company(), key_id("tokens"));
+    raise(&mut backup, feature_levels::PUBLICATION);
+    let publish = |ms, is_public| {
+        Command::SetPublication(SetPublication {
+            key,
+            ahead_ms: Some(ms),
+            public_jwks: Some(is_public),
+            jwt_algorithm: None,
+        })
+    };
+    let chain = Some(certificate_chain("shop"));
+    backup
+        .admin()
+        .send(Command::CreateKey(CreateKey {
+            algorithm: Algorithm::Ed25519,
+            ..create_of("tokens")
+        }))
+        .unwrap();
+    backup
+        .admin()
+        .send(Command::SetCertificate(SetCertificate { key, version: 1, chain: chain.clone() }))
+        .unwrap();
+    backup.admin().send(publish(DAY, true)).unwrap();
+    backup.admin().rotate("tokens").unwrap();
+    let mut lost = backup.clone();
+    lost.admin().send(publish(2 * DAY, false)).unwrap();
+    lost.admin()
+        .send(Command::SetVersionEnabled(SetVersionEnabled { key, version: 1, enabled: false }))
+        .unwrap();
+    for (ledger, expected) in [(&backup, (DAY, true, 1)), (&lost, (2 * DAY, false, 2))] {
+        let (s, _) = restored(&backup, Some(ledger));
+        let (record, settings) = (s.key("tokens"), s.key("tokens").publication());
+        assert_eq!(
+            (settings.ahead_ms, settings.public_jwks, record.signing_version(s.now_ms)),
+            expected
+        );
+        assert_eq!(s.machine.state().certificate_chain(key, 1), chain);
+    }
+}

@@ -111,6 +111,11 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     assert!(!is_upgraded || key.version_limit() >= later.version_limit(), "{key:?}");
     let is_locked = key.is_export_locked() && !can_leave(key);
     assert!(is_locked || !later.is_export_locked(), "a lock against export is lost: {key:?}");
+    assert!(
+        key.publication().public_jwks <= later.publication().public_jwks,
+        "a withdrawn JWK set is public: {key:?}"
+    );
+    assert!(key.publication().ahead_ms >= later.publication().ahead_ms, "{key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);
     assert!(uses(key) <= uses(&later), "{key:?}");
     for version in restored.versions(key.id) {

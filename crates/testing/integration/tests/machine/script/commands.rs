@@ -1,6 +1,7 @@
 //! Helpers that derive ids from names and build commands concisely.
 
 use super::*;
+use conclave_core::keys::certificates::{CertificateChain, Validity};
 use conclave_core::keys::transit::TransitChange;
 
 pub fn id(kind: &str, name: &str) -> Uuid {
@@ -140,6 +141,11 @@ pub fn set_min_versions(alias: &str, version: u32) -> Command {
 
 pub fn lock_export(alias: &str) -> Command {
     Command::LockKeyExport(LockKeyExport { key: key_id(alias) })
+}
+
+pub fn certificate_chain(name: &str) -> CertificateChain {
+    let validity = Validity { not_before_ms: 1_000, not_after_ms: 2_000 };
+    CertificateChain { certificates: vec![name.as_bytes().to_vec().into()], validity }
 }
 
 pub fn set_version_limit(alias: &str, max_versions: u32) -> Command {

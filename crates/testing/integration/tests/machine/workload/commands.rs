@@ -33,6 +33,8 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::SetKeyPolicy => (55, Workload::set_key_policy),
         K::SetKeyExpiry => (10, Workload::set_key_expiry),
         K::SetVersionLimit => (8, Workload::set_version_limit),
+        K::SetPublication => (8, Workload::set_publication),
+        K::SetCertificate => (8, Workload::set_certificate),
         K::LockKeyExport => (8, Workload::lock_key_export),
         K::ReplaceKey => (4, Workload::replace_key),
         K::TrimKey => (25, Workload::trim_key),

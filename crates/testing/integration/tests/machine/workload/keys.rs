@@ -377,6 +377,33 @@ impl Workload {
         self.by_staff(Command::SetVersionLimit(SetVersionLimit { key: key.id, max_versions }))
     }
 
+    pub(super) fn set_publication(&mut self) -> (Caller, Command) {
+        let key = with_key!(
+            self,
+            self.key_where(KeyAction::SetPolicy, |key| key.jwt_algorithm().is_some())
+        );
+        let command = SetPublication {
+            key: key.id,
+            ahead_ms: self.maybe(70, |it| *it.rng.pick(&[0, HOUR, 30 * DAY])),
+            public_jwks: self.maybe(70, Self::flip),
+            jwt_algorithm: self.maybe(30, |_| key.jwt_algorithm().unwrap_or("RS256").to_owned()),
+        };
+        self.by_staff(Command::SetPublication(command))
+    }
+
+    pub(super) fn set_certificate(&mut self) -> (Caller, Command) {
+        let key = with_key!(
+            self,
+            self.key_where(KeyAction::SetPolicy, |key| key.algorithm.is_key_pair())
+        );
+        let chain = self.maybe(80, |it| certificate_chain(&it.text()));
+        self.by_staff(Command::SetCertificate(SetCertificate {
+            key: key.id,
+            version: key.primary_version,
+            chain,
+        }))
+    }
+
     pub(super) fn set_key_expiry(&mut self) -> (Caller, Command) {
         let key = with_key!(self, self.key_for(KeyAction::SetPolicy)).id;
         let expires_at_ms = self.maybe(75, Self::expiry);

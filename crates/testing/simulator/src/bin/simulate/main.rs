@@ -40,13 +40,6 @@ fn main() -> ExitCode {
 
 /// Executes the command line. Returns true if no invariant was violated.
 fn run(cli: Cli) -> Result<bool, String> {
-    if cfg!(panic = "abort") {
-        return Err(
-            "a node that ends itself would end this process, which was built to abort on a \
-                    panic: build it without --release"
-                .to_owned(),
-        );
-    }
     match cli.command {
         None => seeds(cli.seeds),
         Some(Command::Replay(options)) => replay(&options),

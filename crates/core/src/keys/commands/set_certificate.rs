@@ -1,0 +1,40 @@
+//! Storing or removing the certificate chain of a key version.
+
+use super::SetCertificate;
+use crate::keys::certificates::CertificateChain;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::{decide, on_key};
+use crate::machine::outcome::KeyKindProblem;
+use crate::machine::prelude::*;
+
+impl CommandRules for SetCertificate {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("SetCertificate", Action::UpdateKey, self.key)
+    }
+
+    /// The names in a certificate stay out of the audit log, which outlives the key's erasure.
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("version", self.version)
+            .and_some("certificate_sha256", self.chain.as_ref().map(CertificateChain::fingerprint))
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
+            let found =
+                step.read().version(key.id, self.version).filter(|it| it.material.is_some());
+            let mut version = found.ok_or(Refusal::NotFound { what: ObjectKind::Version })?;
+            if key.awaits_import.is_some() {
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::AwaitsImport });
+            }
+            if !key.algorithm.is_key_pair() {
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::Algorithm });
+            }
+            version.certificate = self.chain.as_ref().map(|chain| chain.validity);
+            version.changed_at = step.index;
+            step.state.put_version(key.id, &version);
+            step.state.set_certificate_chain(key.id, self.version, self.chain.as_ref());
+            Ok(next)
+        })
+    }
+}

@@ -1,0 +1,49 @@
+//! Changing how the public keys of a signing key reach its verifiers.
+
+use super::SetPublication;
+use crate::approvals::ImpliedAction;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::publication::Publication;
+use crate::keys::{decide, on_key};
+use crate::limits::MAX_PUBLISH_AHEAD_MS;
+use crate::machine::outcome::KeyKindProblem;
+use crate::machine::prelude::*;
+use conclave_formats::signature::jws_algorithms;
+
+impl CommandRules for SetPublication {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("SetPublication", Action::SetKeyPolicy, self.key)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default()
+            .and_some("publish_ahead_ms", self.ahead_ms)
+            .and_some("public_jwks", self.public_jwks)
+            .and_some("jwt_algorithm", self.jwt_algorithm.as_deref())
+    }
+
+    /// The publication time decides when a rotation takes effect.
+    fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
+        let present_ms = step.key.as_ref().map(|key| key.publication().ahead_ms);
+        let changes_time = self.ahead_ms.is_some() && self.ahead_ms != present_ms;
+        ImpliedAction::on(self.key, changes_time.then_some(Action::RotateKey))
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
+            let wanted = self.jwt_algorithm.as_deref().or(key.jwt_algorithm());
+            if !wanted.is_some_and(|it| jws_algorithms(key.algorithm).contains(&it)) {
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::Algorithm });
+            }
+            let present = key.publication();
+            let publication = Publication {
+                ahead_ms: self.ahead_ms.unwrap_or(present.ahead_ms).min(MAX_PUBLISH_AHEAD_MS),
+                public_jwks: self.public_jwks.unwrap_or(present.public_jwks),
+                jwt_algorithm: self.jwt_algorithm.clone().or(present.jwt_algorithm),
+            };
+            key.set_publication(publication, step.now_ms);
+            Ok(next)
+        })
+    }
+}

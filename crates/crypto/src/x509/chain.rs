@@ -1,0 +1,112 @@
+//! Reads the certificates that a CA has returned, and orders them into the chain of one public key.
+
+use super::{X509Error, read_objects, request};
+use crate::key_pair::der::{fields, oid};
+use crate::key_pair::public_key::labelled_pem;
+use conclave_core::keys::certificates::{CertificateChain, Validity};
+use conclave_formats::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
+use conclave_formats::text::InputText;
+use der::{Decode, Encode};
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::time::Time;
+
+const PKCS7_SIGNED_DATA: &str = "1.2.840.113549.1.7.2";
+
+/// The distinct certificates of a file, in its order.
+pub struct Certificates(Vec<Certificate>);
+
+struct Certificate {
+    der: Vec<u8>,
+    public_key: Vec<u8>,
+    /// Both names are in lower case, because neither case nor string type distinguishes names (RFC 5280, section 7.1).
+    subject: String,
+    issuer: String,
+    validity: Validity,
+}
+
+impl Certificates {
+    /// Reads PEM, or one certificate in DER. Other PEM sections, such as a private key, are ignored.
+    pub fn read(saved: &[u8]) -> Result<Self, X509Error> {
+        let is_valid = |der: &[u8]| Certificate::parse(der).is_some();
+        let found = read_objects(saved, &["CERTIFICATE"], "certificate", is_valid);
+        let mut all = Vec::<Certificate>::new();
+        for der in found.map_err(|error| explain(error, saved))? {
+            if all.iter().all(|known| known.der != der) {
+                all.extend(Certificate::parse(&der));
+            }
+        }
+        let bytes: usize = all.iter().map(|it| it.der.len()).sum();
+        if all.len() > MAX_CHAIN_CERTIFICATES || bytes > MAX_CHAIN_BYTES {
+            return Err(X509Error::ChainTooLarge);
+        }
+        Ok(Self(all))
+    }
+
+    /// Returns the certificates as PEM.
+    pub fn pem(&self) -> String {
+        pem(self.0.iter().map(|it| &it.der[..]))
+    }
+
+    /// Returns the chain that starts with the certificate of a SubjectPublicKeyInfo; `None` if there is no such certificate.
+    pub fn chain_of(&self, public_key: &[u8]) -> Result<Option<CertificateChain>, X509Error> {
+        let Some(at) = self.0.iter().position(|it| it.public_key == public_key) else {
+            return Ok(None);
+        };
+        let mut rest: Vec<(usize, &Certificate)> = (1..).zip(&self.0).collect();
+        let mut chain = vec![rest.remove(at).1];
+        while let Some((number, _)) = rest.first() {
+            // With cross-signing, a certificate can have two issuers of the same name.
+            let issuer_of =
+                |issued: &&Certificate| rest.iter().position(|(_, it)| it.subject == issued.issuer);
+            let next =
+                chain.iter().rev().find_map(issuer_of).ok_or(X509Error::Unrelated(*number))?;
+            chain.push(rest.remove(next).1);
+        }
+        let certificates = chain.iter().map(|it| it.der.clone().into()).collect();
+        Ok(Some(CertificateChain { certificates, validity: self.0[at].validity }))
+    }
+}
+
+/// Converts certificates from DER to PEM.
+pub fn pem<'a>(certificates: impl IntoIterator<Item = &'a [u8]>) -> String {
+    certificates.into_iter().map(|der| labelled_pem("CERTIFICATE", der)).collect()
+}
+
+impl Certificate {
+    fn parse(der: &[u8]) -> Option<Self> {
+        let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
+        let content = certificate.tbs_certificate();
+        let ms = |time: Time| time.to_unix_duration().as_secs() * 1_000;
+        Some(Self {
+            der: der.to_vec(),
+            public_key: content.subject_public_key_info().to_der().ok()?,
+            subject: comparable(content.subject())?,
+            issuer: comparable(content.issuer())?,
+            validity: Validity {
+                not_before_ms: ms(content.validity().not_before),
+                not_after_ms: ms(content.validity().not_after),
+            },
+        })
+    }
+}
+
+/// Formatting a malformed name can fail, which `to_string` would turn into a panic.
+fn comparable(name: &x509_cert::name::Name) -> Option<String> {
+    let mut text = String::new();
+    std::fmt::write(&mut text, format_args!("{name}")).ok()?;
+    Some(text.to_lowercase())
+}
+
+/// Names the files that people mistake for a certificate.
+fn explain(error: X509Error, saved: &[u8]) -> X509Error {
+    let is_pkcs7 = || {
+        fields(saved)
+            .is_some_and(|all| all.first().is_some_and(|it| **it == oid(PKCS7_SIGNED_DATA)))
+            || InputText::decode(saved).pem(&["PKCS7"], "bundle").is_ok()
+    };
+    match error {
+        X509Error::Input(_) if is_pkcs7() => X509Error::Pkcs7,
+        X509Error::Input(_) if request::find(saved).is_ok() => X509Error::Request,
+        error => error,
+    }
+}

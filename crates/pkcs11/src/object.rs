@@ -1,0 +1,196 @@
+//! The objects of a key version: its private key, its public key and its certificates.
+
+use crate::failure::Result;
+use crate::mechanism::{MECHANISMS, key_type};
+use conclave_client::v1;
+use conclave_formats::{Algorithm, KeyKind};
+use cryptoki_sys::*;
+use der::asn1::{OctetString, UintRef};
+use der::{Decode, Encode};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::spki::SubjectPublicKeyInfoRef;
+
+/// The attributes of an object, or of a search.
+pub(crate) type Attributes = BTreeMap<CK_ATTRIBUTE_TYPE, Vec<u8>>;
+
+const RSA_SECRETS: [CK_ATTRIBUTE_TYPE; 6] = [
+    CKA_PRIVATE_EXPONENT,
+    CKA_PRIME_1,
+    CKA_PRIME_2,
+    CKA_EXPONENT_1,
+    CKA_EXPONENT_2,
+    CKA_COEFFICIENT,
+];
+
+/// An object never changes, so a handle keeps its key version through rotations.
+pub(crate) struct Object {
+    pub(crate) attributes: Attributes,
+    /// Set if the object is a private key.
+    pub(crate) private_key: Option<PrivateKey>,
+}
+
+#[derive(Clone)]
+pub(crate) struct PrivateKey {
+    pub(crate) key_id: String,
+    pub(crate) version: u32,
+    pub(crate) algorithm: Algorithm,
+    /// How the log names the key.
+    pub(crate) name: String,
+}
+
+/// Splits a `CKA_ID` into the key ID and the version.
+pub(crate) fn parse_id(id: &[u8]) -> Option<(String, u32)> {
+    let (key, version) = id.split_first_chunk()?;
+    let version = u32::from_be_bytes(version.try_into().ok()?);
+    (version > 0).then(|| (Uuid::from_bytes(*key).to_string(), version))
+}
+
+pub(crate) fn number(value: CK_ULONG) -> Vec<u8> {
+    value.to_ne_bytes().into()
+}
+
+impl Object {
+    /// Returns the objects of a version; `None` if the module does not offer its algorithm.
+    pub(crate) fn all_of(pair: &v1::KeyPairAnswer, label: &str) -> Option<Vec<Self>> {
+        let (algorithm, version): (Algorithm, u32) = (pair.algorithm.parse().ok()?, pair.version);
+        let id =
+            [Uuid::try_parse(&pair.key_id).ok()?.as_bytes(), &version.to_be_bytes()[..]].concat();
+        let mut common = Attributes::from([(CKA_ID, id), (CKA_LABEL, label.into())]);
+        common.extend([CKA_START_DATE, CKA_END_DATE, CKA_SUBJECT].map(|it| (it, Vec::new())));
+        set(&mut common, true, &[CKA_TOKEN]);
+        // No object is private, because none needs a login.
+        set(&mut common, false, &[CKA_PRIVATE, CKA_MODIFIABLE, CKA_COPYABLE, CKA_DESTROYABLE]);
+        let key = key_attributes(common.clone(), pair, algorithm)?;
+        let signs = algorithm.spec().kind == KeyKind::Signing;
+        let name = format!("key {label}, version {version}");
+        let private = (!pair.public_only).then(|| Self {
+            attributes: private_attributes(key.clone(), pair, signs),
+            private_key: Some(PrivateKey { key_id: pair.key_id.clone(), version, algorithm, name }),
+        });
+        let certificates = (0..).zip(&pair.certificates);
+        let certificates = certificates
+            .filter_map(|(depth, der)| certificate_attributes(common.clone(), der, depth));
+        let public = [public_attributes(key, signs)].into_iter().chain(certificates);
+        Some(
+            private
+                .into_iter()
+                .chain(public.map(|attributes| Self { attributes, private_key: None }))
+                .collect(),
+        )
+    }
+
+    pub(crate) fn attribute(&self, kind: CK_ATTRIBUTE_TYPE) -> Result<&[u8]> {
+        let is_secret =
+            self.private_key.as_ref().is_some_and(|key| match key.algorithm.rsa_bits() {
+                Some(_) => RSA_SECRETS.contains(&kind),
+                None => kind == CKA_VALUE,
+            });
+        let missing = if is_secret { CKR_ATTRIBUTE_SENSITIVE } else { CKR_ATTRIBUTE_TYPE_INVALID };
+        Ok(self.attributes.get(&kind).ok_or(missing)?)
+    }
+
+    /// An issuer's certificate must be asked for by name, or OpenSSH would offer its public key as one of the user's.
+    pub(crate) fn matches(&self, template: &Attributes) -> bool {
+        let is_issuer = self.attributes.get(&CKA_CERTIFICATE_CATEGORY)
+            == Some(&number(CK_CERTIFICATE_CATEGORY_AUTHORITY));
+        let names_it = || {
+            [CKA_SUBJECT, CKA_ISSUER, CKA_CERTIFICATE_CATEGORY]
+                .iter()
+                .any(|it| template.contains_key(it))
+        };
+        template.iter().all(|(kind, value)| self.attributes.get(kind) == Some(value))
+            && (!is_issuer || names_it())
+    }
+}
+
+fn set(attributes: &mut Attributes, value: bool, kinds: &[CK_ATTRIBUTE_TYPE]) {
+    attributes.extend(kinds.iter().map(|kind| (*kind, vec![value.into()])));
+}
+
+/// Adds what both halves of a key pair have. Programs read the public values from the private key too.
+fn key_attributes(
+    mut all: Attributes,
+    pair: &v1::KeyPairAnswer,
+    algorithm: Algorithm,
+) -> Option<Attributes> {
+    let usable =
+        MECHANISMS.into_iter().filter(|(_, scheme, _)| scheme.check_key(algorithm).is_ok());
+    all.extend([
+        (CKA_KEY_TYPE, number(key_type(algorithm)?)),
+        (CKA_PUBLIC_KEY_INFO, pair.public_key.clone()),
+        (CKA_KEY_GEN_MECHANISM, number(CK_UNAVAILABLE_INFORMATION)),
+        (CKA_ALLOWED_MECHANISMS, usable.flat_map(|(it, ..)| number(it)).collect()),
+    ]);
+    set(&mut all, pair.origin() == v1::KeyOrigin::Generated, &[CKA_LOCAL]);
+    set(&mut all, false, &[CKA_DERIVE]);
+    let info = SubjectPublicKeyInfoRef::from_der(&pair.public_key).ok()?;
+    let key = info.subject_public_key.as_bytes()?;
+    if let Some(bits) = algorithm.rsa_bits() {
+        let [modulus, exponent] = Vec::<UintRef<'_>>::from_der(key).ok()?[..] else { return None };
+        all.insert(CKA_MODULUS, modulus.as_bytes().into());
+        all.insert(CKA_PUBLIC_EXPONENT, exponent.as_bytes().into());
+        all.insert(CKA_MODULUS_BITS, number(bits as CK_ULONG));
+    } else {
+        // Ed25519 has no parameters, and its algorithm names the curve.
+        let curve = info.algorithm.parameters_oid().unwrap_or(info.algorithm.oid);
+        all.insert(CKA_EC_PARAMS, curve.to_der().ok()?);
+        all.insert(CKA_EC_POINT, OctetString::new(key).ok()?.to_der().ok()?);
+    }
+    Some(all)
+}
+
+fn private_attributes(mut all: Attributes, pair: &v1::KeyPairAnswer, signs: bool) -> Attributes {
+    all.insert(CKA_CLASS, number(CKO_PRIVATE_KEY));
+    set(&mut all, signs, &[CKA_SIGN]);
+    set(&mut all, !signs, &[CKA_DECRYPT]);
+    set(&mut all, true, &[CKA_SENSITIVE]);
+    set(
+        &mut all,
+        false,
+        &[
+            CKA_EXTRACTABLE,
+            CKA_SIGN_RECOVER,
+            CKA_UNWRAP,
+            CKA_WRAP_WITH_TRUSTED,
+            CKA_ALWAYS_AUTHENTICATE,
+        ],
+    );
+    let has_never_left = pair.origin() == v1::KeyOrigin::Generated && !pair.may_have_been_exported;
+    set(&mut all, has_never_left, &[CKA_ALWAYS_SENSITIVE, CKA_NEVER_EXTRACTABLE]);
+    all
+}
+
+fn public_attributes(mut all: Attributes, signs: bool) -> Attributes {
+    all.insert(CKA_CLASS, number(CKO_PUBLIC_KEY));
+    set(&mut all, signs, &[CKA_VERIFY]);
+    set(&mut all, !signs, &[CKA_ENCRYPT]);
+    set(&mut all, false, &[CKA_VERIFY_RECOVER, CKA_WRAP, CKA_TRUSTED]);
+    all
+}
+
+/// `depth` is 0 for the key's own certificate. Only that has the key's ID and label.
+fn certificate_attributes(mut all: Attributes, der: &[u8], depth: usize) -> Option<Attributes> {
+    let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
+    let content = certificate.tbs_certificate();
+    let category = if depth == 0 {
+        CK_CERTIFICATE_CATEGORY_TOKEN_USER
+    } else {
+        CK_CERTIFICATE_CATEGORY_AUTHORITY
+    };
+    all.extend([
+        (CKA_CLASS, number(CKO_CERTIFICATE)),
+        (CKA_CERTIFICATE_TYPE, number(CKC_X_509)),
+        (CKA_CERTIFICATE_CATEGORY, number(category)),
+        (CKA_VALUE, der.into()),
+        (CKA_SUBJECT, content.subject().to_der().ok()?),
+        (CKA_ISSUER, content.issuer().to_der().ok()?),
+        (CKA_SERIAL_NUMBER, content.serial_number().to_der().ok()?),
+    ]);
+    set(&mut all, false, &[CKA_TRUSTED]);
+    if depth > 0 {
+        all.extend([(CKA_ID, Vec::new()), (CKA_LABEL, Vec::new())]);
+    }
+    Some(all)
+}
