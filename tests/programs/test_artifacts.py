@@ -1,5 +1,6 @@
 """The tools of each format accept the release artifacts in target/dist, and the image runs a node."""
 
+import ctypes
 import datetime
 import hashlib
 import json
@@ -78,6 +79,7 @@ def test_a_package_has_the_program_and_what_belongs_to_it(site, pattern, unpack,
     for unit in "conclave", "conclave-unseal@", "conclave-kms-plugin":
         assert f"ExecStart=/{prefix}/bin/conclave " in read(root / f"lib/systemd/system/{unit}.service")
     assert "u conclave" in read(root / "lib/sysusers.d/conclave.conf")
+    assert ctypes.CDLL(root / "lib/conclave/libconclave_pkcs11.so").C_GetFunctionList(ctypes.c_buffer(8)) == 0
     assert "[auto_unseal]" in read(root / "share/conclave/conclave.example.toml")
     assert f"image: localhost/conclave:{image_tag()}\n" in read(root / "share/conclave/kubernetes/kms-plugin.yaml")
     assert "EncryptionConfiguration" in read(root / "share/conclave/kubernetes/encryption.yaml")

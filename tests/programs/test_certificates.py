@@ -1,0 +1,73 @@
+"""OpenSSL accepts our certificate requests, and we store the chains that CAs return."""
+
+import os
+import ssl
+
+import pytest
+from cryptography import x509
+from pkcs11_support import certify
+from support import read
+from vault_support import FULL, start_conclave, start_openbao
+
+# Version 3.5 or later, for ML-DSA.
+OPENSSL = os.environ.get("OPENSSL", "openssl")
+ALGORITHMS = ["ed25519", "rsa-2048", "ml-dsa-44", "ml-dsa-65", "ml-dsa-87", *(["rsa-3072", "rsa-4096"] if FULL else [])]
+ALGORITHMS += ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "ecdsa-secp256k1"]
+
+
+@pytest.mark.generates_rsa_keys
+def test_openssl_accepts_a_request_of_each_algorithm_and_its_certificate_is_stored(site):
+    site.cluster()
+    subject = r"CN=shop,O=Müller\, Inc.,C=DE"
+    names = ["--subject", subject, "--san", "*.example.org,192.0.2.1", "--san", "a@example.org,URI:spiffe://a/b"]
+    for key in ALGORITHMS:
+        site.run("key", "create", key, "--algorithm", key, "--timeout", "100s")
+        site.run("key", "csr", key, *names, "--out", "request")
+        done = site.execute(OPENSSL, "req", "-in", "request", "-verify", "-text", "-nameopt", "RFC2253,-esc_msb")
+        assert "verify OK" in done.stdout + done.stderr and f"Subject: {subject}" in done.stdout, key
+        assert "DNS:*.example.org, IP Address:192.0.2.1, email:a@example.org, URI:spiffe://a/b" in done.stdout
+        certificate = certify(site, key, OPENSSL)
+        site.run("key", "certificate", "set", key, certificate)
+        assert site.run("key", "certificate", "show", key).stdout == read(certificate)
+
+
+def test_a_chain_is_read_as_people_save_it_or_its_format_is_named(site):
+    site.cluster()
+    site.run("key", "create", "web", "--algorithm", "ecdsa-p256")
+    leaf, ca, saved = read(certify(site, "web")), read(site.directory / "pki/ca.pem"), site.directory / "saved"
+    for content, expected in [
+        ((ca + leaf).replace("\n", "\r\n").encode("utf-16"), leaf + ca),
+        (ssl.PEM_cert_to_DER_cert(leaf), leaf),
+        ((leaf.strip() + ca + read(site.directory / "pki/ca.key")).encode("utf-8-sig"), leaf + ca),
+        (site.execute("openssl", "x509", "-in", "web.crt", "-text").stdout.encode(), leaf),
+    ]:
+        saved.write_bytes(content)
+        site.run("key", "certificate", "set", "web", saved)
+        assert site.run("key", "certificate", "show", "web").stdout == expected
+    for form in "pem", "der":
+        site.execute("openssl", "crl2pkcs7", "-nocrl", "-certfile", "web.crt", "-outform", form, "-out", saved)
+        assert "openssl pkcs7 -print_certs" in site.run("key", "certificate", "set", "web", saved, check=False).stderr
+
+
+@pytest.mark.parametrize("start", [start_openbao, start_conclave])
+def test_transit_signs_a_template_and_stores_a_chain_as_openbao_does(site, start):
+    server = start(site)
+    server.put("keys/web", type="ecdsa-p256")
+    server.put("keys/web/rotate")
+    names = ["-subj", "/O=Example/CN=shop", "-addext", "subjectAltName=DNS:shop.example.org"]
+    template = site.execute("openssl", "req", "-new", "-key", "pki/ca.key", *names).stdout
+    made = server.put("keys/web/csr", csr=template, version=1)
+    ours, theirs = (x509.load_pem_x509_csr(it.encode()) for it in (made["csr"], template))
+    assert made == {"name": "web", "type": "ecdsa-p256", "csr": made["csr"]} and ours.is_signature_valid
+    assert (ours.subject, list(ours.extensions)) == (theirs.subject, list(theirs.extensions))
+    assert x509.load_pem_x509_csr(server.put("keys/web/csr")["csr"].encode()).public_key() != ours.public_key()
+
+    (site.directory / "extensions").write_text("basicConstraints=CA:false\n")
+    issue = ["openssl", "x509", "-req", "-CA", "pki/ca.pem", "-CAkey", "pki/ca.key", "-extfile", "extensions"]
+    chain = site.execute(*issue, input=made["csr"]).stdout + read(site.directory / "pki/ca.pem")
+    assert server.send("PUT", "transit/keys/web/set-certificate", {"certificate_chain": chain})[0] >= 400
+    stored = server.put("keys/web/set-certificate", certificate_chain=chain, version=1)
+    assert (stored["name"], stored["type"], stored["certificate_chain"]) == ("web", "ecdsa-p256", chain)
+    expected = {"1": chain.strip(), "2": ""}
+    assert {number: it["certificate_chain"] for number, it in server.get("keys/web")["keys"].items()} == expected
+    assert server.get("export/certificate-chain/web/1")["keys"] == {"1": chain.strip()}
