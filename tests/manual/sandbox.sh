@@ -6,12 +6,13 @@ set -euo pipefail
 
 resolver=$(cat /etc/resolv.conf 2>/dev/null || true)
 mount -t tmpfs -o mode=755 manual /run
-mkdir -p /run/manual/{bin,clone,examples,machines,packages}
+mkdir -p /run/manual/{bin,build,clone,examples,machines,packages}
 echo "$resolver" >/run/manual/resolv.conf
 cp /etc/hosts /run/manual/hosts
 touch /run/manual/bin/conclave
 mount --bind -o ro "$1" /run/manual/bin/conclave
 mount --bind -o ro . /run/manual/clone
+mount --bind -o ro "$(dirname "$1")" /run/manual/build
 [ ! -d "$2" ] || mount --bind -o ro "$2" /run/manual/examples
 [ ! -d "$3" ] || mount --bind -o ro "$3" /run/manual/packages
 mount -o remount,bind,ro /

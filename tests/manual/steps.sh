@@ -154,6 +154,13 @@ provide-programs() {
     export AWS_EC2_METADATA_DISABLED=true CHECKPOINT_DISABLE=1 SOPS_DISABLE_VERSION_CHECK=1
 }
 
+# Installs the PKCS #11 module that was built with the binary under test, where the packages have it.
+provide-module() {
+    mkdir -p /tmp/module/conclave
+    cp /run/manual/build/libconclave_pkcs11.so /tmp/module/conclave
+    mount -t overlay -o lowerdir=/tmp/module:/usr/lib overlay /usr/lib
+}
+
 # The binary under test stands in for both builds.
 provide-binaries() {
     mkdir -p target/{debug,release}
