@@ -29,12 +29,14 @@ impl KeyRecord {
 }
 
 impl ImportTerms {
-    /// Returns the actions whose effect the import has by changing the expiry. The first import of a key has none, just as
-    /// `CreateKey` can set an expiry.
+    /// Returns the actions whose effect the import has by changing the expiry. Like `CreateKey`, the first import of a key
+    /// can set an expiry without `SetKeyPolicy`.
     pub(crate) fn implied_actions(self, key: &KeyRecord) -> Vec<Action> {
-        let is_first = key.awaits_import.is_some() && key.expires_at_ms.is_none();
-        if is_first || !self.changes(key) {
+        if !self.changes(key) {
             return Vec::new();
+        }
+        if key.awaits_import.is_some() && key.expires_at_ms.is_none() {
+            return vec![Action::DisableKey];
         }
         let [old, new] = [key.expires_at_ms, self.expiry_of(key)].map(|it| it.unwrap_or(u64::MAX));
         vec![Action::SetKeyPolicy, if new > old { Action::EnableKey } else { Action::DisableKey }]

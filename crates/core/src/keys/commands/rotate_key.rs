@@ -58,7 +58,10 @@ impl CommandRules for RotateKey {
         if let Some(key) = step.key.as_ref().filter(|_| self.is_imported()) {
             let (on, now_ms) = (Resource::of_key(key), step.time.rights_ms());
             access::authorize(&step.read(), who, Action::CreateKey, on, now_ms)?;
-            if self.terms().is_some_and(|it| !it.implied_actions(key).is_empty()) {
+            if self
+                .terms()
+                .is_some_and(|it| it.implied_actions(key).contains(&Action::SetKeyPolicy))
+            {
                 access::authorize(&step.read(), who, Action::SetKeyPolicy, on, now_ms)?;
             }
         }
