@@ -2,10 +2,13 @@
 
 import os
 import ssl
+from datetime import datetime
 
 import pytest
 from cryptography import x509
-from pkcs11_support import certify
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding
+from pkcs11_support import Token, certify
 from support import read
 from vault_support import FULL, start_conclave, start_openbao
 
@@ -71,3 +74,22 @@ def test_transit_signs_a_template_and_stores_a_chain_as_openbao_does(site, start
     expected = {"1": chain.strip(), "2": ""}
     assert {number: it["certificate_chain"] for number, it in server.get("keys/web")["keys"].items()} == expected
     assert server.get("export/certificate-chain/web/1")["keys"] == {"1": chain.strip()}
+
+
+def test_a_chain_is_ordered_across_a_rollover_of_the_ca_key_and_no_certificate_is_dropped(site):
+    public_key = Token(site, "ed25519").public_key("ed25519")
+    old, new = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
+
+    def issue(subject, key, issuer, signer):
+        names = [x509.Name.from_rfc4514_string(f"CN={it}") for it in (issuer, subject)]
+        builder = x509.CertificateBuilder(*names, key, 1, datetime(2020, 1, 1), datetime(2040, 1, 1))
+        builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key), False)
+        builder = builder.add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), False)
+        return builder.sign(signer, None).public_bytes(Encoding.PEM).decode()
+
+    leaf = issue("shop", public_key, "my  ca", new)
+    link, root = (issue("My CA", it.public_key(), "My CA", old) for it in (new, old))
+    site.run("key", "certificate", "set", "ed25519", input=leaf + root + link)
+    assert site.run("key", "certificate", "show", "ed25519").stdout == leaf + link + root
+    (site.directory / "mixed").write_bytes(leaf.encode() + ssl.PEM_cert_to_DER_cert(link))
+    assert "binary certificate" in site.run("key", "certificate", "set", "ed25519", "mixed", check=False).stderr

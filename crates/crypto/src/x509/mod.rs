@@ -28,6 +28,10 @@ pub enum X509Error {
     )]
     Request,
     #[error(
+        "the input has a binary certificate among other data; convert each certificate with `openssl x509` before you join them"
+    )]
+    MixedEncodings,
+    #[error(
         "certificate {0} has not issued any other certificate of the chain; remove it, or add the missing intermediate"
     )]
     Unrelated(usize),
@@ -35,7 +39,9 @@ pub enum X509Error {
         "part {0} is not NAME=VALUE with a known name and a valid value, such as CN=shop or C=DE; write a comma in a value as \\,"
     )]
     Subject(usize),
-    #[error("name {0} is not a host name, an IP address, an email address or a URI in ASCII")]
+    #[error(
+        "name {0} is not a host name, an IP address, an email address or a URI in ASCII; an international host name needs its xn-- form"
+    )]
     AlternativeName(usize),
 }
 

@@ -13,7 +13,7 @@ const COUNTRY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.6");
 /// Parses `CN=shop, O=Example` (RFC 4514) or `/O=Example/CN=shop` (OpenSSL), which are the same name. A plus sign is part
 /// of its value, so each relative distinguished name has one attribute.
 pub(super) fn subject(text: &str) -> Result<Name, X509Error> {
-    let text = text.trim();
+    let text = text.trim_start();
     let (parts, is_reversed) = match text.strip_prefix('/') {
         Some(rest) => (split(rest, '/'), false),
         None => (split(text, ','), true),
@@ -49,7 +49,7 @@ fn attribute(part: &str) -> Option<AttributeTypeAndValue> {
         name => name,
     };
     let attribute: AttributeTypeAndValue =
-        format!("{name}={}", value.trim().replace("\\/", "/")).parse().ok()?;
+        format!("{name}={}", in_hex_escapes(value)?).parse().ok()?;
     // The library chooses the string type, but does not check the value against it.
     let value = str::from_utf8(attribute.value.value()).ok()?;
     let fits = match attribute.value.tag() {
@@ -59,6 +59,26 @@ fn attribute(part: &str) -> Option<AttributeTypeAndValue> {
     };
     let has_length = if attribute.oid == COUNTRY { value.len() == 2 } else { !value.is_empty() };
     (fits && has_length && !value.contains(char::is_control)).then_some(attribute)
+}
+
+/// Rewrites a value so that the library takes it literally. Spaces around it are dropped, unless they are escaped.
+fn in_hex_escapes(value: &str) -> Option<String> {
+    let (mut rest, mut escaped) = (value.trim_start().as_bytes(), String::new());
+    while !rest.trim_ascii().is_empty() {
+        let byte;
+        (byte, rest) = match rest {
+            [b'\\', byte, rest @ ..] if !byte.is_ascii_alphanumeric() => (*byte, rest),
+            [b'\\', high, low, rest @ ..] => {
+                (u8::from_str_radix(str::from_utf8(&[*high, *low]).ok()?, 16).ok()?, rest)
+            }
+            // Quoted values and values in DER would be taken as text.
+            [b'"' | b'#', ..] if escaped.is_empty() => return None,
+            [] | [b'\\', ..] => return None,
+            [byte, rest @ ..] => (*byte, rest),
+        };
+        escaped.push_str(&format!("\\{byte:02x}"));
+    }
+    Some(escaped)
 }
 
 /// Parses a name with or without one of OpenSSL's prefixes, such as `DNS:`.
@@ -79,10 +99,11 @@ pub(super) fn alternative_name(text: &str) -> Option<GeneralName> {
         Ia5String::new(value).ok().filter(|_| value.bytes().all(|it| it.is_ascii_graphic()))?;
     match kind {
         "ip" => value.parse::<IpAddr>().ok().map(GeneralName::from),
-        "uri" => value.contains(':').then_some(GeneralName::UniformResourceIdentifier(ascii)),
+        "uri" => is_uri(value).then_some(GeneralName::UniformResourceIdentifier(ascii)),
         "email" => {
             let (user, host) = value.split_once('@')?;
-            (!user.is_empty() && is_host(host)).then_some(GeneralName::Rfc822Name(ascii))
+            (!user.is_empty() && !user.contains(|c| r#"()<>[]:;\,""#.contains(c)) && is_host(host))
+                .then_some(GeneralName::Rfc822Name(ascii))
         }
         _ => is_host(value.strip_prefix("*.").unwrap_or(value))
             .then_some(GeneralName::DnsName(ascii)),
@@ -91,8 +112,21 @@ pub(super) fn alternative_name(text: &str) -> Option<GeneralName> {
 
 fn is_host(name: &str) -> bool {
     let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-' || c == b'_';
-    name.len() <= 253
-        && name.split('.').all(|it| (1..=63).contains(&it.len()) && it.bytes().all(is_allowed))
+    let is_label = |it: &str| {
+        (1..=63).contains(&it.len()) && it.bytes().all(is_allowed) && it.trim_matches('-') == it
+    };
+    // A name that ends in a number is a mistyped IP address.
+    let is_address =
+        name.rsplit('.').next().is_some_and(|it| it.bytes().all(|c| c.is_ascii_digit()));
+    name.len() <= 253 && name.split('.').all(is_label) && !is_address
+}
+
+fn is_uri(text: &str) -> bool {
+    text.split_once(':').is_some_and(|(scheme, rest)| {
+        scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+            && scheme.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
+            && !rest.trim_matches('/').is_empty()
+    })
 }
 
 #[cfg(test)]
@@ -111,10 +145,26 @@ mod tests {
     }
 
     #[test]
+    fn escaped_characters_are_kept() {
+        for text in [r"CN=a\ ,O=b\ ", r"CN=a\\/b", r"CN=\#1"] {
+            assert_eq!(subject(text).unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
     fn an_invalid_part_of_a_subject_is_named() {
-        for part in
-            ["shop", "O=", "C=Germany", "C=é", "colour=red", r"O=a\00b", r"O=\ff", "O=#0500"]
-        {
+        for part in [
+            "shop",
+            "O=",
+            "C=Germany",
+            "C=é",
+            "colour=red",
+            r"O=a\00b",
+            r"O=\ff",
+            "O=#0500",
+            r"O=a\",
+            "O=\"a\"",
+        ] {
             assert_eq!(subject(&format!("CN=a,{part}")), Err(X509Error::Subject(2)), "{part}");
         }
     }
@@ -131,7 +181,21 @@ mod tests {
             let bare = alternative_name(text.split_once(':').unwrap().1).unwrap();
             assert_eq!(alternative_name(text), Some(bare));
         }
-        for text in ["", "a b", "a,b", "a..b", "müller.example", "IP:a", "example.org:443", "@a"] {
+        for text in [
+            "",
+            "a b",
+            "a,b",
+            "a..b",
+            "müller.example",
+            "IP:a",
+            "example.org:443",
+            "@a",
+            "192.0.2.300",
+            "-a.org",
+            "mailto:a@b.org",
+            "URI::",
+            "http://",
+        ] {
             assert_eq!(alternative_name(text), None, "{text}");
         }
     }
