@@ -167,6 +167,7 @@ pub const SECTIONS: &[Section] = &[
             ),
             count("Certificates in a chain", MAX_CHAIN_CERTIFICATES, CERTIFICATE_TESTS),
             size("Certificate chain, in DER", MAX_CHAIN_BYTES, CERTIFICATE_TESTS),
+            size("File with a certificate chain or a request", MAX_SAVED_CHAIN, CERTIFICATE_TESTS),
             count(
                 "Requests per second for public JWK sets, from one address to one node",
                 service::JWKS_PER_SOURCE as usize,

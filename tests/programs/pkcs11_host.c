@@ -75,6 +75,19 @@ static void sign(CK_SESSION_HANDLE in) {
     free(signature);
 }
 
+/* Finds the issuer of an old version's certificate, as a host that builds the chain does. */
+static void find_issuer(void) {
+    CK_BYTE name[256];
+    CK_ATTRIBUTE template = {CKA_ISSUER, name, sizeof name};
+    CK_ULONG found, count;
+    start(0);
+    OK(C_GetAttributeValue(session, find(session, CKO_CERTIFICATE, "ecdsa-p256@1"), &template, 1));
+    template.type = CKA_SUBJECT;
+    OK(C_FindObjectsInit(session, &template, 1));
+    OK(C_FindObjects(session, &found, 1, &count));
+    assert(count == 1);
+}
+
 static CK_RV create_mutex(void **mutex) { return *mutex = NULL, CKR_OK; }
 static CK_RV use_mutex(void *mutex) { return mutex ? CKR_MUTEX_BAD : CKR_OK; }
 
@@ -319,6 +332,8 @@ int main(int count, char **arguments) {
         forks();
     } else if (!strcmp(arguments[2], "unload")) {
         unload();
+    } else if (!strcmp(arguments[2], "issuer")) {
+        find_issuer();
     } else if (!strcmp(arguments[2], "exit")) {
         atexit(sign_at_exit);
         start(0);

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding
-from pkcs11_support import MODULE, Token
+from pkcs11_support import MODULE, Token, certify
 from support import read, wait
 from vault_support import FULL
 
@@ -91,3 +91,10 @@ def test_finding_a_key_by_label_takes_one_call_among_many_keys(token):
     before = requests()
     token.run("./host", MODULE, "sign")
     assert wait("the calls are counted", lambda: requests() - before) == 2, "one to find the key, and one to sign"
+
+
+def test_the_issuer_of_an_old_version_is_found_by_its_subject(token):
+    chain = read(certify(token.site, KEY)) + token.read("pki/ca.pem").decode()
+    token.site.run("key", "certificate", "set", KEY, input=chain)
+    token.site.run("key", "rotate", KEY)
+    assert token.run("./host", MODULE, "issuer").stdout == "done\n"

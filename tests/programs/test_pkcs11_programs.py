@@ -170,4 +170,8 @@ def test_nginx_serves_through_a_rotation_and_a_failover_until_its_key_is_disable
     assert f"C_Sign: key {key}, version 1: KEY_STATE" in read(site.directory / "nginx.log")
     site.run("key", "enable", key)
     assert both_workers() == workers
+    site.run("principal", "disable", "app")
+    with pytest.raises(ssl.SSLError, match="INTERNAL_ERROR"):
+        get()
+    assert re.search("UNAUTHENTICATED.*token.*[Pp]ermission denied", read(site.directory / "nginx.log"))
     assert stop(nginx) == 0

@@ -138,6 +138,12 @@ def test_a_mismatch_from_a_node_that_tries_only_the_primary_version_is_an_error(
         client.verify("releases", b"v1", b"signature")
     with pytest.raises(errors.FeatureLevelError, match="cannot decode"):
         client.verify("releases", b"v1", "5a" * 64, version=2)
+    with pytest.raises(errors.FeatureLevelError, match="salt"):
+        client.verify("releases", b"v1", b"signature", version=2, salt_length=0)
+    assert client.sign("releases", b"v1").version == 2
+    for ignored in {"version": 1}, {"salt_length": 0}, {"jws": True}:
+        with pytest.raises(errors.FeatureLevelError, match="cannot choose"):
+            client.sign("releases", b"v1", **ignored)
 
 
 def test_a_value_that_is_not_bytes_is_not_encrypted_or_signed_as_an_empty_message():

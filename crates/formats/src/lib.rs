@@ -18,6 +18,7 @@ pub mod access_key;
 pub mod approval_reason;
 pub mod ciphertext;
 pub mod form;
+pub mod jwt;
 pub mod limits;
 pub mod metadata;
 pub mod names;

@@ -23,6 +23,8 @@ struct Known {
     objects: BTreeMap<CK_OBJECT_HANDLE, Arc<Object>>,
     /// An object that is found again gets the same handle, so repeated searches use no more memory.
     handles: BTreeMap<Attributes, CK_OBJECT_HANDLE>,
+    /// The issuers in every chain seen so far. A search by subject would otherwise miss those of a version that is not listed.
+    issuers: BTreeSet<CK_OBJECT_HANDLE>,
     /// The key pairs of the last listing, by key ID, revision and version. Programs list several times in a row.
     listed: BTreeMap<(String, u64, u32), Arc<v1::KeyPairAnswer>>,
 }
@@ -44,15 +46,18 @@ impl Catalog {
         settings: &Settings,
         template: &Attributes,
     ) -> Result<Vec<CK_OBJECT_HANDLE>> {
-        let mut found = Search { catalog: self, cluster, settings }.candidates(template)?;
-        found.retain(|object| object.matches(template));
-        let (mut known, mut seen) = (lock(&self.0), BTreeSet::new());
-        let handles = found.into_iter().map(|object| {
+        let found = Search { catalog: self, cluster, settings }.candidates(template)?;
+        let (known, mut handles) = (&mut *lock(&self.0), Vec::new());
+        for object in found.into_iter().filter(|it| it.is_issuer() || it.matches(template)) {
             let handle = *known.handles.entry(object.attributes.clone()).or_insert_with(new_handle);
+            handles.extend(object.matches(template).then_some(handle));
+            known.issuers.extend(object.is_issuer().then_some(handle));
             known.objects.entry(handle).or_insert_with(|| Arc::new(object));
-            handle
-        });
-        Ok(handles.filter(|handle| seen.insert(*handle)).collect())
+        }
+        handles.extend(known.issuers.iter().filter(|it| known.objects[it].matches(template)));
+        let mut seen = BTreeSet::new();
+        handles.retain(|handle| seen.insert(*handle));
+        Ok(handles)
     }
 }
 

@@ -30,7 +30,10 @@ impl Cluster {
     ) -> Result<T, Error> {
         let run = || {
             let connection = self.connection()?;
-            connection.runtime.block_on(call(&connection.client))
+            connection
+                .runtime
+                .block_on(call(&connection.client))
+                .map_err(|error| explain(error, &connection.client))
         };
         // Exit handlers run after the thread's local variables are destroyed, and the runtime needs those.
         if !Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {
@@ -58,6 +61,16 @@ impl Cluster {
             .insert(Arc::new(Connection { client: self.unconnected.detached(), runtime }))
             .clone())
     }
+}
+
+/// A worker that has dropped its privileges may be unable to read a renewed token.
+fn explain(mut error: Error, client: &Client) -> Error {
+    if matches!(error.reason, Reason::Unauthenticated | Reason::TokenExpired)
+        && let Err(unreadable) = client.reload_credentials()
+    {
+        error.message = format!("{}, and {}", error.message, unreadable.message);
+    }
+    error
 }
 
 fn local_error(problem: impl ToString) -> Error {

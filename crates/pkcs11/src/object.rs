@@ -91,17 +91,20 @@ impl Object {
         Ok(self.attributes.get(&kind).ok_or(missing)?)
     }
 
+    pub(crate) fn is_issuer(&self) -> bool {
+        self.attributes.get(&CKA_CERTIFICATE_CATEGORY)
+            == Some(&number(CK_CERTIFICATE_CATEGORY_AUTHORITY))
+    }
+
     /// An issuer's certificate must be asked for by name, or OpenSSH would offer its public key as one of the user's.
     pub(crate) fn matches(&self, template: &Attributes) -> bool {
-        let is_issuer = self.attributes.get(&CKA_CERTIFICATE_CATEGORY)
-            == Some(&number(CK_CERTIFICATE_CATEGORY_AUTHORITY));
         let names_it = || {
-            [CKA_SUBJECT, CKA_ISSUER, CKA_CERTIFICATE_CATEGORY]
+            [CKA_SUBJECT, CKA_ISSUER, CKA_VALUE, CKA_CERTIFICATE_CATEGORY]
                 .iter()
                 .any(|it| template.contains_key(it))
         };
         template.iter().all(|(kind, value)| self.attributes.get(kind) == Some(value))
-            && (!is_issuer || names_it())
+            && (!self.is_issuer() || names_it())
     }
 }
 
@@ -187,7 +190,13 @@ fn certificate_attributes(mut all: Attributes, der: &[u8], depth: usize) -> Opti
         (CKA_SUBJECT, content.subject().to_der().ok()?),
         (CKA_ISSUER, content.issuer().to_der().ok()?),
         (CKA_SERIAL_NUMBER, content.serial_number().to_der().ok()?),
+        (CKA_PUBLIC_KEY_INFO, content.subject_public_key_info().to_der().ok()?),
+        (CKA_JAVA_MIDP_SECURITY_DOMAIN, number(CK_SECURITY_DOMAIN_UNSPECIFIED)),
     ]);
+    all.extend(
+        [CKA_URL, CKA_HASH_OF_SUBJECT_PUBLIC_KEY, CKA_HASH_OF_ISSUER_PUBLIC_KEY]
+            .map(|it| (it, Vec::new())),
+    );
     set(&mut all, false, &[CKA_TRUSTED]);
     if depth > 0 {
         all.extend([(CKA_ID, Vec::new()), (CKA_LABEL, Vec::new())]);

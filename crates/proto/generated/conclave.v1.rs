@@ -11330,7 +11330,7 @@ pub struct TransitRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransitItem {
-    /// The key version. Default: the primary version.
+    /// The key version. Default: the primary version, or the signing version for a signature.
     #[prost(uint32, tag = "1")]
     pub version: u32,
     /// The plaintext, ciphertext or message, at most 512 KiB.

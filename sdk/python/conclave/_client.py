@@ -107,9 +107,15 @@ class Client:
         salt_length: int | None = None,
     ) -> v1.SignAnswer:
         """Signs a message. With `jws`, an ECDSA signature is r and s side by side instead of DER."""
-        return self.crypto.sign(
+        answer = self.crypto.sign(
             key=key, message=message, hash=hash, padding=padding, jws=jws, version=version, salt_length=salt_length
         )
+        # A node of an earlier release ignores these options.
+        if version not in (0, answer.version) or salt_length != answer.salt_length or (jws and not answer.jws):
+            raise FeatureLevelError(
+                "the node cannot choose the version, the salt length or the form of JWS", {"next": "upgrade all nodes"}
+            )
+        return answer
 
     def sign_jwt(self, key: str, claims: Mapping[str, Any], *, version: int = 0, typ: str = "") -> str:
         """Returns a JSON Web Token with these claims. No claim is added, so set `exp` yourself, in seconds."""
@@ -121,7 +127,15 @@ class Client:
         return dict(json.loads(self.keys.get_jwks(key=key).jwks))
 
     def verify(
-        self, key: str, message: bytes, signature: bytes | str, *, version: int = 0, hash: str = "", padding: str = ""
+        self,
+        key: str,
+        message: bytes,
+        signature: bytes | str,
+        *,
+        version: int = 0,
+        hash: str = "",
+        padding: str = "",
+        salt_length: int | None = None,
     ) -> bool:
         """Returns whether a signature or MAC is valid. It may be raw, base64, hex or `conclave:sig:v1:…` text.
 
@@ -130,8 +144,16 @@ class Client:
         """
         signature = _streams.as_bytes(signature)
         answer = self.crypto.verify(
-            key=key, message=message, signature=signature, version=version, hash=hash, padding=padding
+            key=key,
+            message=message,
+            signature=signature,
+            version=version,
+            hash=hash,
+            padding=padding,
+            salt_length=salt_length,
         )
+        if salt_length is not None and not answer.versions_tried:
+            raise FeatureLevelError("the node cannot check the length of the salt", {"next": "upgrade all nodes"})
         # A node of an earlier release reads only raw signatures, and tries only the primary version.
         if not (answer.valid or answer.versions_tried) and re.search(rb"([\w+/:-]\0{0,3}){32}", signature):
             raise FeatureLevelError(

@@ -2822,7 +2822,7 @@ class TransitRequest:
 @dataclasses.dataclass(kw_only=True)
 class TransitItem:
     version: int = 0
-    """The key version. Default: the primary version."""
+    """The key version. Default: the primary version, or the signing version for a signature."""
     data: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The plaintext, ciphertext or message, at most 512 KiB."""
     context: builtins.bytes = dataclasses.field(default=b"", repr=False)

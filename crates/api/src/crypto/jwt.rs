@@ -4,17 +4,20 @@ use super::signatures::SignPurpose;
 use super::{CryptoService, version_of, within};
 use conclave_core::access::roles::Action;
 use conclave_crypto::algorithm::signing::SignatureRequest;
+use conclave_formats::jwt::{jwk_id, signing_input};
 use conclave_formats::limits::MAX_JWT_CLAIMS;
 use conclave_formats::signature::RSA_JWS_ALGORITHMS;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
-use conclave_service::keyring::public_keys::jwk_id;
 use conclave_service::keyring::wrong_kind;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate::{self, KeySelector};
 use data_encoding::BASE64URL_NOPAD;
-use serde::de::IgnoredAny;
+use serde::Deserializer;
+use serde::de::{MapAccess, Visitor};
+use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// The longest `typ`, which is a media type (RFC 6838, section 4.2).
 const MAX_TYP: usize = 255;
@@ -26,7 +29,8 @@ impl CryptoService {
         request: v1::SignJwtRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SignJwtAnswer>, ApiError> {
-        let (selector, claims) = (validate::key(&request.key)?, compact_claims(&request.claims)?);
+        let selector = validate::key(&request.key)?;
+        check_claims(&request.claims)?;
         within("typ", request.typ.len(), MAX_TYP)?;
         let (key, point) =
             self.key_use.authorized_key(call, Action::Sign, &selector, draft).await?;
@@ -36,12 +40,8 @@ impl CryptoService {
             request.version
         };
         let algorithm = key.jwt_algorithm().ok_or_else(wrong_kind)?.to_owned();
-        let typ = if request.typ.is_empty() { "JWT" } else { &request.typ };
-        let header =
-            serde_json::json!({"alg": algorithm, "kid": jwk_id(key.id, version), "typ": typ});
-        let input = [header.to_string(), claims]
-            .map(|part| BASE64URL_NOPAD.encode(part.as_bytes()))
-            .join(".");
+        let input =
+            signing_input(&algorithm, &jwk_id(key.id, version), &request.typ, &request.claims);
         let rsa = RSA_JWS_ALGORITHMS.into_iter().find(|(name, ..)| *name == algorithm);
         let (hash, padding) = rsa.map(|(_, hash, padding)| (hash, padding)).unzip();
         let wanted =
@@ -59,18 +59,42 @@ impl CryptoService {
     }
 }
 
-/// Checks the claims, and removes the whitespace outside strings. Parsing and writing them would round large numbers.
-fn compact_claims(claims: &str) -> Result<String, ApiError> {
+/// Refuses claims that verifiers would refuse, or would read in different ways (RFC 7519, section 4).
+fn check_claims(claims: &str) -> Result<(), ApiError> {
     within("claims", claims.len(), MAX_JWT_CLAIMS)?;
-    if !claims.trim_start().starts_with('{') || serde_json::from_str::<IgnoredAny>(claims).is_err()
-    {
-        return Err(ApiError::field("claims", r#"must be a JSON object, such as {"sub":"ann"}"#));
+    let mut json = serde_json::Deserializer::from_str(claims);
+    let members = json.deserialize_map(Members).ok().filter(|_| json.end().is_ok());
+    let members = members.ok_or_else(|| {
+        ApiError::field("claims", r#"must be a JSON object, such as {"sub":"ann"}"#)
+    })?;
+    let mut names = BTreeSet::new();
+    for (name, value) in &members {
+        if !names.insert(name) {
+            return Err(ApiError::field("claims", "two claims have the same name"));
+        }
+        let is_list = || value.as_array().is_some_and(|all| all.iter().all(Value::is_string));
+        let expected = match name.as_str() {
+            "exp" | "nbf" | "iat" if !value.is_number() => "a number of seconds since 1970",
+            "iss" | "sub" | "jti" if !value.is_string() => "a string",
+            "aud" if !value.is_string() && !is_list() => "a string or a list of strings",
+            _ => continue,
+        };
+        return Err(ApiError::field("claims", format!("\"{name}\" must be {expected}")));
     }
-    let (mut is_in_string, mut is_escaped) = (false, false);
-    let is_kept = |c: &char| {
-        is_in_string ^= *c == '"' && !is_escaped;
-        is_escaped = *c == '\\' && !is_escaped;
-        is_in_string || !c.is_ascii_whitespace()
-    };
-    Ok(claims.chars().filter(is_kept).collect())
+    Ok(())
+}
+
+/// Reads the members of a JSON object, including those that repeat a name.
+struct Members;
+
+impl<'de> Visitor<'de> for Members {
+    type Value = Vec<(String, Value)>;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
 }

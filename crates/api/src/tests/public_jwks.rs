@@ -38,7 +38,7 @@ impl Fixture {
     async fn get_from(&self, host: u64, name: &str, tag: &str) -> Response<Bytes> {
         let request = Request::get(format!("/jwks/{name}.json")).header("if-none-match", tag);
         TestCaller::nobody(&self.cluster.nodes[0])
-            .from(&format!("192.0.2.{host}:1"))
+            .from(&format!("192.0.2.{host}"))
             .send(&self.router, request, "")
             .await
     }

@@ -152,6 +152,8 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
     let is_own = globals.token_file.as_ref().is_some_and(|own| is_same_file(own, &args.token_out));
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
     let file = OutputFile::create_to_keep(&args.token_out, existing)?;
+    // A service must still be able to read a token that root has renewed for it.
+    file.keep_owner();
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client
         .renew_token(v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() })

@@ -47,6 +47,12 @@ pub enum ApprovalSubcommand {
         /// Fail unless the request is for a signature or a MAC of this file
         #[arg(long, value_name = "FILE")]
         message: Option<PathBuf>,
+        /// Fail unless the request is for a JWT with the claims in this file
+        #[arg(long, value_name = "FILE")]
+        claims: Option<PathBuf>,
+        /// The header parameter `typ` of that JWT [default: JWT]
+        #[arg(long, value_name = "TYPE", requires = "claims")]
+        typ: Option<String>,
     },
     /// Review and approve a request
     ///
@@ -116,10 +122,13 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             let requests: Vec<Value> = found.iter().map(request_json).collect();
             return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
-        ApprovalSubcommand::Show { id, bundle, ciphertext, message } => {
+        ApprovalSubcommand::Show { id, bundle, ciphertext, message, claims, typ } => {
             let answer = client()?.get_approval(&id).await?;
             if let (Some(path), Some(approval)) = (&ciphertext, &answer.approval) {
                 subject::check_ciphertext(approval, path).await?;
+            }
+            if let (Some(path), Some(approval)) = (&claims, &answer.approval) {
+                subject::check_claims(approval, path, &typ.unwrap_or_default()).await?;
             }
             if let (Some(path), Some(approval)) = (&message, &answer.approval) {
                 subject::check_message(approval, path).await?;

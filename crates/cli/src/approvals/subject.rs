@@ -9,7 +9,9 @@ use crate::io::output;
 use conclave_client::{Error, Reason, message_digest, v1};
 use conclave_core::codec;
 use conclave_core::keys::use_purpose::sha256;
-use conclave_core::machine::command::{Algorithm, Command, KeyUsePurpose};
+use conclave_core::machine::command::{Algorithm, Command, KeyUsePurpose, UseKey};
+use conclave_formats::jwt::{jwk_id, signing_input};
+use conclave_formats::signature::jws_algorithms;
 use std::path::Path;
 
 /// Fails unless the request is for decrypting the file at `path`.
@@ -31,17 +33,45 @@ pub(super) async fn check_message(approval: &v1::Approval, path: &Path) -> Resul
         Some(KeyUsePurpose::Mac { message, .. }) => message.to_vec(),
         _ => return report(false, approval, "signing", path),
     };
-    // Each hash has its own length, and RSA takes all of them.
-    let hash = format!("sha{}", wanted.len() * 8);
     let (stream, _cancel) = Input::open(Some(path))?.stream(Default::default());
-    let found = blocking(move || message_digest(Algorithm::Rsa2048.name(), &hash, stream)).await?;
-    report(found == wanted, approval, "signing", path)
+    report(blocking(move || has_digest(stream, &wanted)).await?, approval, "signing", path)
+}
+
+/// Fails unless the request is for a JWT of type `typ` with the claims in the file at `path`.
+pub(super) async fn check_claims(
+    approval: &v1::Approval,
+    path: &Path,
+    typ: &str,
+) -> Result<(), CliError> {
+    let (claims, mut is_it) = (crypto::jwt::read_claims(Some(path), None).await?, false);
+    if let Some(UseKey { key, purpose: KeyUsePurpose::Sign { version, digest, .. }, .. }) =
+        key_use(approval)?
+    {
+        // The request does not name the key's algorithm.
+        for alg in Algorithm::ALL.iter().flat_map(|it| jws_algorithms(*it)) {
+            is_it |= has_digest(
+                signing_input(alg, &jwk_id(key, version), typ, &claims).as_bytes(),
+                &digest,
+            )?;
+        }
+    }
+    report(is_it, approval, "a JWT with the claims in", path)
+}
+
+fn has_digest(message: impl std::io::Read, digest: &[u8]) -> Result<bool, Error> {
+    // Each hash has its own length, and RSA takes all of them.
+    let hash = format!("sha{}", digest.len() * 8);
+    Ok(message_digest(Algorithm::Rsa2048.name(), &hash, message)? == digest)
 }
 
 fn purpose(approval: &v1::Approval) -> Result<Option<KeyUsePurpose>, CliError> {
+    Ok(key_use(approval)?.map(|it| it.purpose))
+}
+
+fn key_use(approval: &v1::Approval) -> Result<Option<UseKey>, CliError> {
     let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
     Ok(match codec::decode(&statement.command) {
-        Ok(Command::UseKey(command)) => Some(command.purpose),
+        Ok(Command::UseKey(command)) => Some(command),
         _ => None,
     })
 }

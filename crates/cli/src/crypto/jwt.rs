@@ -40,7 +40,7 @@ pub struct SignJwtArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
     /// The header parameter `typ`, such as at+jwt
-    #[arg(long, value_name = "TYPE", default_value = "JWT")]
+    #[arg(long, value_name = "TYPE", default_value = conclave_formats::jwt::DEFAULT_TYP)]
     typ: String,
     /// Key version [default: the newest version, unless it is still being published]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -87,7 +87,10 @@ pub(crate) async fn jwks(args: JwksArgs, globals: &GlobalArgs, client: &Client) 
 }
 
 /// Returns the claims as text, because parsing and writing them would round large numbers.
-async fn read_claims(file: Option<&Path>, ttl: Option<Duration>) -> Result<String, CliError> {
+pub(crate) async fn read_claims(
+    file: Option<&Path>,
+    ttl: Option<Duration>,
+) -> Result<String, CliError> {
     let text = conclave_formats::text::InputText::decode(&read_whole(file).await?);
     let parsed = text.parse_structured(Syntax::Json, |json| {
         let names: BTreeMap<String, IgnoredAny> =

@@ -29,8 +29,8 @@ pub struct PolicyArgs {
     /// limit do not count
     #[arg(long, value_name = "N|off", value_parser = parse_uses)]
     max_uses: Option<u64>,
-    /// What happens when a version reaches --max-uses: the key rotates, or it refuses further uses [default: rotate; an
-    /// imported key refuses]
+    /// What happens when a version reaches --max-uses: the key rotates, or it refuses further uses [default: rotate; a
+    /// key pair or an imported key always refuses]
     #[arg(long, value_parser = choice::one_of(["rotate", "refuse"]), requires = "max_uses")]
     at_limit: Option<String>,
     #[command(flatten)]

@@ -81,7 +81,7 @@ async fn versions_are_switched_and_shown() {
     assert_eq!(
         off["key"]["versions"],
         json!([{"version": 1, "enabled": false, "usable": false, "created_at": null,
-            "uses": null, "material": "present"}])
+            "uses": null, "material": "present", "certificate_expires_at": null}])
     );
     world.run("key version-enable orders 1").await;
     assert_eq!(

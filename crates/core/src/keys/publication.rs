@@ -96,13 +96,15 @@ impl KeyRecord {
         });
     }
 
-    /// Changes the settings. No version waits for longer than one that is created now would.
+    /// Changes the settings. A longer time extends each wait, and no version waits for longer than a new one would.
     pub(crate) fn set_publication(&mut self, publication: Publication, now_ms: u64) {
         let latest_ms = now_ms.saturating_add(publication.ahead_ms);
+        let added_ms = publication.ahead_ms.saturating_sub(self.publication().ahead_ms);
         self.publication = (publication != Publication::default()).then(|| Box::new(publication));
         self.edit_outgoing(now_ms, |all| {
             for outgoing in all {
-                outgoing.signs_until_ms = outgoing.signs_until_ms.min(latest_ms);
+                outgoing.signs_until_ms =
+                    outgoing.signs_until_ms.saturating_add(added_ms).min(latest_ms);
             }
         });
     }

@@ -16,6 +16,7 @@ use crate::mutants::Mutant;
 use crate::state::decode_record;
 use crate::state::record_store::Table;
 use crate::{feature_levels, limits};
+use conclave_formats::signature::jws_algorithms;
 
 pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {
     let before: KeyRecord = decode_record(value);
@@ -231,7 +232,7 @@ fn version_limit(
     }
 }
 
-/// Reapplies a longer publication time, and withdraws a JWK set that is no longer public.
+/// Reapplies a longer publication time and the JWT algorithm, and withdraws a JWK set that is no longer public.
 fn publication(
     step: &mut ApplyContext,
     merge: &mut RestoreContext,
@@ -239,10 +240,11 @@ fn publication(
     later: &KeyLedgerFact,
 ) {
     let (present, later) = (key.publication(), later.publication.clone().unwrap_or_default());
+    let fits = |name: &String| jws_algorithms(key.algorithm).contains(&name.as_str());
     let merged = Publication {
         ahead_ms: present.ahead_ms.max(later.ahead_ms.min(limits::MAX_PUBLISH_AHEAD_MS)),
         public_jwks: present.public_jwks && later.public_jwks,
-        ..present.clone()
+        jwt_algorithm: later.jwt_algorithm.filter(fits).or(present.jwt_algorithm.clone()),
     };
     if merged != present && key.jwt_algorithm().is_some() {
         key.set_publication(merged, step.now_ms);

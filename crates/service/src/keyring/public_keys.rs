@@ -6,7 +6,6 @@ use super::{KeyUseAuthorizer, wrong_kind};
 use crate::error::ApiError;
 use crate::limits::VERSIONS_IN_RESPONSE;
 use crate::request::read_point::ViewAndTime;
-use conclave_core::ids::KeyId;
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_permit::{self, ApprovalClearance};
@@ -15,12 +14,8 @@ use conclave_core::state::State;
 use conclave_crypto::algorithm::LoadedKey;
 use conclave_crypto::key_pair::public_key::jwk_with_alg;
 use conclave_formats::Reason;
+use conclave_formats::jwt::jwk_id;
 use std::sync::Arc;
-
-/// Returns the `kid` of a key version, by which a JWT names its entry in a JWK set.
-pub fn jwk_id(key: KeyId, version: u32) -> String {
-    format!("{key}:{version}")
-}
 
 /// Refuses a read that would bypass an approval policy on `GetPublicKey`.
 pub fn check_needs_no_approval(point: &ViewAndTime, key: &KeyRecord) -> Result<(), ApiError> {

@@ -20,6 +20,10 @@ use std::sync::{Arc, Weak};
 /// Maximum number of keys in one shard whose [`OlderUses`] are cached. Few callers select an older version for new data.
 const OLDER_USES_PER_SHARD: usize = 16;
 
+/// The next step for a key whose new versions are published before they sign, so that a rotation does not help at once.
+const RAISE_LIMIT: &str = "a new version signs only after its publication time, and the signatures until then count \
+    against both versions; raise the limit: `usage_limit`";
+
 /// The key uses that this node has reserved but not made yet. Held only in memory; lost ones still count as used.
 pub(super) struct UsageReservations(Vec<ReservationShard>);
 
@@ -157,7 +161,7 @@ impl KeyUseAuthorizer {
         }
         let message = format!("version {version} of the key may have reached its usage limit");
         let next = match key.outgoing_versions {
-            Some(_) => "use the latest version, or let it sign by default now: `SetPublication`",
+            Some(_) => RAISE_LIMIT,
             None => "use the latest version",
         };
         Err(ApiError::new(Reason::UsageLimit, message, next))
@@ -237,6 +241,9 @@ fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     };
     if key.algorithm.spec().max_uses != Some(uses) {
         next.push_str("; or raise the limit: `usage_limit`");
+    }
+    if key.publication().ahead_ms > 0 {
+        RAISE_LIMIT.clone_into(&mut next);
     }
     if key.is_near_version_limit() {
         next.push_str("; the key is near its version limit, so raise that too: `SetVersionLimit`");

@@ -14,7 +14,7 @@ async fn claims_are_signed_as_given_and_the_type_stays_text() {
     let (_, admin, _) = FakeCluster::current(1).await;
     let id = admin.key_of(KEY).await.unwrap();
     let claims = r#" { "z": 123456789012345678901234567890, "a \" b": "\\", "é": [1, " "] } "#;
-    let request = v1::SignJwtRequest { typ: r#"","alg":"none"#.into(), ..jwt(claims) };
+    let request = v1::SignJwtRequest { typ: "\",\"alg\":\"none\n".into(), ..jwt(claims) };
     let token = admin.sign_jwt(request).await.unwrap().jwt;
     let part = |at| {
         String::from_utf8(
@@ -22,9 +22,22 @@ async fn claims_are_signed_as_given_and_the_type_stays_text() {
         )
         .unwrap()
     };
-    assert_eq!(part(0), format!(r#"{{"alg":"EdDSA","kid":"{id}:1","typ":"\",\"alg\":\"none"}}"#));
+    assert_eq!(
+        part(0),
+        format!(r#"{{"alg":"EdDSA","kid":"{id}:1","typ":"\",\"alg\":\"none\u000a"}}"#)
+    );
     assert_eq!(part(1), r#"{"z":123456789012345678901234567890,"a \" b":"\\","é":[1," "]}"#);
-    for claims in ["", "[]", "{", "{} {}", "\"{\""] {
+    for claims in [
+        "",
+        "[]",
+        "{",
+        "{} {}",
+        "\"{\"",
+        r#"{"a":1,"\u0061":2}"#,
+        r#"{"exp":"soon"}"#,
+        r#"{"sub":1}"#,
+        r#"{"aud":[1]}"#,
+    ] {
         assert_eq!(fact(&admin.sign_jwt(jwt(claims)).await.unwrap_err(), "field"), "claims");
     }
 }

@@ -1,5 +1,5 @@
 use crate::testing::{FakeCluster, TestCaller, reason, request_id};
-use conclave_formats::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
+use conclave_formats::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES, MAX_SAVED_CHAIN};
 use conclave_proto::v1;
 
 const KEY: &str = "ecdsa-p256";
@@ -69,6 +69,7 @@ async fn a_wrong_chain_is_explained_and_leaves_the_stored_one() {
         (String::new(), 1, "empty"),
         (csr, 0, "is a certificate request"),
         (long, 0, "a chain can have 10"),
+        (" ".repeat(MAX_SAVED_CHAIN + 1), 0, "the limit is"),
         (
             admin.certificate(KEY, 1, &"x".repeat(MAX_CHAIN_BYTES), "ca").await,
             0,

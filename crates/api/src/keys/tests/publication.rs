@@ -97,12 +97,19 @@ async fn a_minimum_version_or_a_shorter_time_ends_the_wait() {
     let (_, admin) = cluster().await;
     rotate(&admin).await;
     rotate(&admin).await;
-    let transit = Some(v1::TransitChange { min_encryption_version: Some(2), ..Default::default() });
-    admin
-        .set_key_policy(v1::SetKeyPolicyRequest { key: KEY.into(), transit, ..Default::default() })
-        .await
-        .unwrap();
-    assert_eq!(signing(&admin).await, 2);
+    for minimum in [2, 0] {
+        let transit =
+            Some(v1::TransitChange { min_encryption_version: Some(minimum), ..Default::default() });
+        admin
+            .set_key_policy(v1::SetKeyPolicyRequest {
+                key: KEY.into(),
+                transit,
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+        assert_eq!(signing(&admin).await, 2);
+    }
     for hours in [0, 2] {
         publish_ahead(&admin, KEY, hours).await.unwrap();
         assert_eq!(signing(&admin).await, 3);
@@ -149,4 +156,16 @@ async fn settings_that_do_not_fit_or_would_bypass_an_approval_are_refused() {
     admin.colleague("max", "Manager").await;
     admin.guard("RotateKey").await;
     assert_eq!(publish_ahead(&ann, KEY, 3).await.unwrap_err(), "APPROVAL_REQUIRED");
+}
+
+#[tokio::test]
+async fn a_longer_time_extends_the_wait() {
+    let (cluster, admin) = cluster().await;
+    rotate(&admin).await;
+    cluster.clock.advance_ms(HOUR);
+    publish_ahead(&admin, KEY, 5).await.unwrap();
+    for (ms, version) in [(4 * HOUR - 1, 1), (1, 2)] {
+        cluster.clock.advance_ms(ms);
+        assert_eq!(signing(&admin).await, version);
+    }
 }

@@ -117,6 +117,8 @@ impl CommandRules for SetKeyPolicy {
                     key.check_not_export_locked()?;
                 }
                 key.transit = Some(change.applied_to(key)?);
+                // Lowering the minimum later must not bring an old signing version back.
+                key.prune_outgoing_versions(step.now_ms);
                 if change.exportable && !key.origin().exportable {
                     crate::keys::repeated_import::check_may_become_exportable(key)?;
                     let rules = step.read().instance(key.instance).and_then(|it| it.rules);

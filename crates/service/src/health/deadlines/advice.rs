@@ -314,6 +314,11 @@ impl<'a> Advisor<'a> {
                     "conclave key certificate set {id} FILE  # with a renewed certificate from your CA"
                 )
             }
+            (DeadlineKind::UsageLimit, Some(key)) if key.publication().ahead_ms > 0 => {
+                format!(
+                    "{policy} --max-uses N  # a higher limit; a new version signs only after its publication time"
+                )
+            }
             (DeadlineKind::UsageLimit, Some(key)) if !key.generates_versions() => {
                 format!("conclave key import --into {id} --key-file FILE  # with new material")
             }

@@ -51,6 +51,9 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
     let used_up = usage_stop_ms(state, &key, now_ms);
     found.extend(used_up.map(|(since_ms, at_ms)| entry(DeadlineKind::UsageLimit, since_ms, at_ms)));
     let certificate = newest_certificate(state, &key)
+        .into_iter()
+        .chain(outgoing_certificate(state, &key, now_ms))
+        .min_by_key(|it| it.not_after_ms)
         .filter(|it| now_ms < it.not_after_ms.saturating_add(EXPIRED_SHOWN_MS));
     found.extend(
         certificate
@@ -75,6 +78,16 @@ fn newest_certificate(state: &State<'_>, key: &KeyRecord) -> Option<Validity> {
     key.algorithm.is_key_pair().then_some(())?;
     let mut newest = key.version_numbers().take(CERTIFICATE_VERSIONS_SEARCHED);
     newest.find_map(|number| state.version(key.id, number).filter(|it| it.enabled)?.certificate)
+}
+
+/// Returns for how long the certificate of a version that is being replaced serves, unless a certified version takes over in time.
+fn outgoing_certificate(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<Validity> {
+    let outgoing = key.outgoing_version(now_ms)?;
+    let certificate = |number| state.version(key.id, number)?.certificate;
+    let (validity, until_ms) = (certificate(outgoing.version)?, outgoing.signs_until_ms);
+    let has_gap =
+        validity.not_after_ms < until_ms || certificate(key.signing_version(until_ms)).is_none();
+    has_gap.then(|| Validity { not_after_ms: validity.not_after_ms.min(until_ms), ..validity })
 }
 
 /// Returns the date of the first scheduled rotation that finds no room. Pending trims make room on their dates.
@@ -137,12 +150,15 @@ fn unscheduled_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Optio
     Some(trims.fold(date_of(key.version_count()), with_room))
 }
 
-/// Forecasts when the primary version reaches a usage limit at which the key refuses. Returns the version's creation
+/// Forecasts when the version in use reaches a usage limit at which the key refuses. Returns the version's creation
 /// time and that date.
 fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64, u64)> {
     let limit = key.usage_limit.filter(|_| !key.rotates_at_limit())?;
-    let version = state.version(key.id, key.primary_version)?;
-    let reserved = version.reserved.filter(|it| *it >= limit.uses / NEGLIGIBLE_DIVISOR)?;
+    let version = state.version(key.id, key.signing_version(now_ms))?;
+    // While newer versions are published, this version's uses are reserved for those.
+    let charged = state.versions_between(key.id, version.version, u32::MAX);
+    let reserved = charged.iter().filter_map(|it| it.reserved).reduce(u64::saturating_add);
+    let reserved = reserved.filter(|it| *it >= limit.uses / NEGLIGIBLE_DIVISOR)?;
     let days = daily_uses(state, key, Some(version.version), now_ms);
     let left = u128::from(limit.uses.saturating_sub(reserved));
     let left_ms = RATE_DAYS.into_iter().filter_map(|period| {
@@ -157,8 +173,12 @@ fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64
         _ => now_ms.saturating_add(left_ms.min()?),
     };
     let has_room = key.version_count() < key.version_limit();
-    let rotates_first = has_room && timers::rotation_due_ms(key).is_some_and(|due| due < at_ms);
-    (!rotates_first).then_some((version.created_at_ms, at_ms))
+    let rotates_ms = timers::rotation_due_ms(key).filter(|_| has_room);
+    let replaced_ms = match key.outgoing_version(now_ms) {
+        Some(outgoing) => Some(outgoing.signs_until_ms),
+        None => rotates_ms.map(|due| due.saturating_add(key.publication().ahead_ms)),
+    };
+    replaced_ms.is_none_or(|it| at_ms <= it).then_some((version.created_at_ms, at_ms))
 }
 
 /// Returns the last use and the number of uses for each recent day on which a key, or one version of it, protected new data.

@@ -170,3 +170,56 @@ async fn a_certificate_is_announced_also_after_its_key_has_rotated() {
     pass_ms(&cluster, 30 * DAY_MS).await;
     assert_eq!(carol.days("key_certificate").await, []);
 }
+
+/// Returns a signing key whose new versions wait for 30 days.
+async fn published_ahead(carol: &TestCaller) -> String {
+    let key = carol.key_of("ed25519").await.unwrap();
+    let request = v1::SetPublicationRequest {
+        key: key.clone(),
+        publish_ahead_s: Some(30 * DAY_MS / 1_000),
+        ..Default::default()
+    };
+    carol.set_publication(request).await.unwrap();
+    key
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_that_would_sign_without_a_certificate_is_announced() {
+    let (_cluster, carol) = cluster().await;
+    let key = published_ahead(&carol).await;
+    rotate(&carol, &key).await;
+    for (version, day) in [(1, 30), (2, 90)] {
+        carol
+            .store_chain(&key, &carol.certificate(&key, version, "shop", "ca").await)
+            .await
+            .unwrap();
+        assert_eq!(carol.days("key_certificate").await[0].0, day);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_does_not_hide_the_usage_limit_of_the_version_that_still_signs() {
+    let (cluster, carol) = cluster().await;
+    let key = published_ahead(&carol).await;
+    let limit = async |uses| {
+        let usage_limit = Some(v1::UsageLimit { uses, refuses: true });
+        carol
+            .set_key_policy(v1::SetKeyPolicyRequest {
+                key: key.clone(),
+                usage_limit,
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+    };
+    let sign =
+        async || carol.sign(v1::SignRequest { key: key.clone(), ..Default::default() }).await;
+    limit(1).await;
+    sign().await.unwrap();
+    pass_ms(&cluster, 0).await;
+    rotate(&carol, &key).await;
+    sign().await.unwrap_err();
+    assert!(carol.upcoming("usage_limit").await[0].next.contains("--max-uses"));
+    limit(100).await;
+    assert_eq!(sign().await.unwrap().version, 1);
+}

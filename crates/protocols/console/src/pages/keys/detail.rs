@@ -230,7 +230,9 @@ fn happened(entry: &v1::HistoryEntry) -> String {
 fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionRow {
     let (as_primary, as_earlier) = match kind {
         KeyKind::Aead => ("encrypts and decrypts", "decrypts only"),
-        KeyKind::Signing | KeyKind::Mac => ("signs and verifies", "verifies only"),
+        KeyKind::Signing | KeyKind::Mac => {
+            ("signs and verifies", "verifies; does not sign by default")
+        }
         _ => ("primary", "usable"),
     };
     let state = match version {

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const REVOCATIONS: [&str; 3] = ["DisableKey", "RevokeGrant", "RetireGrant"];
 
 /// The key uses that an operation may record besides its own action. Written from the manual.
-const OTHER_USES: [(&str, &[&str]); 14] = [
+const OTHER_USES: [(&str, &[&str]); 15] = [
     ("aws-kms:Decrypt", &["DecryptAsymmetric"]),
     ("aws-kms:ReEncrypt", &["Decrypt", "Encrypt"]),
     ("key-protect:Wrap", &["GenerateDataKey"]),
@@ -30,6 +30,7 @@ const OTHER_USES: [(&str, &[&str]); 14] = [
     ("key-protect:GetKey", &["ExportKey"]),
     ("key-protect:CreateKey", &["ExportKey"]),
     ("transit:keys/ExportWrapped", &["GetPublicKey", "Random"]),
+    ("transit:keys/Csr", &["Sign"]),
     ("transit:keys/Read", &["GetPublicKey"]),
     ("transit:keys/Create", &["GetPublicKey"]),
     ("transit:keys/Rotate", &["GetPublicKey"]),

@@ -344,19 +344,19 @@ fn a_key_whose_private_key_came_after_the_backup_is_named() {
 fn a_restore_keeps_a_withdrawn_jwk_set_private_and_a_disabled_version_from_signing() {
     let (mut backup, key) = (company(), key_id("tokens"));
     raise(&mut backup, feature_levels::PUBLICATION);
-    let publish = |ms, is_public| {
+    let publish = |ms, is_public: bool| {
         Command::SetPublication(SetPublication {
             key,
             ahead_ms: Some(ms),
             public_jwks: Some(is_public),
-            jwt_algorithm: None,
+            jwt_algorithm: (!is_public).then(|| "RS256".to_owned()),
         })
     };
     let chain = Some(certificate_chain("shop"));
     backup
         .admin()
         .send(Command::CreateKey(CreateKey {
-            algorithm: Algorithm::Ed25519,
+            algorithm: Algorithm::Rsa2048,
             ..create_of("tokens")
         }))
         .unwrap();
@@ -378,6 +378,7 @@ fn a_restore_keeps_a_withdrawn_jwk_set_private_and_a_disabled_version_from_signi
             (settings.ahead_ms, settings.public_jwks, record.signing_version(s.now_ms)),
             expected
         );
+        assert_eq!(record.jwt_algorithm(), ledger.key("tokens").jwt_algorithm());
         assert_eq!(s.machine.state().certificate_chain(key, 1), chain);
     }
 }
