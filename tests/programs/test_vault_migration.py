@@ -354,8 +354,10 @@ def test_many_keys_move_after_an_interruption_in_constant_memory(site):
             list(pool.map(lambda number: source.put(f"keys/key.{number}", exportable=True), numbers))
 
     def start():
-        options = {"cwd": site.directory, "env": site.environment, "stdout": subprocess.PIPE}
-        return subprocess.Popen([CONCLAVE, "-o", "json", *migrate], **options)
+        # The report's warnings name each key, which is more than a pipe holds.
+        with open(site.directory / "report.json", "w") as report:
+            options = {"cwd": site.directory, "env": site.environment, "stdout": report}
+            return subprocess.Popen([CONCLAVE, "-o", "json", *migrate], **options)
 
     def finish(process):
         """Returns the report, and the peak memory in KiB."""
@@ -365,7 +367,7 @@ def test_many_keys_move_after_an_interruption_in_constant_memory(site):
                 peak = max([peak, *(int(line.split()[1]) for line in status if line.startswith("VmHWM"))])
             time.sleep(0.02)
         assert process.returncode == 0
-        return json.load(process.stdout), peak
+        return json.loads((site.directory / "report.json").read_text()), peak
 
     create(range(total // 10))
     _, small = finish(start())
