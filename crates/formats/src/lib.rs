@@ -18,7 +18,6 @@ pub mod access_key;
 pub mod approval_reason;
 pub mod ciphertext;
 pub mod form;
-pub mod jwt;
 pub mod limits;
 pub mod metadata;
 pub mod names;

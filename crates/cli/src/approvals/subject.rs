@@ -10,8 +10,8 @@ use conclave_client::{Error, Reason, message_digest, v1};
 use conclave_core::codec;
 use conclave_core::keys::use_purpose::sha256;
 use conclave_core::machine::command::{Algorithm, Command, KeyUsePurpose, UseKey};
-use conclave_formats::jwt::{jwk_id, signing_input};
 use conclave_formats::signature::jws_algorithms;
+use conclave_formats::signature::jwt::{jwk_id, signing_input};
 use std::path::Path;
 
 /// Fails unless the request is for decrypting the file at `path`.

@@ -40,7 +40,7 @@ pub struct SignJwtArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     ttl: Option<Duration>,
     /// The header parameter `typ`, such as at+jwt
-    #[arg(long, value_name = "TYPE", default_value = conclave_formats::jwt::DEFAULT_TYP)]
+    #[arg(long, value_name = "TYPE", default_value = conclave_formats::signature::jwt::DEFAULT_TYP)]
     typ: String,
     /// Key version [default: the newest version, unless it is still being published]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

@@ -14,7 +14,7 @@ use conclave_core::state::State;
 use conclave_crypto::algorithm::LoadedKey;
 use conclave_crypto::key_pair::public_key::jwk_with_alg;
 use conclave_formats::Reason;
-use conclave_formats::jwt::jwk_id;
+use conclave_formats::signature::jwt::jwk_id;
 use std::sync::Arc;
 
 /// Refuses a read that would bypass an approval policy on `GetPublicKey`.

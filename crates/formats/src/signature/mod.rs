@@ -1,6 +1,8 @@
 //! The parameters of a signature, and its text form: `conclave:sig:v1:KEY_ID:VERSION:HASH:PADDING:SIGNATURE`. Hash and
 //! padding are empty where the algorithm has none, and the signature is in base64url without padding.
 
+pub mod jwt;
+
 use crate::Algorithm;
 use crate::public_value::{self, is_signature};
 use crate::text::{InputError, InputText, decode_leading, find_marker};
