@@ -97,6 +97,9 @@ struct Oracle {
 
 impl Oracle {
     fn run(&mut self, seed: u64, level: u32) -> Coverage {
+        // Runs with different seeds use the same IDs.
+        self.requests.clear();
+        self.grants.clear();
         let mut workload = Workload::new(seed, level);
         let mut before = Snapshot::of(&workload.state());
         for _ in 0..STEPS {
