@@ -33,8 +33,11 @@ class Program:
     path: Path
     commit: str | None
     is_debug: bool
-    # The PKCS #11 module of the same build. Only some artifacts need it to exist.
-    module: Path
+
+    @property
+    def module(self) -> Path:
+        """The PKCS #11 module of the same build. Only some artifacts need it to exist."""
+        return self.path.with_name(MODULE)
 
     @classmethod
     def at(cls, path: Path) -> "Program":
@@ -43,13 +46,13 @@ class Program:
         found = re.fullmatch(rf"conclave {re.escape(VERSION)}(?: \(([0-9a-f]{{12}})\))?", first)
         if not found:
             raise SystemExit(f"error: {path} reports {first!r}, but Cargo.toml has {VERSION}; build it again")
-        return cls(path, found[1], "debug build" in others, path.with_name(MODULE))
+        return cls(path, found[1], "debug build" in others)
 
     def stripped(self, directory: Path) -> "Program":
         """Returns a copy in `directory` without symbols. A debug build keeps them, for the backtraces of tests."""
         if self.is_debug:
             return self
-        copy = replace(self, path=directory / "conclave", module=directory / MODULE)
+        copy = replace(self, path=directory / "conclave")
         for source, target in (self.path, copy.path), (self.module, copy.module):
             if source.exists():
                 run("strip", "--remove-section=.comment", "-o", target, source)
