@@ -168,6 +168,17 @@ rules! { |client, world|
     ExportKey => client.export_key("orders");
     GenerateDataKey => client.generate_data_key("orders", 32, Vec::new());
     Random => client.random(8);
+    GenerateBranchKey => async { client.local("orders").encrypt(b"text").await };
+    DecryptBranchKey => async {
+        let wrapped = world.chief.generate_data_key("orders", 32, Vec::new()).await.expect("a data key").wrapped;
+        let message = conclave_formats::ciphertext::local::LocalMessage { wrapped_key: &wrapped, salt: &[0; 32], body_and_tag: &[0; 16] };
+        client.local("orders").decrypt(&message.encode()).await
+    };
+    BatchRewrap => async {
+        let encrypted = world.chief.encrypt("orders", b"text".to_vec(), Vec::new()).await.expect("a ciphertext");
+        let item = v1::RewrapRequest { ciphertext: encrypted.ciphertext, ..Default::default() };
+        client.batch_rewrap(vec![item]).await?.remove(0)
+    };
     BatchEncrypt => async {
         let item = v1::EncryptRequest { key: "orders".into(), ..Default::default() };
         client.batch_encrypt(vec![item]).await?.remove(0)
@@ -266,6 +277,7 @@ rules! { |client, world|
     };
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
     SetPublication => client.set_publication(of_orders!(SetPublicationRequest));
+    SetCacheAge => client.set_cache_age(of_orders!(SetCacheAgeRequest));
     SetCertificate => client.set_certificate(of_orders!(SetCertificateRequest));
     GetJwks => client.get_jwks("orders");
     DescribeKeyPair => client.describe_key_pair(of_orders!(DescribeKeyPairRequest));

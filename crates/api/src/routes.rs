@@ -5,6 +5,7 @@ use crate::approvals::ApprovalsService;
 use crate::audit::AuditService;
 use crate::bench::BenchService;
 use crate::crypto::CryptoService;
+use crate::crypto::watch::WatchService;
 use crate::events::EventsService;
 use crate::health::HealthService;
 use crate::instances::InstancesService;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 
-/// Returns all gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (no
+/// Returns all gRPC services: Keys, Crypto, Watch, Access, Instances, Approvals, Audit, Events, Operator, health (no
 /// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
 /// carry its connection's `PeerIdentity` in its extensions.
 ///
@@ -38,6 +39,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let open = AuthRequirement::Open;
     let keys = Server::new(handlers.keys(), MAX_MESSAGE);
     let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
+    let watch = WatchService { ctx: ctx(), key_use: node.key_use.clone() };
     let access = Server::new(handlers.access(journal.clone()), MAX_MESSAGE);
     let instances = Server::new(handlers.instances(), MAX_MESSAGE);
     let approvals = Server::new(handlers.approvals(), MAX_MESSAGE);
@@ -53,6 +55,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
         .expect("the descriptors were made by this build");
     let mut routes = Routes::new(GrpcMiddleware::new(keys, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(crypto, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(watch, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(access, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(instances, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(approvals, ctx(), &rounds, open))

@@ -7,11 +7,13 @@ use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoW
 use crate::baseline::{fsync, rsa};
 use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine::BuildInfo;
-use crate::plan::{LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
+use crate::plan::{ACTIVE_KEYS, LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::target_cluster::TargetCluster;
 use crate::workloads::aws::EncryptAwsWorkload;
 use crate::workloads::files::FileWorkload;
+use crate::workloads::key_set::KeySetWorkload;
+use crate::workloads::sdk::{self, SdkWorkload};
 use crate::workloads::signing::{self, SignWorkload};
 use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload,
@@ -20,6 +22,7 @@ use crate::workloads::{
 use crate::{BenchOptions, machine};
 use conclave_client::Error;
 use conclave_version::Build;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// `expect` message: only measurements for which `BenchRunner::can` returned true are run.
@@ -34,6 +37,9 @@ struct BenchRunner<'a> {
     lifecycle: Option<KeyToggleWorkload<'a>>,
     files: Option<FileWorkload<'a>>,
     etcd: Option<EtcdBaseline>,
+    secure_etcd: Option<EtcdBaseline>,
+    active_keys: Vec<String>,
+    key_position: Cell<usize>,
     bao: Option<OpenBaoBaseline>,
     bao_cluster: Option<OpenBaoBaseline>,
 }
@@ -49,22 +55,26 @@ pub(crate) async fn run(
 ) -> Result<BenchReport, Error> {
     progress("preparing");
     let wires = ClusterConnections::open(target).await?;
-    let bench = BenchRunner::prepare(target, &wires, measured).await?;
+    let mut bench = BenchRunner::prepare(target, &wires, measured).await?;
     progress("warming up");
     bench.warm_up(options.warm_up).await?;
     let have_echo = wires.have_echo().await;
     let possible = |measurement: &&MeasurementSpec| bench.can(measurement.work, have_echo);
     let measured: Vec<_> = measured.iter().filter(possible).collect();
-    let mut rounds = Vec::new();
-    for number in 1..=ROUNDS {
-        let mut round = RoundSamples::new();
-        for measurement in &measured {
-            progress(&format!("round {number} of {ROUNDS}: {}", measurement.name));
-            let sample = bench.measure(measurement, &round, options.span).await;
-            let sample = sample.map_err(|error| while_measured(measurement, error))?;
-            round.insert(measurement.name, sample);
+    let mut rounds = vec![RoundSamples::new(); ROUNDS];
+    for stage in measured.chunk_by(|one, other| one.work.stage() == other.work.stage()) {
+        if let WorkloadKind::EncryptKeys(count) = stage[0].work {
+            progress("loading keys");
+            bench.activate_keys(count).await?;
         }
-        rounds.push(round);
+        for (number, round) in (1..).zip(&mut rounds) {
+            for measurement in stage {
+                progress(&format!("round {number} of {ROUNDS}: {}", measurement.name));
+                let sample = bench.measure(measurement, round, options.span).await;
+                let sample = sample.map_err(|error| while_measured(measurement, error))?;
+                round.insert(measurement.name, sample);
+            }
+        }
     }
     Ok(BenchReport::new(machine::this(), BuildInfo::new(build, target.is_debug_build), &rounds))
 }
@@ -97,6 +107,12 @@ impl<'a> BenchRunner<'a> {
         {
             etcd = Some(EtcdBaseline::start(&program, disk).await?);
         }
+        let mut secure_etcd = None;
+        if in_flight(WorkloadKind::SecureEtcdPut).next().is_some()
+            && let (Some(program), Some(disk)) = (etcd::program(), &target.disk)
+        {
+            secure_etcd = Some(EtcdBaseline::start_secure(&program, disk).await?);
+        }
         let mut bao = None;
         let signing_type = |it: &MeasurementSpec| {
             if let WorkloadKind::BaoSign(name) = it.work { Some(name) } else { None }
@@ -119,7 +135,37 @@ impl<'a> BenchRunner<'a> {
         {
             files = FileWorkload::prepare(target).await?;
         }
-        Ok(BenchRunner { target, wires, lifecycle, files, etcd, bao, bao_cluster })
+        Ok(BenchRunner {
+            target,
+            wires,
+            lifecycle,
+            files,
+            etcd,
+            secure_etcd,
+            bao,
+            bao_cluster,
+            active_keys: Vec::new(),
+            key_position: Cell::new(0),
+        })
+    }
+
+    /// Creates the many keys unless that is done, and fills the caches with `count` of them.
+    async fn activate_keys(&mut self, count: usize) -> Result<(), Error> {
+        if self.active_keys.is_empty() {
+            self.active_keys = workloads::create_keys(self.wires, ACTIVE_KEYS as u64, None).await?;
+        }
+        // In the steady state, each key is used several times between two of its usage reports.
+        load::warm_up(&self.key_set(count), WARM_UP_IN_FLIGHT, ACTIVE_KEYS.max(5 * count) as u64)
+            .await
+    }
+
+    fn key_set(&self, count: usize) -> KeySetWorkload<'_> {
+        KeySetWorkload {
+            wires: self.wires,
+            keys: &self.active_keys[..count],
+            plaintext: &workloads::PAYLOAD,
+            position: &self.key_position,
+        }
     }
 
     /// Brings each cluster to its steady state, in which a write also removes old data.
@@ -127,7 +173,7 @@ impl<'a> BenchRunner<'a> {
         if let Some(keys) = &self.lifecycle {
             load::warm_up(keys, WARM_UP_IN_FLIGHT, writes).await?;
         }
-        if let Some(etcd) = &self.etcd {
+        for etcd in self.etcd.iter().chain(&self.secure_etcd) {
             load::warm_up(etcd, WARM_UP_IN_FLIGHT, writes).await?;
         }
         if let Some(bao) = &self.bao_cluster {
@@ -145,11 +191,17 @@ impl<'a> BenchRunner<'a> {
             | WorkloadKind::EncryptTransit
             | WorkloadKind::EncryptAws
             | WorkloadKind::EncryptBesideKeyGeneration
+            | WorkloadKind::EncryptKib
+            | WorkloadKind::EncryptLocal
+            | WorkloadKind::EncryptSdk
             | WorkloadKind::Batch
             | WorkloadKind::Sign(_) => true,
             WorkloadKind::File(tool, _) => self.files.as_ref().is_some_and(|it| it.has(tool)),
             WorkloadKind::Lifecycle => self.lifecycle.is_some(),
             WorkloadKind::EtcdPut => self.etcd.is_some(),
+            WorkloadKind::SecureEtcdPut => self.secure_etcd.is_some(),
+            // The keys stay, so only a development cluster gets them.
+            WorkloadKind::EncryptKeys(_) => self.target.disk.is_some(),
             WorkloadKind::BaoEncrypt | WorkloadKind::BaoSign(_) => self.bao.is_some(),
             WorkloadKind::BaoPut => self.bao_cluster.is_some(),
             WorkloadKind::Fsync => self.target.disk.is_some(),
@@ -214,6 +266,27 @@ impl<'a> BenchRunner<'a> {
                 let bao = bao.as_ref().expect(POSSIBLE);
                 load::measure(&OpenBaoWorkload(bao, operation), pace, span, &bao.pids()).await
             }
+            WorkloadKind::SecureEtcdPut => {
+                let etcd = self.secure_etcd.as_ref().expect(POSSIBLE);
+                load::measure(etcd, pace, span, &etcd.pids()).await
+            }
+            WorkloadKind::EncryptKeys(count) => {
+                load::measure(&self.key_set(count), pace, span, pids).await
+            }
+            WorkloadKind::EncryptKib => {
+                let keys = &[workloads::KEY.to_owned()];
+                load::measure(
+                    &KeySetWorkload { keys, plaintext: &sdk::KIB, ..self.key_set(0) },
+                    pace,
+                    span,
+                    pids,
+                )
+                .await
+            }
+            WorkloadKind::EncryptSdk => {
+                load::measure(&SdkWorkload(&self.target.client), pace, span, pids).await
+            }
+            WorkloadKind::EncryptLocal => sdk::measure_local(&self.target.client, span).await,
             WorkloadKind::Batch => batches::measure(wires, pace, span, pids).await,
             WorkloadKind::BareBatch => batches::measure_bare(span).await,
             WorkloadKind::File(tool, operation) => {

@@ -56,6 +56,7 @@ async fn run_verb(
     let of_verb = match &verb {
         CliCommand::Operator(verb) => operator::interruption(verb),
         CliCommand::Migrate(verb) => Some(migrate::interruption(verb)),
+        CliCommand::Key(verb) => keys::interruption(verb),
         _ => None,
     };
     let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());

@@ -10,8 +10,10 @@ use http::HeaderValue;
 use crate::builder::ClientBuilder;
 use crate::error::Error;
 use crate::error_reason::Reason;
+use crate::local::cache::BranchKeyCache;
 use crate::transport::attempt::AttemptSender;
 use crate::transport::node::NodeEndpoint;
+use crate::transport::spreading::Spreader;
 
 /// A client of one cluster. Clones share connections. The connections are driven by tasks of the
 /// tokio runtime in which they were first used.
@@ -30,6 +32,8 @@ pub(crate) struct ClientState {
     pub(crate) caller: AttemptSender,
     /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
+    pub(crate) spreader: Spreader,
+    pub(crate) branch_keys: Arc<BranchKeyCache>,
 }
 
 impl Client {
@@ -42,7 +46,13 @@ impl Client {
     pub(crate) fn new(nodes: Vec<NodeEndpoint>, caller: AttemptSender, timeout: Duration) -> Self {
         let preferred = AtomicUsize::new(0);
         Client {
-            inner: Arc::new(ClientState { nodes, caller, preferred }),
+            inner: Arc::new(ClientState {
+                nodes,
+                caller,
+                preferred,
+                spreader: Spreader::default(),
+                branch_keys: Arc::default(),
+            }),
             timeout,
             approval_reason: None,
             audit_request_id: None,

@@ -54,6 +54,7 @@ mod events;
 mod forward;
 mod instances;
 mod keys;
+mod local;
 mod operator;
 mod request_id;
 
@@ -63,6 +64,7 @@ pub use conclave_proto::v1;
 pub use crypto::digest::message_digest;
 pub use error::Error;
 pub use error_reason::Reason;
+pub use local::LocalCipher;
 pub use request_id::RequestId;
 
 /// The version of this SDK, such as `0.2.0`. Requests carry it in their user agent.

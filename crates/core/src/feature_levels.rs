@@ -164,3 +164,6 @@ pub const MATERIAL_EXPIRY: u32 = 14;
 
 /// From this level on, a rotation period can have up to 2,560 days.
 pub const LONG_ROTATION: u32 = 14;
+
+/// From this level on, a key can allow clients to cache branch keys.
+pub const CLIENT_CACHES: u32 = 14;

@@ -279,3 +279,6 @@ pub const NETWORKS_PER_INSTANCE: usize = 1_000;
 pub const RING_NAME_BYTES: usize = texts::MAX_RING_NAME;
 /// How long after a key's subscribers were notified they can be notified again on request, as in IBM Key Protect.
 pub const SYNC_COOLDOWN_MS: u64 = HOUR_MS;
+
+/// The longest time, in seconds, for which a client without contact to the cluster may use a cached branch key.
+pub const MAX_CACHE_AGE_S: u32 = 86_400;

@@ -627,6 +627,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetVersionLimit";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SetCacheAge`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetCacheAge;
+impl Rpc for SetCacheAge {
+type Request = crate::v1::SetCacheAgeRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetCacheAge";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/SetPublication`.
 #[derive(Clone, Copy, Debug)]
 pub struct SetPublication;
@@ -773,6 +782,7 @@ set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
+set_cache_age(SetCacheAgeRequest) -> KeyAnswer: SetCacheAge;
 set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
 get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
 describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;
@@ -1148,6 +1158,33 @@ type Answer = crate::v1::CsrAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/CreateCsr";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/BatchRewrap`.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchRewrap;
+impl Rpc for BatchRewrap {
+type Request = crate::v1::BatchRewrapRequest;
+type Answer = crate::v1::BatchRewrapAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/BatchRewrap";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/GenerateBranchKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct GenerateBranchKey;
+impl Rpc for GenerateBranchKey {
+type Request = crate::v1::GenerateBranchKeyRequest;
+type Answer = crate::v1::BranchKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/GenerateBranchKey";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/DecryptBranchKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct DecryptBranchKey;
+impl Rpc for DecryptBranchKey {
+type Request = crate::v1::DecryptRequest;
+type Answer = crate::v1::BranchKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/DecryptBranchKey";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1174,6 +1211,9 @@ batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
 sign_jwt(SignJwtRequest) -> SignJwtAnswer: SignJwt;
 create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
+batch_rewrap(BatchRewrapRequest) -> BatchRewrapAnswer: BatchRewrap;
+generate_branch_key(GenerateBranchKeyRequest) -> BranchKeyAnswer: GenerateBranchKey;
+decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -1815,6 +1855,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetApprovalPolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetCacheAgeRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SetCertificateRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1937,6 +1980,7 @@ set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
 lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
+set_cache_age(SetCacheAgeRequest) -> KeyAnswer: SetCacheAge;
 set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
 get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
 describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;
@@ -1988,6 +2032,9 @@ batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
 sign_jwt(SignJwtRequest) -> SignJwtAnswer: SignJwt;
 create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
+batch_rewrap(BatchRewrapRequest) -> BatchRewrapAnswer: BatchRewrap;
+generate_branch_key(GenerateBranchKeyRequest) -> BranchKeyAnswer: GenerateBranchKey;
+decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;

@@ -4329,6 +4329,9 @@ pub struct Key {
     /// It is 0 from earlier releases.
     #[prost(uint32, tag = "33")]
     pub signing_version: u32,
+    /// See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it.
+    #[prost(uint32, tag = "34")]
+    pub max_cache_age_s: u32,
     /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
     #[prost(btree_map = "string, message", tag = "50")]
     pub alias_dates: ::prost::alloc::collections::BTreeMap<
@@ -5408,6 +5411,13 @@ pub struct ImpactAnswer {
     /// that the key is unused.
     #[prost(message, repeated, tag = "9")]
     pub usage_gaps: ::prost::alloc::vec::Vec<UsageGap>,
+    /// The clients that may hold a cached branch key, most recently confirmed first, and at most 1000. Only `GetImpact` sets it.
+    #[prost(message, repeated, tag = "10")]
+    pub cache_holders: ::prost::alloc::vec::Vec<CacheHolder>,
+    /// The nodes whose clients may be missing from `cache_holders`: those that did not respond, have started recently, or
+    /// have too many.
+    #[prost(uint32, repeated, tag = "11")]
+    pub cache_holders_incomplete: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRequest {
@@ -5685,6 +5695,36 @@ pub struct NodeKey {
     /// An Ed25519 public key.
     #[prost(bytes = "vec", tag = "2")]
     pub key: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCacheAgeRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// For how many seconds a client that has lost contact with the cluster may go on using a cached branch key, at most
+    /// 86400. 0 forbids caching.
+    #[prost(uint32, tag = "3")]
+    pub max_cache_age_s: u32,
+}
+/// The clients of one principal at one address that cache branch keys of a key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CacheHolder {
+    /// The principal's name.
+    #[prost(string, tag = "1")]
+    pub principal: ::prost::alloc::string::String,
+    /// The clients' IP address.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// When a node last issued or confirmed one of their branch keys.
+    #[prost(message, optional, tag = "3")]
+    pub confirmed_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// When their branch keys expire, if they hear nothing more from the cluster.
+    #[prost(message, optional, tag = "4")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -6560,6 +6600,29 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetVersionLimit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Allows or forbids local encryption, for which clients cache branch keys. Allowing it fails with `KEY_KIND` if the key
+        /// has a usage limit, or if its uses need approval.
+        pub async fn set_cache_age(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCacheAgeRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetCacheAge",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetCacheAge"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Changes how the public keys of a signing key reach its verifiers.
         pub async fn set_publication(
             &mut self,
@@ -7019,6 +7082,12 @@ pub mod keys_server {
         async fn set_version_limit(
             &self,
             request: tonic::Request<super::SetVersionLimitRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Allows or forbids local encryption, for which clients cache branch keys. Allowing it fails with `KEY_KIND` if the key
+        /// has a usage limit, or if its uses need approval.
+        async fn set_cache_age(
+            &self,
+            request: tonic::Request<super::SetCacheAgeRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Changes how the public keys of a signing key reach its verifiers.
         async fn set_publication(
@@ -8297,6 +8366,49 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetVersionLimitSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetCacheAge" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCacheAgeSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::SetCacheAgeRequest>
+                    for SetCacheAgeSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCacheAgeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_cache_age(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetCacheAgeSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11393,6 +11505,69 @@ pub struct TransitOutput {
     #[prost(bytes = "vec", tag = "6")]
     pub mac_key: ::prost::alloc::vec::Vec<u8>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchRewrapRequest {
+    /// 1 to 1000 requests. Each succeeds or fails by itself.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<RewrapRequest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchRewrapAnswer {
+    /// One result per item, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<RewrapResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RewrapResult {
+    #[prost(oneof = "rewrap_result::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<rewrap_result::Result>,
+}
+/// Nested message and enum types in `RewrapResult`.
+pub mod rewrap_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// Set if the item succeeded.
+        #[prost(message, tag = "1")]
+        Done(super::RewrapAnswer),
+        /// Set if the item failed.
+        #[prost(message, tag = "2")]
+        Refused(super::ItemRefusal),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GenerateBranchKeyRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `EncryptRequest.associated_data`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BranchKeyAnswer {
+    /// The branch key, 32 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    /// The branch key as a ciphertext, which each message carries. `DecryptBranchKey` leaves it empty.
+    #[prost(bytes = "vec", tag = "2")]
+    pub wrapped: ::prost::alloc::vec::Vec<u8>,
+    /// ID of the key that wraps the branch key.
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The version of that key.
+    #[prost(uint32, tag = "4")]
+    pub version: u32,
+    /// For how many seconds after sending this request the client may use the branch key, unless `WatchKeys` confirms it.
+    /// With 0, the client must not cache it.
+    #[prost(uint32, tag = "5")]
+    pub max_cache_age_s: u32,
+    /// A number that rises whenever the cluster is sealed. Pass it to `WatchKeys`.
+    #[prost(uint64, tag = "6")]
+    pub seal_generation: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum TransitOperation {
@@ -12086,6 +12261,83 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "CreateCsr"));
             self.inner.unary(req, path, codec).await
         }
+        /// Runs up to 1000 `Rewrap` calls, with the same rules as `BatchEncrypt`.
+        pub async fn batch_rewrap(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchRewrapRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchRewrapAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/BatchRewrap",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchRewrap"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Generates a branch key, which a client caches for local encryption. Fails with `KEY_KIND` unless the key allows
+        /// caching; see `Keys.SetCacheAge`. The call is authorized and audited as `GenerateDataKey`.
+        pub async fn generate_branch_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GenerateBranchKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BranchKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/GenerateBranchKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "GenerateBranchKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Decrypts the wrapped branch key of a message, even if the key no longer allows caching. The call is authorized,
+        /// approved and audited as `Decrypt`.
+        pub async fn decrypt_branch_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecryptRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BranchKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/DecryptBranchKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptBranchKey"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12244,6 +12496,26 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::CreateCsrRequest>,
         ) -> std::result::Result<tonic::Response<super::CsrAnswer>, tonic::Status>;
+        /// Runs up to 1000 `Rewrap` calls, with the same rules as `BatchEncrypt`.
+        async fn batch_rewrap(
+            &self,
+            request: tonic::Request<super::BatchRewrapRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchRewrapAnswer>,
+            tonic::Status,
+        >;
+        /// Generates a branch key, which a client caches for local encryption. Fails with `KEY_KIND` unless the key allows
+        /// caching; see `Keys.SetCacheAge`. The call is authorized and audited as `GenerateDataKey`.
+        async fn generate_branch_key(
+            &self,
+            request: tonic::Request<super::GenerateBranchKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::BranchKeyAnswer>, tonic::Status>;
+        /// Decrypts the wrapped branch key of a message, even if the key no longer allows caching. The call is authorized,
+        /// approved and audited as `Decrypt`.
+        async fn decrypt_branch_key(
+            &self,
+            request: tonic::Request<super::DecryptRequest>,
+        ) -> std::result::Result<tonic::Response<super::BranchKeyAnswer>, tonic::Status>;
     }
     /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
@@ -13319,6 +13591,139 @@ pub mod crypto_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateCsrSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/BatchRewrap" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchRewrapSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::BatchRewrapRequest>
+                    for BatchRewrapSvc<T> {
+                        type Response = super::BatchRewrapAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchRewrapRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::batch_rewrap(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchRewrapSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/GenerateBranchKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct GenerateBranchKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::GenerateBranchKeyRequest>
+                    for GenerateBranchKeySvc<T> {
+                        type Response = super::BranchKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GenerateBranchKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::generate_branch_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GenerateBranchKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/DecryptBranchKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecryptBranchKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::DecryptRequest>
+                    for DecryptBranchKeySvc<T> {
+                        type Response = super::BranchKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecryptRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::decrypt_branch_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecryptBranchKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -19653,6 +20058,357 @@ pub mod events_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "conclave.v1.Events";
     impl<T> tonic::server::NamedService for EventsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WatchKeysRequest {
+    /// 1 to 1000 uses for which the client has cached branch keys.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<CachedUse>,
+}
+/// One use of one key version with one encryption context.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CachedUse {
+    /// The key ID or alias with which the client has asked for the branch key.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `BranchKeyAnswer.key_id`.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    /// See `BranchKeyAnswer.version`.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The associated data with which the client has asked for the branch key.
+    #[prost(bytes = "vec", tag = "4")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// Whether the client encrypts with the branch key. Otherwise it decrypts.
+    #[prost(bool, tag = "5")]
+    pub encrypts: bool,
+    /// See `BranchKeyAnswer.seal_generation`.
+    #[prost(uint64, tag = "6")]
+    pub seal_generation: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchKeysAnswer {
+    /// The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was
+    /// sent, so that a response that has waited in a buffer does not count as recent.
+    #[prost(uint32, tag = "1")]
+    pub checked_after_ms: u32,
+    /// For each item, for how many seconds after the check it may be used. 0 withdraws the item permanently.
+    #[prost(uint32, repeated, tag = "2")]
+    pub max_cache_age_s: ::prost::alloc::vec::Vec<u32>,
+}
+/// Generated client implementations.
+pub mod watch_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
+    #[derive(Debug, Clone)]
+    pub struct WatchClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl WatchClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> WatchClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> WatchClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            WatchClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns a stream of responses: one immediately, and then two a second. For each, the node waits for a read barrier and
+        /// authorizes every item again. The stream ends after 30 seconds, when all items are withdrawn, or when the node stops.
+        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
+        /// call of the Connect protocol, with the content type `application/connect+json`.
+        pub async fn watch_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WatchKeysAnswer>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Watch/WatchKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Watch", "WatchKeys"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod watch_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with WatchServer.
+    #[async_trait]
+    pub trait Watch: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the WatchKeys method.
+        type WatchKeysStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::WatchKeysAnswer, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns a stream of responses: one immediately, and then two a second. For each, the node waits for a read barrier and
+        /// authorizes every item again. The stream ends after 30 seconds, when all items are withdrawn, or when the node stops.
+        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
+        /// call of the Connect protocol, with the content type `application/connect+json`.
+        async fn watch_keys(
+            &self,
+            request: tonic::Request<super::WatchKeysRequest>,
+        ) -> std::result::Result<tonic::Response<Self::WatchKeysStream>, tonic::Status>;
+    }
+    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
+    #[derive(Debug)]
+    pub struct WatchServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> WatchServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for WatchServer<T>
+    where
+        T: Watch,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/conclave.v1.Watch/WatchKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchKeysSvc<T: Watch>(pub Arc<T>);
+                    impl<
+                        T: Watch,
+                    > tonic::server::ServerStreamingService<super::WatchKeysRequest>
+                    for WatchKeysSvc<T> {
+                        type Response = super::WatchKeysAnswer;
+                        type ResponseStream = T::WatchKeysStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Watch>::watch_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchKeysSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for WatchServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "conclave.v1.Watch";
+    impl<T> tonic::server::NamedService for WatchServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -56,7 +56,8 @@ fn undecodable(error: &prost::DecodeError) -> Status {
 }
 
 /// A message whose type is erased.
-pub(crate) trait OutgoingMessage: Send + 'static {
+pub trait OutgoingMessage: Send + 'static {
+    /// Writes the encoded message.
     fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status>;
 }
 
@@ -69,7 +70,8 @@ impl OutgoingMessage for Bytes {
 
 /// One codec for all calls: it sends `P` and receives bytes. tonic's client and server are generic over the codec, so
 /// with this one they are compiled once instead of once for each call.
-pub(crate) struct UntypedCodec<P>(PhantomData<fn(P)>);
+#[derive(Default)]
+pub struct UntypedCodec<P>(PhantomData<fn(P)>);
 
 impl<P> UntypedCodec<P> {
     pub(crate) fn new() -> Self {

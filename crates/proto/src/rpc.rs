@@ -10,6 +10,9 @@ use tonic::{Request, Response};
 
 use crate::codec::{self, UntypedCodec};
 
+/// The HTTP path of `WatchKeys`, the only streaming RPC.
+pub const WATCH_KEYS_PATH: &str = "/conclave.v1.Watch/WatchKeys";
+
 /// A unary RPC of the public API.
 pub trait Rpc {
     /// The request message.

@@ -53,6 +53,8 @@ pub struct RaftConfig {
     pub feature_level: u32,
     /// Retention period of the control-plane audit log files.
     pub keep_changes: Duration,
+    /// Size of the page cache of the state file.
+    pub state_cache_bytes: usize,
 }
 
 /// Speed of cluster time relative to the wall clock.

@@ -1,6 +1,9 @@
 //! The part of a node's configuration that the API services use.
 
-use crate::limits::DEFAULT_ERASURE_INTERVAL_S;
+use crate::limits::{
+    DEFAULT_CACHE_ENTRIES, DEFAULT_ERASURE_INTERVAL_S, DEFAULT_WATCHES_PER_NODE,
+    DEFAULT_WATCHES_PER_PRINCIPAL,
+};
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::ArcSwap;
 use std::collections::BTreeSet;
@@ -49,6 +52,21 @@ pub struct ApiConfig {
     pub calls_per_source: Option<NonZeroU32>,
     /// Rate limit per principal, in calls per second; `None` is unlimited.
     pub calls_per_principal: Option<NonZeroU32>,
+    /// The limits on `WatchKeys` streams.
+    pub watch_limits: WatchLimits,
+    /// The capacity of the cache of unwrapped key versions.
+    pub cached_keys: usize,
+    /// The capacity of each cache of records.
+    pub cached_records: usize,
+}
+
+/// The limits on the `WatchKeys` streams at one node.
+#[derive(Clone, Copy, Debug)]
+pub struct WatchLimits {
+    /// The limit for each principal.
+    pub per_principal: u32,
+    /// The limit for all principals together.
+    pub per_node: u32,
 }
 
 /// The ids of peers whose messages are rejected. The set can be replaced while the node runs.
@@ -90,6 +108,12 @@ impl ApiConfig {
             refused: BlockedNodeIds::default(),
             calls_per_source: None,
             calls_per_principal: None,
+            watch_limits: WatchLimits {
+                per_principal: DEFAULT_WATCHES_PER_PRINCIPAL,
+                per_node: DEFAULT_WATCHES_PER_NODE,
+            },
+            cached_keys: DEFAULT_CACHE_ENTRIES,
+            cached_records: DEFAULT_CACHE_ENTRIES,
         }
     }
 }

@@ -11,6 +11,7 @@ pub mod access;
 pub mod approvals;
 pub mod audit;
 pub mod backup;
+pub mod client_caches;
 pub mod config;
 pub mod erasure;
 pub mod error;

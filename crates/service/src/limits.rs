@@ -159,12 +159,28 @@ pub(crate) const JWT_EARLY_MS: u64 = 60_000;
 
 /// Number of shards in the data-path caches. Far more than there are runtimes, so that lock contention is rare.
 pub(crate) const SHARDS: usize = 64;
-/// Maximum number of key, version or alias records in one cache shard. A full shard is cleared.
-pub(crate) const RECORDS_PER_SHARD: usize = 4_096;
-/// Maximum number of keys with unwrapped material in one cache shard. A full shard is cleared.
-pub(crate) const KEYS_PER_SHARD: usize = 1_024;
-/// Maximum number of unwrapped versions in one cache shard: enough for several keys with the highest version limit.
-pub(crate) const VERSIONS_PER_SHARD: usize = 65_536;
+/// Maximum number of keys with reserved uses in one shard.
+pub(crate) const RESERVATIONS_PER_SHARD: usize = 4_096;
+/// The default size of each data-path cache. A cache takes memory only for the entries that it holds.
+pub const DEFAULT_CACHE_ENTRIES: usize = 262_144;
+
+/// The interval between the checks of a `WatchKeys` stream. It leaves a client time to notice a silent node and to ask
+/// another within two seconds.
+pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
+/// The lifetime of such a stream. It bounds the drift between the two clocks, and lets connections close.
+pub(crate) const WATCH_LIFETIME_MS: u64 = 30_000;
+/// A stream counts against the limits once for each so many items, since each check takes time for each.
+pub(crate) const WATCH_UNIT_ITEMS: usize = 50;
+/// The same for bytes of associated data, which the node holds in memory.
+pub(crate) const WATCH_UNIT_BYTES: usize = 16 * 1_024;
+/// The default limit on the streams of one principal at one node.
+pub const DEFAULT_WATCHES_PER_PRINCIPAL: u32 = 1_024;
+/// The default limit on the streams at one node.
+pub const DEFAULT_WATCHES_PER_NODE: u32 = 4_096;
+/// The pairs of key and holder of a cached branch key that a node remembers, in about 15 MB.
+pub(crate) const CACHE_HOLDERS: usize = 100_000;
+/// The holders that an impact report lists.
+pub(crate) const CACHE_HOLDERS_LISTED: usize = 1_000;
 
 /// Interval at which a streaming health check polls for a change of status.
 pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -10,6 +10,7 @@ pub mod delay;
 pub mod faketime;
 pub mod netns;
 pub mod small_disk;
+pub mod stall_probe;
 pub mod strace;
 
 /// Runs an external tool that must succeed, and returns its stdout.

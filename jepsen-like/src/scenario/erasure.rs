@@ -1,5 +1,6 @@
 //! Erasure passes on real processes: what they cost, and what kills and a full disk do to them.
 
+use crate::faults::stall_probe::StallProbe;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -97,7 +98,7 @@ impl Passes<'_> {
         let half = full.calls as f64 / full.seconds / 2.0;
         // As long as a pass, so that both measurements meet the same periodic work.
         let calm_span = Duration::from_secs_f64(few.seconds);
-        let (mut calm, mut beside) = (Vec::new(), Vec::new());
+        let (mut calm, mut beside, mut stalls) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..scale.pick(1, 3) {
             calm.push(
                 measure_beside(&uses, LoadPacing::Rate(half), sleep(calm_span))
@@ -107,15 +108,17 @@ impl Passes<'_> {
                     .p99_us,
             );
             let pass = self.begin()?;
+            let probe = StallProbe::start();
             let (sample, ended) =
                 measure_beside(&uses, LoadPacing::Rate(half), pass).await.map_err(failed)?;
             beside.push(ended.map(|_| sample.p99_us)?);
+            stalls.push(probe.longest());
         }
         // The rest takes ten minutes at full scale.
         let (seconds, percent) = (few.seconds, first.cpu_percent.max(few.cpu_percent));
         writeln!(
             std::io::stderr(),
-            "{keys} keys: {seconds:.0} s, {percent:.1} % CPU, p99 of {half:.0}/s {calm:.0?} to {beside:.0?} µs"
+            "{keys} keys: {seconds:.0} s, {percent:.1} % CPU, p99 of {half:.0}/s {calm:.0?} to {beside:.0?} µs, stalls of the machine {stalls:.0?}"
         )?;
         let [calm, beside] = [calm, beside].map(|mut all| {
             all.sort_by(f64::total_cmp);

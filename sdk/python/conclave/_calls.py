@@ -12,7 +12,9 @@ from typing import Any
 from . import _codec, _settings, errors
 from ._codec import Message
 from ._error import ConclaveError, UnreachableError
+from ._key_cache import KeyCache
 from ._node import Node, Response, ResponseLostError
+from ._spreading import Spreader
 from ._version import __version__
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
@@ -52,6 +54,11 @@ class Cluster:
     preferred: int = 0
     index: int = 0
     """The log index of the latest response."""
+    key_caches: dict[str | None, KeyCache] = field(default_factory=dict)
+    """The branch keys of each instance."""
+
+    def __post_init__(self) -> None:
+        self.spreader = Spreader(self.nodes)
 
     def reread_credentials(self, token: str | None, context: ssl.SSLContext) -> bool:
         """Returns whether there is a token or a certificate other than those that were refused."""
@@ -102,17 +109,21 @@ class Call:
 
     def run(self) -> dict[str, Any]:
         try:
-            return self._try_nodes()
+            # Changes go through the leader anyway, and some reads describe the node itself.
+            if not self._method.startswith("Crypto/"):
+                return self._try_nodes(None)
+            with self._cluster.spreader.call() as place:
+                return self._try_nodes(place)
         except ConclaveError as error:
             if self._id:
                 error.request_id = f"{self._id}@{self._seen}" if self._seen else self._id
             raise
 
-    def _try_nodes(self) -> dict[str, Any]:
+    def _try_nodes(self, chosen: int | None) -> dict[str, Any]:
         nodes, pause = self._cluster.nodes, FIRST_PAUSE_S
         while True:
             failures: list[ConclaveError] = []
-            first = self._cluster.preferred
+            first, chosen = self._cluster.preferred if chosen is None else chosen, None
             for tried in range(len(nodes)):
                 place = (first + tried) % len(nodes)
                 try:
@@ -121,6 +132,7 @@ class Call:
                     body = self._attempt(nodes[place], 1 if takes_all else len(nodes) - tried)
                 except NODE_ERRORS as error:
                     failures.append(error)
+                    self._cluster.spreader.exclude(place)
                     if self._may_have_run and self._effect is Effect.ONCE:
                         raise self._verdict(error) from None
                     continue
@@ -169,8 +181,7 @@ class Call:
             token, timeout = self._cluster.token, max(self._deadline - time.monotonic(), 0.01) / shares
             context = self._cluster.tls.context
             headers = {"content-type": "application/json", "connect-timeout-ms": str(int(timeout * 1_000) + 1)}
-            headers |= {"user-agent": USER_AGENT} | self._caller.headers
-            headers |= {"authorization": f"Bearer {token}"} if token else {}
+            headers |= request_headers(token) | self._caller.headers
             headers |= {MIN_INDEX: str(seen)} if seen else {}
             try:
                 response = node.post(method, body, headers, timeout, reuse=self._effect is not Effect.ONCE)
@@ -186,6 +197,10 @@ class Call:
             return last
         advice = "repeat it with this error's request_id" if self._id else "check the current state"
         return errors.OutcomeUnknownError(f"the call may have taken effect: {last.args[0]}", {"next": advice})
+
+
+def request_headers(token: str | None) -> dict[str, str]:
+    return {"user-agent": USER_AGENT} | ({"authorization": f"Bearer {token}"} if token else {})
 
 
 def _too_large(size: int) -> errors.TooLargeError:

@@ -14,8 +14,10 @@ from typing import IO, Any, Self
 
 from . import _settings, _streams, services, v1
 from ._calls import Caller, Cluster
+from ._local import BranchKeys, LocalCipher
 from ._node import Node
 from ._settings import StrPath
+from ._streams import context_bytes
 from .errors import FeatureLevelError
 
 APPROVAL_POLL_S = 0.5
@@ -87,13 +89,41 @@ class Client:
         other._attach(dataclasses.replace(self._caller, headers=self._caller.headers | {name: value}))
         return other
 
-    def encrypt(self, key: str, plaintext: bytes, associated_data: bytes = b"") -> bytes:
-        """Encrypts up to 64 KiB with the key that has this alias or ID."""
-        return self.crypto.encrypt(key=key, plaintext=plaintext, associated_data=associated_data).ciphertext
+    def local(self, key: str, *, context: bytes | str = b"") -> LocalCipher:
+        """Returns a cipher that encrypts in this process, under cached keys that the cluster can withdraw.
 
-    def decrypt(self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "") -> bytes:
+        The key must allow that: `conclave key policy KEY --max-cache-age 5m`. All ciphers of a client share its cache.
+        """
+        return LocalCipher(BranchKeys(self._caller, key, context_bytes(context)))
+
+    def encrypt(self, key: str, plaintext: bytes, associated_data: bytes = b"", *, context: bytes | str = b"") -> bytes:
+        """Encrypts up to 64 KiB with the key that has this alias or ID, or with one derived from it for `context`."""
+        return self.crypto.encrypt(
+            key=key, plaintext=plaintext, associated_data=associated_data, context=context_bytes(context)
+        ).ciphertext
+
+    def decrypt(
+        self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "", context: bytes | str = b""
+    ) -> bytes:
         """Decrypts a ciphertext, also as `conclave:v1:…`, base64 or hex. With `key`, that of another key is refused."""
-        return _streams.decrypt_envelope(self.crypto, key, ciphertext, associated_data)
+        return _streams.decrypt_envelope(self.crypto, key, ciphertext, associated_data, context_bytes(context))
+
+    def rewrap(
+        self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "", context: bytes | str = b""
+    ) -> bytes:
+        """Re-encrypts a ciphertext under the newest version of its key."""
+        ciphertext, context = _streams.as_bytes(ciphertext), context_bytes(context)
+        return self.crypto.rewrap(
+            ciphertext=ciphertext, associated_data=associated_data, key=key, context=context
+        ).ciphertext
+
+    def generate_data_key(
+        self, key: str, associated_data: bytes = b"", *, size: int = 32, context: bytes | str = b""
+    ) -> v1.GenerateDataKeyAnswer:
+        """Returns a new data key of `size` bytes, both in plaintext and wrapped."""
+        return self.crypto.generate_data_key(
+            key=key, bytes=size, associated_data=associated_data, context=context_bytes(context)
+        )
 
     def sign(
         self,
@@ -176,25 +206,49 @@ class Client:
         version, peer_public_key = _required(version), _streams.as_bytes(peer_public_key)
         return self.crypto.derive_shared_secret(key=key, peer_public_key=peer_public_key, version=version).plaintext
 
-    def encrypt_stream(self, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes = b"") -> None:
+    def encrypt_stream(
+        self,
+        key: str,
+        source: IO[bytes],
+        target: IO[bytes],
+        associated_data: bytes = b"",
+        *,
+        context: bytes | str = b"",
+    ) -> None:
         """Encrypts any amount of data in constant memory, in the format that `conclave decrypt` reads."""
-        _streams.encrypt(self.crypto, key, source, target, associated_data)
+        _streams.encrypt(self.crypto, key, source, target, associated_data, context_bytes(context))
 
     def decrypt_stream(
-        self, source: IO[bytes], target: IO[bytes], associated_data: bytes = b"", *, key: str = ""
+        self,
+        source: IO[bytes],
+        target: IO[bytes],
+        associated_data: bytes = b"",
+        *,
+        key: str = "",
+        context: bytes | str = b"",
     ) -> None:
         """Decrypts what `conclave encrypt` wrote. Discard the output if this fails: only the end proves it complete."""
-        _streams.decrypt(self.crypto, key, source, target, associated_data)
+        _streams.decrypt(self.crypto, key, source, target, associated_data, context_bytes(context))
 
-    def encrypt_file(self, key: str, source: StrPath, target: StrPath, associated_data: bytes = b"") -> None:
+    def encrypt_file(
+        self, key: str, source: StrPath, target: StrPath, associated_data: bytes = b"", *, context: bytes | str = b""
+    ) -> None:
         """Like `encrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
         with self._replacing(target) as writer, open(source, "rb") as reader:
-            self.encrypt_stream(key, reader, writer, associated_data)
+            self.encrypt_stream(key, reader, writer, associated_data, context=context)
 
-    def decrypt_file(self, source: StrPath, target: StrPath, associated_data: bytes = b"", *, key: str = "") -> None:
+    def decrypt_file(
+        self,
+        source: StrPath,
+        target: StrPath,
+        associated_data: bytes = b"",
+        *,
+        key: str = "",
+        context: bytes | str = b"",
+    ) -> None:
         """Like `decrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
         with self._replacing(target) as writer, open(source, "rb") as reader:
-            self.decrypt_stream(reader, writer, associated_data, key=key)
+            self.decrypt_stream(reader, writer, associated_data, context=context, key=key)
 
     def _replacing(self, target: StrPath) -> AbstractContextManager[IO[bytes]]:
         cluster = self._caller.cluster
@@ -259,7 +313,9 @@ class Client:
             time.sleep(APPROVAL_POLL_S)
 
     def close(self) -> None:
-        """Closes the idle connections. Further calls open new ones."""
+        """Closes the idle connections and drops the cached keys. Further calls open new connections."""
+        for cache in list(self._caller.cluster.key_caches.values()):
+            cache.clear()
         for node in self._caller.cluster.nodes:
             node.close()
 

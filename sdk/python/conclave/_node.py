@@ -3,7 +3,10 @@
 import http.client
 import json
 import os
+import struct
 import threading
+import time
+from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,7 +15,9 @@ from ._error import ConclaveError, UnreachableError
 from ._settings import TlsFiles
 
 BY_REASON = {kind.reason: kind for kind in ConclaveError.__subclasses__() if kind.__module__ == errors.__name__}
-MAX_IDLE_CONNECTIONS = 16
+MAX_IDLE_CONNECTIONS = 64
+# The flags and the length of a message in a stream.
+ENVELOPE, END_OF_STREAM = struct.Struct(">BI"), 2
 
 
 class ResponseLostError(UnreachableError):
@@ -55,6 +60,49 @@ class Node:
         if response.status != http.HTTPStatus.OK:
             raise self._refusal(response.status, parsed)
         return Response(parsed, int(response.getheader("x-conclave-index", "0")))
+
+    def stream(
+        self, method: str, body: bytes, headers: dict[str, str], open_timeout: float, timeout: float
+    ) -> Generator[dict[str, Any], None, None]:
+        """Yields the messages of a streaming call, which has a connection of its own."""
+        connection, headers = self._connect(open_timeout), headers | {"content-type": "application/connect+json"}
+        try:
+            socket = connection.sock
+            connection.request("POST", f"/conclave.v1.{method}", ENVELOPE.pack(0, len(body)) + body, headers)
+            with connection.getresponse() as response:
+                if response.status != http.HTTPStatus.OK:
+                    raise self._foreign(response.status)
+                socket.settimeout(timeout)
+                while True:
+                    flags, length = ENVELOPE.unpack(response.read(ENVELOPE.size))
+                    message = json.loads(response.read(length))
+                    if flags & END_OF_STREAM:
+                        break
+                    yield message
+        except (OSError, http.client.HTTPException, struct.error, ValueError) as error:
+            raise self._failure(ResponseLostError, error) from None
+        finally:
+            connection.close()
+        if "error" in message:
+            raise self._refusal(response.status, message["error"])
+
+    def ready_latency(self, timeout: float) -> float | None:
+        """Returns how long the node takes for a health check, or `None` if it is not ready."""
+        try:
+            connection = self._take_idle() or self._connect(timeout)
+        except ConclaveError:
+            return None
+        try:
+            began = time.monotonic()
+            connection.sock.settimeout(timeout)
+            connection.request("GET", "/readyz")
+            response = connection.getresponse()
+            response.read()
+        except (OSError, http.client.HTTPException):
+            connection.close()
+            return None
+        self._give_back(connection)
+        return time.monotonic() - began if response.status == http.HTTPStatus.OK else None
 
     def close(self) -> None:
         while connection := self._take_idle():

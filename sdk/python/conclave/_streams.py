@@ -34,8 +34,10 @@ START_BYTES = 8 * 1_024
 LINE_END_HINT = "an editor or a text-mode transfer may have added a line end, so copy the original in binary mode"
 
 
-def encrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes) -> None:
-    data_key = crypto.generate_data_key(key=key, bytes=KEY_BYTES, associated_data=associated_data)
+def encrypt(
+    crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes, context: bytes
+) -> None:
+    data_key = crypto.generate_data_key(key=key, bytes=KEY_BYTES, associated_data=associated_data, context=context)
     prefix, key_id = os.urandom(PREFIX_BYTES), uuid.UUID(data_key.key_id).bytes
     header = HEADER.pack(MAGIC, VERSION, AES_256_GCM_SIV, CHUNK_BYTES, key_id, prefix, len(data_key.wrapped))
     header += data_key.wrapped
@@ -45,11 +47,13 @@ def encrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], asso
         _write(target, cipher.encrypt(nonce, chunk, bound))
 
 
-def decrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes) -> None:
+def decrypt(
+    crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes, context: bytes
+) -> None:
     start = _read(source, START_BYTES)
     if not start.startswith(MAGIC):
         # The command line encrypts a small file as a single ciphertext.
-        _write(target, decrypt_envelope(crypto, key, start + _read(source, MAX_SAVED_BYTES), associated_data))
+        _write(target, decrypt_envelope(crypto, key, start + _read(source, MAX_SAVED_BYTES), associated_data, context))
         return
     unread = io.BytesIO(start)
 
@@ -58,12 +62,12 @@ def decrypt(crypto: Crypto, key: str, source: IO[bytes], target: IO[bytes], asso
         return data + _read(source, size - len(data))
 
     with _explained(start, is_whole=len(start) < START_BYTES):
-        for chunk in _decrypted_chunks(crypto, key, read, associated_data):
+        for chunk in _decrypted_chunks(crypto, key, read, associated_data, context):
             _write(target, chunk)
 
 
 def _decrypted_chunks(
-    crypto: Crypto, key: str, read: Callable[[int], bytes], associated_data: bytes
+    crypto: Crypto, key: str, read: Callable[[int], bytes], associated_data: bytes, context: bytes
 ) -> Iterator[bytes]:
     header = read(HEADER.size)
     if len(header) < HEADER.size:
@@ -72,7 +76,7 @@ def _decrypted_chunks(
     if (version, algorithm) != (VERSION, AES_256_GCM_SIV) or chunk_bytes not in CHUNK_LIMITS:
         raise _invalid("the stream is damaged, or needs a newer release of this package")
     wrapped = read(wrapped_bytes)
-    data_key = crypto.decrypt(ciphertext=wrapped, associated_data=associated_data, key=key).plaintext
+    data_key = crypto.decrypt(ciphertext=wrapped, associated_data=associated_data, context=context, key=key).plaintext
     if len(data_key) != KEY_BYTES:
         raise _invalid("the stream's header holds no data key")
     cipher, bound = AESGCMSIV(data_key), _binding(header + wrapped, associated_data)
@@ -86,7 +90,9 @@ def _decrypted_chunks(
             raise error from None
 
 
-def decrypt_envelope(crypto: Crypto, key: str, ciphertext: bytes | str, associated_data: bytes) -> bytes:
+def decrypt_envelope(
+    crypto: Crypto, key: str, ciphertext: bytes | str, associated_data: bytes, context: bytes
+) -> bytes:
     """Decrypts a single ciphertext. The node finds it in any text, and explains why there is none."""
     data = as_bytes(ciphertext)
     if isinstance(data, bytes) and data.startswith(MAGIC):
@@ -97,7 +103,9 @@ def decrypt_envelope(crypto: Crypto, key: str, ciphertext: bytes | str, associat
             crypto.decrypt(ciphertext=data[: MAX_SAVED_BYTES + 1])
         raise _invalid("this is not a Conclave ciphertext or stream")
     with _explained(data, is_whole=True):
-        return crypto.decrypt(ciphertext=_joined(data), associated_data=associated_data, key=key).plaintext
+        return crypto.decrypt(
+            ciphertext=_joined(data), associated_data=associated_data, context=context, key=key
+        ).plaintext
 
 
 def _joined(data: bytes) -> bytes:
@@ -114,6 +122,11 @@ def as_bytes(value: bytes | str) -> bytes:
     if isinstance(value, str):
         return value.encode(errors="replace")
     return bytes(value) if isinstance(value, bytearray | memoryview) else value
+
+
+def context_bytes(context: bytes | str) -> bytes:
+    """Encodes a context as the command line does. No character is replaced, which would merge two contexts."""
+    return context.encode() if isinstance(context, str) else context
 
 
 @contextlib.contextmanager

@@ -276,6 +276,10 @@ class Keys(Service):
         """Changes how many versions a key may have. If the key's rotation schedule had stopped at the former limit, it resumes."""
         return self._call("Keys/SetVersionLimit", Effect.CHANGE, v1.SetVersionLimitRequest(request_id=request_id, key=key, max_versions=max_versions), v1.KeyAnswer)
 
+    def set_cache_age(self, *, request_id: str = "", key: str = "", max_cache_age_s: int = 0) -> v1.KeyAnswer:
+        """Allows or forbids local encryption, for which clients cache branch keys. Allowing it fails with `KEY_KIND` if the key has a usage limit, or if its uses need approval."""
+        return self._call("Keys/SetCacheAge", Effect.CHANGE, v1.SetCacheAgeRequest(request_id=request_id, key=key, max_cache_age_s=max_cache_age_s), v1.KeyAnswer)
+
     def set_publication(self, *, request_id: str = "", key: str = "", publish_ahead_s: int | None = None, public_jwks: bool | None = None, jwt_algorithm: str = "") -> v1.KeyAnswer:
         """Changes how the public keys of a signing key reach its verifiers."""
         return self._call("Keys/SetPublication", Effect.CHANGE, v1.SetPublicationRequest(request_id=request_id, key=key, publish_ahead_s=publish_ahead_s, public_jwks=public_jwks, jwt_algorithm=jwt_algorithm), v1.KeyAnswer)
@@ -487,6 +491,18 @@ class Crypto(Service):
     def create_csr(self, *, key: str = "", version: int = 0, subject: str = "", alternative_names: list[str] | None = None, template: builtins.bytes = b"") -> v1.CsrAnswer:
         """Creates a certificate signing request (PKCS #10) for a signing key. The call is authorized, approved and audited as `Sign`."""
         return self._call("Crypto/CreateCsr", Effect.NONE, v1.CreateCsrRequest(key=key, version=version, subject=subject, alternative_names=alternative_names or [], template=template), v1.CsrAnswer)
+
+    def batch_rewrap(self, *, items: list[v1.RewrapRequest] | None = None) -> v1.BatchRewrapAnswer:
+        """Runs up to 1000 `Rewrap` calls, with the same rules as `BatchEncrypt`."""
+        return self._call("Crypto/BatchRewrap", Effect.NONE, v1.BatchRewrapRequest(items=items or []), v1.BatchRewrapAnswer)
+
+    def generate_branch_key(self, *, key: str = "", associated_data: builtins.bytes = b"", context: builtins.bytes = b"") -> v1.BranchKeyAnswer:
+        """Generates a branch key, which a client caches for local encryption. Fails with `KEY_KIND` unless the key allows caching; see `Keys.SetCacheAge`. The call is authorized and audited as `GenerateDataKey`."""
+        return self._call("Crypto/GenerateBranchKey", Effect.NONE, v1.GenerateBranchKeyRequest(key=key, associated_data=associated_data, context=context), v1.BranchKeyAnswer)
+
+    def decrypt_branch_key(self, *, ciphertext: builtins.bytes = b"", associated_data: builtins.bytes = b"", key: str = "", context: builtins.bytes = b"") -> v1.BranchKeyAnswer:
+        """Decrypts the wrapped branch key of a message, even if the key no longer allows caching. The call is authorized, approved and audited as `Decrypt`."""
+        return self._call("Crypto/DecryptBranchKey", Effect.NONE, v1.DecryptRequest(ciphertext=ciphertext, associated_data=associated_data, key=key, context=context), v1.BranchKeyAnswer)
 
 
 class Operator(Service):

@@ -995,6 +995,8 @@ class Key:
     """How the key's public keys reach its verifiers. Set only for signing keys, and not by earlier releases."""
     signing_version: int = 0
     """The version that signs by default. It is lower than `primary_version` only while a new version is published ahead. It is 0 from earlier releases."""
+    max_cache_age_s: int = 0
+    """See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it."""
     alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
     """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
 
@@ -1784,6 +1786,10 @@ class ImpactAnswer:
     """See `UsageAnswer.data_keys`."""
     usage_gaps: list[UsageGap] = dataclasses.field(default_factory=list)
     """The periods of the last 30 days in which uses may be missing. Unless this is empty, an empty `recent` does not mean that the key is unused."""
+    cache_holders: list[CacheHolder] = dataclasses.field(default_factory=list)
+    """The clients that may hold a cached branch key, most recently confirmed first, and at most 1000. Only `GetImpact` sets it."""
+    cache_holders_incomplete: list[int] = dataclasses.field(default_factory=list)
+    """The nodes whose clients may be missing from `cache_holders`: those that did not respond, have started recently, or have too many."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2002,6 +2008,30 @@ class NodeKey:
     """ID of the node."""
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """An Ed25519 public key."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetCacheAgeRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    max_cache_age_s: int = 0
+    """For how many seconds a client that has lost contact with the cluster may go on using a cached branch key, at most 86400. 0 forbids caching."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CacheHolder:
+    """The clients of one principal at one address that cache branch keys of a key."""
+
+    principal: str = ""
+    """The principal's name."""
+    address: str = ""
+    """The clients' IP address."""
+    confirmed_at: datetime.datetime | None = None
+    """When a node last issued or confirmed one of their branch keys."""
+    expires_at: datetime.datetime | None = None
+    """When their branch keys expire, if they hear nothing more from the cluster."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2863,6 +2893,52 @@ class TransitOutput:
     """The SubjectPublicKeyInfo, if it was asked for, or the key pair is exported or derived."""
     mac_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The exported key of the version's HMACs."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BatchRewrapRequest:
+    items: list[RewrapRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BatchRewrapAnswer:
+    results: list[RewrapResult] = dataclasses.field(default_factory=list)
+    """One result per item, in request order."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RewrapResult:
+    done: RewrapAnswer | None = None
+    """Set if the item succeeded."""
+    refused: ItemRefusal | None = None
+    """Set if the item failed."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GenerateBranchKeyRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.associated_data`."""
+    context: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.context`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BranchKeyAnswer:
+    plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The branch key, 32 bytes."""
+    wrapped: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The branch key as a ciphertext, which each message carries. `DecryptBranchKey` leaves it empty."""
+    key_id: str = ""
+    """ID of the key that wraps the branch key."""
+    version: int = 0
+    """The version of that key."""
+    max_cache_age_s: int = 0
+    """For how many seconds after sending this request the client may use the branch key, unless `WatchKeys` confirms it. With 0, the client must not cache it."""
+    seal_generation: int = 0
+    """A number that rises whenever the cluster is sealed. Pass it to `WatchKeys`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4230,3 +4306,35 @@ class TestSubscriptionRequest:
 class TestSubscriptionAnswer:
     why_not: str = ""
     """Why delivery failed. Empty if the notification was delivered."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class WatchKeysRequest:
+    items: list[CachedUse] = dataclasses.field(default_factory=list)
+    """1 to 1000 uses for which the client has cached branch keys."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CachedUse:
+    """One use of one key version with one encryption context."""
+
+    key: str = ""
+    """The key ID or alias with which the client has asked for the branch key."""
+    key_id: str = ""
+    """See `BranchKeyAnswer.key_id`."""
+    version: int = 0
+    """See `BranchKeyAnswer.version`."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The associated data with which the client has asked for the branch key."""
+    encrypts: bool = False
+    """Whether the client encrypts with the branch key. Otherwise it decrypts."""
+    seal_generation: int = 0
+    """See `BranchKeyAnswer.seal_generation`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class WatchKeysAnswer:
+    checked_after_ms: int = 0
+    """The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was sent, so that a response that has waited in a buffer does not count as recent."""
+    max_cache_age_s: list[int] = dataclasses.field(default_factory=list)
+    """For each item, for how many seconds after the check it may be used. 0 withdraws the item permanently."""

@@ -511,7 +511,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 26] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 27] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -574,6 +574,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 26] {
         Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms: None }),
         Command::LockKeyExport(LockKeyExport { key }),
         Command::SetVersionLimit(SetVersionLimit { key, max_versions: 500 }),
+        Command::SetCacheAge(SetCacheAge { key, max_age_s: 300 }),
         Command::SetPublication(SetPublication {
             key,
             ahead_ms: None,

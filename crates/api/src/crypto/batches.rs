@@ -39,6 +39,7 @@ macro_rules! batches {
 batches! {
     batch_encrypt(BatchEncryptRequest) -> BatchEncryptAnswer: encrypt as Encrypt, EncryptResult in encrypt_result;
     batch_decrypt(BatchDecryptRequest) -> BatchDecryptAnswer: decrypt as Decrypt, DecryptResult in decrypt_result;
+    batch_rewrap(BatchRewrapRequest) -> BatchRewrapAnswer: rewrap as Rewrap, RewrapResult in rewrap_result;
     batch_sign(BatchSignRequest) -> BatchSignAnswer: sign as Sign, SignResult in sign_result;
     batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: verify as Verify, VerifyResult in verify_result;
     batch_mac(BatchMacRequest) -> BatchMacAnswer: mac as Mac, MacResult in mac_result;

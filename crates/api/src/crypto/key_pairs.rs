@@ -230,7 +230,7 @@ fn secret(
 
 /// The one error for every ciphertext that a private key cannot decrypt.
 fn undecryptable() -> ApiError {
-    let next = "pass the unmodified ciphertext and the `version` of its public key; RSA needs OAEP padding and the same `hash` and `label`";
+    let next = "pass the unmodified ciphertext and the `version` of its public key; RSA needs OAEP padding and the same `hash` and `label`, and MGF1 must use that hash too, which is not the default in Java";
     ApiError::new(
         Reason::CiphertextInvalid,
         "the ciphertext cannot be decrypted with this key version",

@@ -1,12 +1,14 @@
 //! The service `conclave.v1.Crypto`.
 
 mod batches;
+mod branch_keys;
 mod csr;
 mod jwt;
 mod key_pairs;
 mod signatures;
 mod transit;
 mod verify;
+pub(crate) mod watch;
 
 use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::Operation;
@@ -74,6 +76,9 @@ macro_rules! answered {
     ($holder:ident, $request:ident, $method:ident: BatchDecrypt) => {
         CryptoService::$method($holder, $request).await
     };
+    ($holder:ident, $request:ident, $method:ident: BatchRewrap) => {
+        CryptoService::$method($holder, $request).await
+    };
     ($holder:ident, $request:ident, $method:ident: BatchSign) => {
         CryptoService::$method($holder, $request).await
     };
@@ -85,6 +90,12 @@ macro_rules! answered {
     };
     ($holder:ident, $request:ident, $method:ident: UseTransitKey) => {
         CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: GenerateBranchKey) => {
+        answered!($holder, $request, $method: GenerateDataKey)
+    };
+    ($holder:ident, $request:ident, $method:ident: DecryptBranchKey) => {
+        answered!($holder, $request, $method: Decrypt)
     };
     ($holder:ident, $request:ident, $method:ident: SignJwt) => {
         answered!($holder, $request, $method: Sign)
@@ -131,6 +142,7 @@ audited_byte_counts! {
     DecryptRequest: |request| request.ciphertext.len();
     RewrapRequest: |request| request.ciphertext.len();
     ExportKeyRequest: |_| 0;
+    GenerateBranchKeyRequest: |_| conclave_formats::ciphertext::local::BRANCH_KEY_LEN;
     GenerateDataKeyRequest: |request| request.bytes as usize;
     RandomRequest: |request| request.bytes as usize;
     SignRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
@@ -255,6 +267,22 @@ impl CryptoService {
             let purpose = WithAssociatedData(KeyUsePurpose::decrypt(&[]), bound.associated_data);
             return Box::pin(self.authorize_only(call, &request.key, &purpose, draft)).await;
         }
+        let (decrypted, decision) = self.decrypt_envelope(call, &request, bound, draft).await?;
+        Ok(decrypted.map(|mut plaintext| v1::DecryptAnswer {
+            plaintext: std::mem::take(&mut *plaintext),
+            key_id: decision.key().to_string(),
+            version: decision.version(),
+            primary_version: decision.primary_version(),
+        }))
+    }
+
+    async fn decrypt_envelope(
+        &self,
+        call: &CallContext,
+        request: &v1::DecryptRequest,
+        bound: BoundData<'_>,
+        draft: &mut AuditDraft,
+    ) -> Result<(Unaudited<Zeroizing<Vec<u8>>>, KeyUseAuthorization), ApiError> {
         let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
         let purpose = Purpose(Operation::Decrypt, |_, _| Ok(KeyUsePurpose::decrypt(&binary)));
@@ -263,13 +291,7 @@ impl CryptoService {
         let decrypted = self
             .key_use
             .with_key(&decision, |data_key: &AeadKey| bound.decrypt(data_key, &envelope))?;
-        let decrypted = decrypted.transpose().map_err(|DecryptError| not_authentic())?;
-        Ok(decrypted.map(|mut plaintext| v1::DecryptAnswer {
-            plaintext: std::mem::take(&mut *plaintext),
-            key_id: decision.key().to_string(),
-            version: decision.version(),
-            primary_version: decision.primary_version(),
-        }))
+        Ok((decrypted.transpose().map_err(|DecryptError| not_authentic())?, decision))
     }
 
     async fn rewrap(

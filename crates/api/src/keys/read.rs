@@ -143,9 +143,12 @@ impl KeysService {
         let AuthorizedKeyRead { point, snapshot, key } =
             self.see(call, Action::GetKey, &selector).await?;
         let log_index = AppliedStateRecords::applied_index(&*snapshot);
-        Ok(v1::ImpactAnswer {
+        let mut impact = v1::ImpactAnswer {
             log_index,
             ..conclave_service::keys::impact_report::impact(&State(&*snapshot), &point, &key)
-        })
+        };
+        drop(snapshot);
+        self.ctx.add_cache_holders(call, &key, &mut impact).await;
+        Ok(impact)
     }
 }

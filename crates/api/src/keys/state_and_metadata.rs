@@ -7,7 +7,7 @@ use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey,
     LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, RotationChange, SetAlias,
-    SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SetVersionLimit, SyncKey, TrimKey,
+    SetCacheAge, SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SetVersionLimit, SyncKey, TrimKey,
     UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_core::machine::outcome::Refusal;
@@ -213,6 +213,26 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetVersionLimit(SetVersionLimit { key, max_versions }))
+        })
+        .await
+    }
+
+    pub(super) async fn set_cache_age(
+        &self,
+        call: &CallContext,
+        request: v1::SetCacheAgeRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetCacheAge>(&request)?;
+        let key = validate::key(&request.key)?;
+        let max_age_s = validate::number(
+            "max_cache_age_s",
+            request.max_cache_age_s,
+            0,
+            &(0..=conclave_core::limits::MAX_CACHE_AGE_S),
+        )?;
+        let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::SetCacheAge(SetCacheAge { key, max_age_s }))
         })
         .await
     }

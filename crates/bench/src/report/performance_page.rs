@@ -11,7 +11,7 @@ const BEGIN: &str = "<!-- measured: begin -->";
 const END: &str = "<!-- measured: end -->";
 
 /// The rows of a report that the page shows, each with its label. The label of a rate states its unit.
-const SHOWN: [(&str, &str); 13] = [
+const SHOWN: [(&str, &str); 15] = [
     ("encrypt_leader_64", "Encrypt calls per second, 64 concurrent calls"),
     ("encrypt_json_1_bao", "Median latency of one Encrypt call over JSON"),
     ("encrypt_half_p99", "99th percentile of Encrypt latency, at half the maximum rate"),
@@ -19,6 +19,8 @@ const SHOWN: [(&str, &str); 13] = [
     ("encrypt_transit_bao", "Encrypt calls through the Vault transit API, per CPU-second"),
     ("encrypt_aws_bao", "Encrypt calls through the AWS KMS API, per CPU-second"),
     ("batch_encrypt", "Items of 1 KiB that BatchEncrypt encrypts, per CPU-second"),
+    ("encrypt_many_keys_bao", "Encrypt calls over 200,000 keys in turn, per CPU-second"),
+    ("encrypt_local", "Messages of 1 KiB that the Rust SDK encrypts locally, per CPU-second"),
     ("sign_p256_bao", "ECDSA P-256 signatures per CPU-second"),
     ("sign_rsa2048", "RSA-2048 signatures per CPU-second"),
     ("lifecycle_1", "Median latency of one change of a key"),

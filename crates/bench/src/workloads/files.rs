@@ -1,7 +1,7 @@
-//! The file workloads: the programs `conclave` and `age` encrypt and decrypt a large file. The files are in memory, so that
-//! no disk is measured.
+//! The file workloads: the programs `conclave` and `age` encrypt and decrypt a large file. They read from memory and write to
+//! `/dev/null`, so that neither a disk nor the supply of new pages is measured.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -21,8 +21,8 @@ use crate::workloads::KEY;
 
 const FILE_BYTES: u64 = 1_000_000_000;
 const MEMORY_FOLDER: &str = "/dev/shm";
-/// Room for the plaintext, the ciphertext and the decrypted copy, with a reserve.
-const NEEDED_BYTES: u64 = 4 * FILE_BYTES;
+/// Room for the plaintext and the ciphertext, with a reserve.
+const NEEDED_BYTES: u64 = 3 * FILE_BYTES;
 /// How often a program's peak memory is read, which is impossible once it has ended.
 const MEMORY_POLL: Duration = Duration::from_millis(25);
 
@@ -62,21 +62,16 @@ impl<'a> FileWorkload<'a> {
         operation: FileOperation,
     ) -> Result<MeasurementSample, Error> {
         let files = tempfile::tempdir_in(MEMORY_FOLDER).map_err(failed)?;
-        let [plain, encrypted, copy] =
-            ["plain", "encrypted", "copy"].map(|name| files.path().join(name));
+        let [plain, encrypted] = ["plain", "encrypted"].map(|name| files.path().join(name));
         let mut file = io::BufWriter::with_capacity(1 << 20, File::create(&plain).map_err(failed)?);
         io::copy(&mut io::repeat(0x61).take(FILE_BYTES), &mut file).map_err(failed)?;
         file.into_inner().map_err(failed)?;
-        let sample =
+        let mut input = &plain;
+        if operation == FileOperation::Decrypt {
             run(self.command(tool, FileOperation::Encrypt).arg(&encrypted).arg(&plain)).await?;
-        if operation == FileOperation::Encrypt {
-            return Ok(sample);
+            input = &encrypted;
         }
-        let sample = run(self.command(tool, operation).arg(&copy).arg(&encrypted)).await?;
-        match fs::metadata(&copy).map_err(failed)?.len() {
-            FILE_BYTES => Ok(sample),
-            length => Err(failed(format!("the decrypted file has {length} bytes"))),
-        }
+        run(self.command(tool, operation).arg("/dev/null").arg(input)).await
     }
 
     /// Returns a command that still needs its output file and its input file.

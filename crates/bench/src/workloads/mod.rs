@@ -3,6 +3,8 @@
 pub(crate) mod aws;
 pub(crate) mod batches;
 pub(crate) mod files;
+pub(crate) mod key_set;
+pub(crate) mod sdk;
 pub(crate) mod signing;
 
 use conclave_formats::Algorithm;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason};
+use conclave_formats::ciphertext::local::{self, LocalMessage};
 use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::form::Form;
 use conclave_formats::limits::MAX_PLAINTEXT;
@@ -25,7 +26,7 @@ use crate::io::output::{CliResult, CommandOutput};
 /// Arguments of `decrypt`.
 #[derive(Debug, Args)]
 pub struct DecryptArgs {
-    /// File to decrypt, in any format that `encrypt` writes; omit it or use `-` for stdin
+    /// File to decrypt, in any format that `encrypt` or an SDK's local encryption writes; omit it or use `-` for stdin
     file: Option<PathBuf>,
     /// Write the plaintext to this file, once all of it is authenticated. To stdout or a pipe, plaintext over 64 KiB is
     /// written before the end is verified: discard it if the command fails
@@ -36,6 +37,9 @@ pub struct DecryptArgs {
     /// Reject the ciphertext unless it was encrypted under this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
+    /// The record ID with which an SDK has encrypted the message locally
+    #[arg(long, value_name = "TEXT")]
+    record_id: Option<String>,
 }
 
 pub(crate) async fn run(args: DecryptArgs, globals: &GlobalArgs) -> CliResult {
@@ -44,14 +48,23 @@ pub(crate) async fn run(args: DecryptArgs, globals: &GlobalArgs) -> CliResult {
     let input = Input::open(args.file.as_deref())?;
     let target = OutputTarget::open(args.out.as_deref())?;
     let key = args.key.as_deref();
-    let envelope = match CiphertextInput::read(input).await? {
+    let answer = match CiphertextInput::read(input).await? {
+        CiphertextInput::Local(message) => {
+            let cipher = client.local(key.unwrap_or_default()).with_associated_data(aad);
+            cipher.decrypt_uncached(&message, args.record_id.unwrap_or_default().as_bytes()).await?
+        }
+        _ if args.record_id.is_some() => {
+            return Err(CliError::usage(
+                "only a locally encrypted message has a record ID",
+                "omit --record-id, or use --aad",
+            ));
+        }
         CiphertextInput::Stream(start, rest) => {
             let (stream, _cancel) = rest.stream(start);
             return decrypt_stream(&client, key, aad, stream, target, globals).await;
         }
-        CiphertextInput::Envelope(envelope, _) => envelope,
+        CiphertextInput::Envelope(envelope, _) => client.decrypt(envelope, aad, key).await?,
     };
-    let answer = client.decrypt(envelope, aad, key).await?;
     let plain = Zeroizing::new(answer.plaintext);
     let of_file = matches!(target, OutputTarget::File(_));
     if !of_file && globals.json() {
@@ -68,6 +81,8 @@ pub(super) enum CiphertextInput {
     Envelope(Vec<u8>, Form),
     /// A streaming ciphertext: the bytes already read, and the remaining input.
     Stream(Zeroizing<Vec<u8>>, Input),
+    /// A message of local encryption, in binary.
+    Local(Vec<u8>),
 }
 
 impl CiphertextInput {
@@ -76,11 +91,21 @@ impl CiphertextInput {
             InputPrefix::Whole(bytes) => (bytes, Input::empty()),
             InputPrefix::Partial(bytes, rest) => (bytes, rest),
         };
+        if start.starts_with(&local::MAGIC) {
+            let (InputPrefix::Whole(end) | InputPrefix::Partial(end, _)) =
+                rest.start(local::MAX_LEN).await?;
+            return Ok(Self::Local([&start[..], &end].concat()));
+        }
         let form = match Form::of(&start) {
             Some(Form::Stream) => return Ok(Self::Stream(start, rest)),
             Some(Form::Binary) => Form::Binary,
             Some(Form::Text) | None => Form::Text,
         };
+        if form == Form::Text
+            && let Ok(Some(message)) = local::find_in_text(&start)
+        {
+            return Ok(Self::Local(message));
+        }
         let envelope = ciphertext::find(&start).map_err(|error| match error {
             EnvelopeError::TooLong if Form::of(&start).is_none() => EnvelopeError::NotACiphertext,
             other => other,
@@ -96,7 +121,12 @@ pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, CliError> {
     match CiphertextInput::read(Input::open(Some(path))?).await? {
         CiphertextInput::Envelope(envelope, _) => Ok(envelope),
         CiphertextInput::Stream(start, _) => Ok(header_of(&start)?.wrapped_data_key),
+        CiphertextInput::Local(message) => Ok(local_message(&message)?.wrapped_key.to_vec()),
     }
+}
+
+pub(super) fn local_message(bytes: &[u8]) -> Result<LocalMessage<'_>, CliError> {
+    LocalMessage::decode(bytes).map_err(|error| invalid(&error.to_string()))
 }
 
 /// Parses the header that precedes the chunks of a streaming ciphertext.

@@ -10,7 +10,7 @@ use conclave_formats::form::Form;
 use serde_json::{Value, json};
 
 use super::OutputTarget;
-use super::decrypt::{CiphertextInput, header_of};
+use super::decrypt::{CiphertextInput, header_of, local_message};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::input::{AadArgs, Input};
@@ -39,6 +39,16 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
     let key = args.key.as_deref();
     let (envelope, form) = match CiphertextInput::read(input).await? {
         CiphertextInput::Envelope(envelope, form) => (envelope, form),
+        CiphertextInput::Local(bytes) => {
+            let message = local_message(&bytes)?;
+            let answer = client.rewrap(message.wrapped_key.to_vec(), aad, key).await?;
+            let bytes =
+                ciphertext::local::LocalMessage { wrapped_key: &answer.ciphertext, ..message }
+                    .encode();
+            let json =
+                shape(Value::Null, &answer.key_id, answer.version, answer.from_version, "binary");
+            return target.put_or_report(&bytes, CommandOutput::new(json, ""), globals);
+        }
         CiphertextInput::Stream(start, rest) => {
             if matches!(target, OutputTarget::Stdout) {
                 return Err(CliError::usage(

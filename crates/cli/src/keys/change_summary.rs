@@ -23,6 +23,7 @@ pub(super) enum KeyChange {
     PolicyChanged,
     ExpiryChanged,
     VersionLimitChanged,
+    CacheAgeChanged,
     PublicationChanged,
     CertificateStored,
     CertificateRemoved(u32),
@@ -77,6 +78,14 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         }
         C::ExportLocked => format!("Locked key {name} against export."),
         C::VersionLimitChanged => format!("Key {name} has {} versions.", text::version_count(key)),
+        C::CacheAgeChanged => match text::cache_age(key) {
+            Some(age) => format!(
+                "Key {name} allows local encryption. A client without contact to the cluster stops after {age}."
+            ),
+            None => format!(
+                "Key {name} does not allow local encryption. Existing messages still decrypt, with a call for each."
+            ),
+        },
         C::ExpiryChanged => match time_text(key.expires_at) {
             Some(at) => format!("Key {name} expires at {at}."),
             None => format!("Key {name} does not expire."),
@@ -141,6 +150,7 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         C::PolicyChanged => policy(key),
         C::PublicationChanged => table::fields(&publication::fields(key)),
         C::CertificateStored => format!("Certificates: {}", publication::certificates(key)),
+        C::CacheAgeChanged => Default::default(),
         C::VersionLimitChanged => key
             .rotation
             .as_ref()

@@ -11,10 +11,10 @@ use conclave_client::{Client, Error, Reason, v1};
 #[derive(Debug, Args)]
 pub struct KeyConfirmationArgs {
     /// Key ID (UUID) or alias
-    key: String,
+    pub(super) key: String,
     /// Do not ask for confirmation
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 /// Arguments of `key delete`.

@@ -20,6 +20,8 @@ pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
         "recent": recent_json(&impact.recent),
         "usage_gaps": gaps_json(&impact.usage_gaps),
         "data_keys": impact.data_keys,
+        "cache_holders": super::cache_holders::json(impact),
+        "cache_holders_incomplete": impact.cache_holders_incomplete,
         "blocked_by": impact.blocked_by,
         "destroys_at": time_json(impact.destroys_at),
         "purge_at": time_json(impact.purge_at),

@@ -80,6 +80,7 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "expires_at": time_json(key.expires_at),
         "exportable": key.exportable,
         "export_locked": key.export_locked,
+        "max_cache_age_s": key.max_cache_age_s,
         "versions": versions(key),
         "version_count": version_count(key),
         "max_versions": (key.max_versions > 0).then_some(key.max_versions),
@@ -149,7 +150,7 @@ mod tests {
                 "primary_version": 2, "description": "", "labels": {"env": "prod"},
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin",
                 "updated_at": null, "expires_at": null, "exportable": false, "export_locked": false,
-                "transit": null, "publication": null, "version_count": 2, "max_versions": null,
+                "transit": null, "publication": null, "version_count": 2, "max_versions": null, "max_cache_age_s": 0,
                 "versions": [
                     {"version": 1, "enabled": true, "usable": false,
                      "created_at": "2026-11-21T10:00:00Z", "uses": null, "material": "present",

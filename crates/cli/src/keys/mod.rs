@@ -1,11 +1,12 @@
 //! `conclave key …`.
 
+mod bulk;
+mod cache_holders;
 mod certificate;
 mod change_summary;
 mod create;
 pub(crate) mod deletion_policy;
 mod disable_and_delete;
-mod enable_all;
 mod history;
 mod impact;
 mod impact_summary;
@@ -26,11 +27,13 @@ use crate::crypto::{jwt, public_key};
 use crate::erasure;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use bulk::BulkChange;
 use change_summary::KeyChange;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::json;
 
+pub(crate) use bulk::interruption;
 pub(crate) use impact::impact_json;
 pub(crate) use impact_summary::for_approver as question_for_approver;
 pub(crate) use json::answer as answer_json;
@@ -70,12 +73,12 @@ pub enum KeySubcommand {
     Usage(KeyArg),
     /// Show who uses a key, what blocks its deletion, and when it would be destroyed and purged
     Impact(KeyArg),
-    /// Create a new primary version of a key; older versions still decrypt and verify
-    Rotate(KeyArg),
-    /// Enable a disabled key, or all disabled keys
-    Enable(enable_all::EnableArgs),
-    /// Disable a key, so that no node uses it
-    Disable(disable_and_delete::KeyConfirmationArgs),
+    /// Create a new primary version of one or many keys; older versions still decrypt and verify
+    Rotate(bulk::RotateArgs),
+    /// Enable one or many disabled keys
+    Enable(bulk::EnableArgs),
+    /// Disable one or many keys, so that no node uses them
+    Disable(bulk::KeySelection),
     /// Enable a disabled version of a key
     VersionEnable(update::ToggleVersionArgs),
     /// Disable one version of a key; the primary version cannot be disabled
@@ -191,12 +194,19 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::Certificate(verb) => return certificate::run(verb, globals, &client).await,
         KeySubcommand::Create(args) => (KeyChange::Created, args.create(globals, &client).await?),
         KeySubcommand::Show(arg) => return Ok(answer_of(&client.get_key(&arg.key).await?)),
-        KeySubcommand::Rotate(arg) => (KeyChange::Rotated, client.rotate_key(request(arg)).await?),
-        KeySubcommand::Enable(args) => match args.key {
+        KeySubcommand::Rotate(args) => match args.keys.key {
+            Some(key) => (KeyChange::Rotated, client.rotate_key(request(KeyArg { key })).await?),
+            None => return bulk::run(args.change(), &args.keys, globals, &client).await,
+        },
+        KeySubcommand::Enable(args) => match args.keys.key {
             Some(key) => (KeyChange::Enabled, client.enable_key(request(KeyArg { key })).await?),
-            None => return enable_all::all(args.yes, globals, &client).await,
+            None => return bulk::run(BulkChange::Enable, &args.keys, globals, &client).await,
         },
         KeySubcommand::Disable(args) => {
+            let Some(key) = args.key else {
+                return bulk::run(BulkChange::Disable, &args, globals, &client).await;
+            };
+            let args = disable_and_delete::KeyConfirmationArgs { key, yes: args.yes };
             let request = args.confirm("key disable", globals, &client, impact_summary::disable);
             (KeyChange::Disabled, client.disable_key(request.await?).await?)
         }

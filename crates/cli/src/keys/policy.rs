@@ -9,15 +9,15 @@ use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::CliResult;
-use crate::io::value_formats::{parse_duration, parse_time};
+use crate::io::value_formats::{parse_duration, parse_seconds, parse_time};
 use clap::Args;
 use conclave_client::{Client, v1};
-use conclave_core::limits::MAX_VERSIONS_PER_KEY;
+use conclave_core::limits::{MAX_CACHE_AGE_S, MAX_VERSIONS_PER_KEY};
 
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"]).args(WINDOW_FLAGS).args(PUBLICATION_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age"]).args(WINDOW_FLAGS).args(PUBLICATION_FLAGS))]
 #[command(override_usage = "conclave key policy [OPTIONS] <KEY>")]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
@@ -51,6 +51,11 @@ pub struct PolicyArgs {
     #[arg(long, value_name = "N", value_parser = parse_version_limit,
         conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"], conflicts_with_all = WINDOW_FLAGS)]
     max_versions: Option<u32>,
+    /// Allow local encryption in the SDKs, and set for how long (1s to 24h) a client without contact to the cluster may
+    /// use a cached key; `off` forbids it. Cannot be combined with other changes
+    #[arg(long, value_name = "DURATION|off", value_parser = parse_cache_age,
+        conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"], conflicts_with_all = WINDOW_FLAGS)]
+    max_cache_age: Option<u32>,
     #[command(flatten)]
     publication: PublicationArgs,
     /// Do not ask for confirmation
@@ -91,6 +96,17 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
         };
         let answer = client.set_version_limit(request).await?;
         return Ok(change_output(&KeyChange::VersionLimitChanged, &answer));
+    }
+    if let Some(max_cache_age_s) = args.max_cache_age {
+        let request = v1::SetCacheAgeRequest {
+            request_id: globals.request_id(),
+            key: args.key,
+            max_cache_age_s,
+        };
+        return Ok(change_output(
+            &KeyChange::CacheAgeChanged,
+            &client.set_cache_age(request).await?,
+        ));
     }
     if let Some(request) = args.publication.request() {
         let request = v1::SetPublicationRequest {
@@ -148,6 +164,14 @@ pub(super) fn parse_version_limit(text: &str) -> Result<u32, String> {
         Ok(limit @ 1..=MAX_VERSIONS_PER_KEY) => Ok(limit),
         _ => Err(format!("expected an integer from 1 to {MAX_VERSIONS_PER_KEY}")),
     }
+}
+
+fn parse_cache_age(text: &str) -> Result<u32, String> {
+    let age_s = if text.eq_ignore_ascii_case("off") { 0 } else { parse_seconds(text)? };
+    u32::try_from(age_s)
+        .ok()
+        .filter(|it| *it <= MAX_CACHE_AGE_S)
+        .ok_or_else(|| "expected at most 24h, or `off`".to_owned())
 }
 
 /// Parses a positive number of uses, or `off` as 0.

@@ -119,6 +119,7 @@ fn key(key: &v1::Key) -> String {
         ),
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
         ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
+        ("max cache age", cache_age(key).unwrap_or_default()),
         ("primary version", key.primary_version.to_string()),
     ]);
     fields.extend(super::publication::fields(key));
@@ -206,6 +207,11 @@ pub(super) fn rotation(rotation: &v1::Rotation) -> String {
         (true, None) => every,
         (false, _) => format!("{every}, stopped: the key has reached its version limit"),
     }
+}
+
+pub(super) fn cache_age(key: &v1::Key) -> Option<String> {
+    (key.max_cache_age_s > 0)
+        .then(|| crate::io::value_formats::seconds_text(key.max_cache_age_s.into()))
 }
 
 #[cfg(test)]

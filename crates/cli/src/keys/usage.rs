@@ -99,6 +99,10 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
 
 /// Formats the recent uses of a key, shown before the key is disabled or deleted.
 pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
+    uses_text(impact) + &super::cache_holders::text(impact)
+}
+
+fn uses_text(impact: &v1::ImpactAnswer) -> String {
     let gaps = gaps_text(&impact.usage_gaps, &impact.key_id);
     if impact.recent.is_empty() {
         return match impact.usage_gaps.is_empty() {

@@ -38,6 +38,8 @@ batches! {
     fn batch_encrypt(EncryptRequest) -> EncryptAnswer = BatchEncrypt(BatchEncryptRequest), encrypt_result, unchecked;
     /// Decrypts several ciphertexts.
     fn batch_decrypt(DecryptRequest) -> DecryptAnswer = BatchDecrypt(BatchDecryptRequest), decrypt_result, unchecked;
+    /// Re-encrypts several ciphertexts under the newest versions of their keys.
+    fn batch_rewrap(RewrapRequest) -> RewrapAnswer = BatchRewrap(BatchRewrapRequest), rewrap_result, unchecked;
     /// Signs several messages or digests.
     fn batch_sign(SignRequest) -> SignAnswer = BatchSign(BatchSignRequest), sign_result, check_sign;
     /// Verifies several signatures or MACs.

@@ -139,6 +139,13 @@ impl Client {
         /// [common error](crate#common-errors).
         fn set_version_limit(SetVersionLimitRequest) -> KeyAnswer = change(SetVersionLimit);
 
+        /// Allows or forbids [local encryption](Client::local) with a key.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` under a usage limit or approval of uses, or a
+        /// [common error](crate#common-errors).
+        fn set_cache_age(SetCacheAgeRequest) -> KeyAnswer = change(SetCacheAge);
+
         /// Deletes a key's oldest versions, after the key's grace period and restore window.
         ///
         /// # Errors

@@ -154,22 +154,25 @@ impl AttemptSender {
             is_sent.store(false, Ordering::Relaxed);
             let credentials = self.credentials.current();
             let tls = &credentials.tls.config;
-            let wire = match timeout_at(start + budget.connection, node.wire(tls)).await {
-                Ok(Ok(wire)) => wire,
-                // The node's certificate may come from a CA that has been added to the file.
-                Ok(Err(why))
-                    if why.starts_with(TLS_FAILURE)
-                        && std::mem::take(&mut may_renew)
-                        && self.credentials.renew(&credentials) =>
+            let wire =
+                match timeout_at(start + budget.connection, node.wire_for(call.is_spread(), tls))
+                    .await
                 {
-                    continue;
-                }
-                Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
-                Err(_) => {
-                    let why = format!("no connection within {}", seconds(budget.connection));
-                    return AttemptOutcome::NotSent(unreachable(node, &why));
-                }
-            };
+                    Ok(Ok(wire)) => wire,
+                    // The node's certificate may come from a CA that has been added to the file.
+                    Ok(Err(why))
+                        if why.starts_with(TLS_FAILURE)
+                            && std::mem::take(&mut may_renew)
+                            && self.credentials.renew(&credentials) =>
+                    {
+                        continue;
+                    }
+                    Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
+                    Err(_) => {
+                        let why = format!("no connection within {}", seconds(budget.connection));
+                        return AttemptOutcome::NotSent(unreachable(node, &why));
+                    }
+                };
             let ConnectionHandle { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
             let message = self.message(call, &credentials, min_index, left);
@@ -260,7 +263,7 @@ impl AttemptSender {
     }
 
     /// Builds the headers sent with every call. The token and instance values are shared, not copied.
-    fn headers(&self, credentials: &Credentials, min_index: u64) -> HeaderMap {
+    pub(crate) fn headers(&self, credentials: &Credentials, min_index: u64) -> HeaderMap {
         let mut headers = HeaderMap::with_capacity(4);
         if let Some(bearer) = &credentials.bearer {
             headers.insert(AUTHORIZATION, bearer.clone());
@@ -281,7 +284,7 @@ impl AttemptSender {
 }
 
 /// Distinguishes a rejection by the node from a transport failure.
-fn classify(node: &NodeEndpoint, status: &Status) -> AttemptOutcome {
+pub(crate) fn classify(node: &NodeEndpoint, status: &Status) -> AttemptOutcome {
     if let Some(refusal) = Error::from_refusal(status) {
         return AttemptOutcome::Refused(refusal);
     }

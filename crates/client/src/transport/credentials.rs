@@ -47,6 +47,10 @@ impl CredentialStore {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    pub(crate) fn is_current(&self, credentials: &Arc<Credentials>) -> bool {
+        Arc::ptr_eq(&self.current.read().unwrap_or_else(PoisonError::into_inner), credentials)
+    }
+
     /// Reads the files again after an attempt with `failed`. Returns whether other credentials are now in use.
     pub(crate) fn renew(&self, failed: &Arc<Credentials>) -> bool {
         if Arc::ptr_eq(&self.current(), failed) {

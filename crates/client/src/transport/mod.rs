@@ -9,5 +9,6 @@ pub(crate) mod node;
 mod rerouting;
 pub(crate) mod retry;
 mod socket;
+pub(crate) mod spreading;
 pub(crate) mod tls;
 mod token;

@@ -10,8 +10,10 @@ use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 
 use super::connection::{self, Connection};
+use super::spreading::Latencies;
 use crate::error::Error;
 use crate::error_reason::Reason;
+use std::time::Duration;
 
 /// A node's API address and the cached connection to it, if any.
 pub(crate) struct NodeEndpoint {
@@ -27,6 +29,8 @@ pub(crate) struct NodeEndpoint {
     connecting: tokio::sync::Mutex<()>,
     /// Held during a health check, so that concurrent calls share its result.
     pub(super) probing: tokio::sync::Mutex<()>,
+    /// Held while [`super::spreading`] checks the node.
+    pub(super) surveying: tokio::sync::Mutex<()>,
     /// Held during a search for another node behind this address. Holds the end of the last search, and whether it
     /// succeeded.
     pub(super) searched: tokio::sync::Mutex<Option<(Instant, bool)>>,
@@ -35,6 +39,10 @@ pub(crate) struct NodeEndpoint {
 #[derive(Default)]
 struct EndpointState {
     open: Option<Connection>,
+    /// Further connections, which calls that are spread use in turn with `open`.
+    more: Vec<Connection>,
+    turn: usize,
+    latencies: Latencies,
     /// When the node last responded, and whether it was serving.
     responded: Option<(Instant, bool)>,
 }
@@ -77,6 +85,7 @@ impl NodeEndpoint {
             state: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
             probing: tokio::sync::Mutex::default(),
+            surveying: tokio::sync::Mutex::default(),
             searched: tokio::sync::Mutex::default(),
         })
     }
@@ -130,6 +139,7 @@ impl NodeEndpoint {
     /// Uses `connection` for later calls. Calls in progress keep theirs.
     pub(crate) fn adopt(&self, connection: Connection) {
         self.state().open = Some(connection);
+        self.state().more.clear();
     }
 
     /// Returns the TLS alert with which the node rejects the client certificate, if it does.
@@ -152,6 +162,52 @@ impl NodeEndpoint {
     /// Drops the cached connection after a failed request, so that the next call reconnects.
     pub(crate) fn forget(&self) {
         self.state().open = None;
+        self.stop_spreading();
+    }
+
+    /// Like [`Self::wire`], but a call that is spread gets each of the node's connections in turn.
+    pub(super) async fn wire_for(
+        &self,
+        is_spread: bool,
+        tls: &Arc<ClientConfig>,
+    ) -> Result<ConnectionHandle, String> {
+        let further = is_spread.then(|| {
+            let mut state = self.state();
+            state.turn = (state.turn + 1) % (state.more.len() + 1);
+            state.more.get(state.turn).filter(|it| it.is_usable_with(tls)).cloned()
+        });
+        match further.flatten() {
+            Some(connection) => {
+                Ok(ConnectionHandle { connection, origin: self.origin.clone(), reused: true })
+            }
+            None => self.wire(tls).await,
+        }
+    }
+
+    /// Drops the further connections that are unusable, and counts the rest together with the first.
+    pub(super) fn connection_count(&self, tls: &Arc<ClientConfig>) -> usize {
+        let more = &mut self.state().more;
+        more.retain(|it| it.is_usable_with(tls));
+        more.len() + 1
+    }
+
+    pub(super) fn add_connection(&self, connection: Connection) {
+        self.state().more.push(connection);
+    }
+
+    /// Returns the node's latency, if it is known to be ready.
+    pub(super) fn latency(&self) -> Option<Duration> {
+        self.state().latencies.least()
+    }
+
+    pub(super) fn add_latency(&self, latency: Duration) {
+        self.state().latencies.add(latency);
+    }
+
+    /// Spreads no calls to this node until it has passed a health check.
+    pub(super) fn stop_spreading(&self) {
+        let mut state = self.state();
+        (state.more, state.latencies) = Default::default();
     }
 
     /// Notes that the node has responded, and whether it can serve requests.

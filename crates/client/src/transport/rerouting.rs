@@ -22,7 +22,7 @@ const GRACE: Duration = Duration::from_millis(200);
 /// A node that takes this long to say that it is not serving has waited for a quorum in vain.
 const SLOW_PROBE: Duration = Duration::from_millis(500);
 /// Timeout of a health check with its connection. A node answers within 750 ms even if it has no quorum.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay between the health checks of a node that is not serving.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
 /// New connections that one search opens, divided among the addresses. With one node in three sealed and a balancer that

@@ -149,8 +149,13 @@ impl Client {
         let mut seen = FailedAttempts::default();
         let mut pause = INITIAL_BACKOFF;
         let (mut is_first_round, mut has_searched, mut has_abandoned) = (true, false, false);
+        let mut spread = call.is_spread().then(|| self.spread());
         loop {
             let mut queue: VecDeque<usize> = self.order().collect();
+            if let Some(first) = spread.as_mut().and_then(|it| it.place.take()) {
+                queue.retain(|queued| *queued != first);
+                queue.push_front(first);
+            }
             let (mut refusing, mut has_skipped) = (Vec::new(), false);
             while let Some(place) = queue.pop_front() {
                 let left = end.saturating_duration_since(Instant::now());
@@ -199,11 +204,16 @@ impl Client {
                         return Err(error.with_request_id(kind.request_id()));
                     }
                     AttemptOutcome::Refused(error) => {
+                        node.stop_spreading();
                         refusing.push(place);
                         seen.note(error);
                     }
-                    AttemptOutcome::NotSent(error) => seen.note(error),
+                    AttemptOutcome::NotSent(error) => {
+                        node.stop_spreading();
+                        seen.note(error);
+                    }
                     AttemptOutcome::Lost(error) => {
+                        node.stop_spreading();
                         seen.may_have_run = true;
                         seen.note(error);
                         if kind == RetryKind::Once {
@@ -365,7 +375,7 @@ fn is_refused_early(reason: &Reason) -> bool {
 }
 
 /// Whether the error is specific to the responding node, so that another node might succeed.
-fn is_node_specific(reason: &Reason) -> bool {
+pub(crate) fn is_node_specific(reason: &Reason) -> bool {
     matches!(
         reason,
         Reason::Sealed

@@ -2,6 +2,7 @@
 //! maintains the key's history and derived records.
 
 pub mod certificates;
+pub mod client_cache;
 pub(crate) mod commands;
 pub(crate) mod due_timers;
 mod export_lock;

@@ -145,6 +145,9 @@ pub struct KeyRecord {
     /// The versions that sign while newer ones are published, oldest first.
     #[n(43)]
     pub outgoing_versions: Option<Vec<OutgoingVersion>>,
+    /// See [`super::client_cache`]. It is `Some(0)` once caching has been turned off again.
+    #[n(44)]
+    pub max_cache_age_s: Option<u32>,
 }
 
 /// When an alias was created, and when it was given to its present key, in milliseconds since the Unix epoch.

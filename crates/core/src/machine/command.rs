@@ -167,6 +167,7 @@ commands! {
     95 = SetVersionLimit since 14,
     96 = SetPublication since 14,
     97 = SetCertificate since 14,
+    98 = SetCacheAge since 14,
 }
 
 encodable_compiled_once!(Command);

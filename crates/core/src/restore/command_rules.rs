@@ -56,6 +56,7 @@ impl Command {
             Self::SetKeyPolicy(_)
             | Self::SetKeyExpiry(_)
             | Self::SetVersionLimit(_)
+            | Self::SetCacheAge(_)
             | Self::SetPublication(_) => Holds(&[R::KeyPolicies]),
             Self::ReserveUses(_) => Holds(&[R::UseCounts]),
             Self::RegisterResource(_) => Holds(&[R::Registrations]),

@@ -186,6 +186,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) material_expires: Option<bool>,
     #[n(17)]
     pub(super) publication: Option<Box<Publication>>,
+    #[n(18)]
+    pub(super) max_cache_age_s: Option<u32>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -416,6 +418,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         export_locked: key.export_locked,
         material_expires: key.material_expires,
         publication: key.publication.clone(),
+        max_cache_age_s: key.max_cache_age_s,
         max_versions: key.max_versions,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),

@@ -50,6 +50,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         export_lock(step, merge, &mut key, later);
         version_limit(step, merge, &mut key, later);
         publication(step, merge, &mut key, later);
+        cache_age(merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
     let is_changed = parts_changed || key != before;
@@ -228,6 +229,14 @@ fn version_limit(
     if higher.is_some_and(|limit| key.set_version_limit(limit).is_ok()) {
         // An earlier release would drop the limit. No old members remain, so the level can be raised.
         raise_level(step, feature_levels::VERSION_LIMITS);
+        merge.count(ReappliedChange::KeyPolicies);
+    }
+}
+
+/// Reapplies a shorter cache age.
+fn cache_age(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
+    if later.max_cache_age_s.is_some() && later.max_cache_age_s < key.max_cache_age_s {
+        key.max_cache_age_s = later.max_cache_age_s;
         merge.count(ReappliedChange::KeyPolicies);
     }
 }

@@ -15,6 +15,7 @@
 //! The first 38 bytes are the header; all of it is authenticated. The text form is `conclave:v1:`
 //! and the whole envelope in base64url (RFC 4648 section 5) without padding.
 
+pub mod local;
 mod search;
 
 use data_encoding::BASE64URL_NOPAD;
@@ -88,6 +89,11 @@ pub enum EnvelopeError {
         "this is an encrypted stream, not a single ciphertext; pass the binary file to `conclave decrypt` or to the SDK's `decrypt_stream`"
     )]
     Stream,
+    /// The input is a message of local encryption, which only a client can decrypt.
+    #[error(
+        "this message was encrypted locally; pass it to `conclave decrypt`, or to `decrypt` of the SDK's `local`"
+    )]
+    LocalMessage,
     /// A binary ciphertext was converted to another character encoding.
     #[error(
         "a binary ciphertext was saved as text, as PowerShell's `>` does, and cannot be recovered; encrypt the data again with --out"

@@ -26,6 +26,9 @@ pub fn find(input: &[u8]) -> Result<Cow<'_, [u8]>, EnvelopeError> {
     if input.starts_with(&stream::MAGIC) {
         return Err(EnvelopeError::Stream);
     }
+    if input.starts_with(&super::local::MAGIC) {
+        return Err(EnvelopeError::LocalMessage);
+    }
     // A stream is never text, but it may have been compressed or encoded.
     let explain = |error| alteration(input, &stream::MAGIC).map_or(error, EnvelopeError::from);
     in_saved(input).map(Cow::Owned).map_err(explain)

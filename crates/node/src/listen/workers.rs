@@ -14,6 +14,7 @@ use super::drain::{DrainReceiver, DrainSignal};
 use super::memory_release::ReleaseSchedule;
 use crate::limits::DRAIN_TIMEOUT;
 use crate::process::allocator;
+use crate::process::idle_memory::releasing_when_idle;
 
 /// The worker threads that serve the client connections of all listeners, each with a single-threaded runtime.
 pub struct ApiWorkerPool {
@@ -47,8 +48,9 @@ impl ApiWorkerPool {
             let work = work(waiting, workers.drain_signal.drain());
             let name = format!("api-{number}");
             workers.runtimes.push((name.clone(), runtime.handle().clone()));
-            let thread =
-                std::thread::Builder::new().name(name).spawn(move || runtime.block_on(work))?;
+            let thread = std::thread::Builder::new()
+                .name(name)
+                .spawn(move || runtime.block_on(releasing_when_idle(work)))?;
             workers.queues.push(queue);
             workers.threads.push(thread);
         }

@@ -29,6 +29,7 @@ use crate::listen::{
 };
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
+use crate::process::idle_memory::{ReleasingSpawner, releasing_when_idle};
 use crate::process::logging;
 use crate::process::signals::{self, StopSignals};
 use crate::process::systemd_notify::{self, notify};
@@ -48,7 +49,7 @@ use conclave_raft::{
 };
 use conclave_service::config::{ApiConfig, TlsReloadHook};
 use conclave_service::node::{NodeComponents, Services};
-use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions, ThreadSpawner};
+use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions};
 use conclave_version::Build;
 use data_dir::{DataDir, DataDirIdentity, new_cluster_marker};
 use reload::ReloadableConfig;
@@ -102,7 +103,7 @@ fn serve(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     let sockets = ListenerSockets::bind(config)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_run(&error))?;
-    runtime.block_on(live(&files, directory, sockets, build))
+    runtime.block_on(releasing_when_idle(live(&files, directory, sockets, build)))
 }
 
 /// The node's listening sockets, bound before the state and log are opened.
@@ -308,6 +309,7 @@ async fn drain(workers: ApiWorkerPool, member: &RaftNode, services: &Services) {
     if let Some(leader) = member.transfer_leadership_away(LEADERSHIP_TRANSFER_TIMEOUT).await {
         tracing::info!(leader, "leadership transferred");
     }
+    services.0.ctx.watches.stop();
     workers.stop().await;
     if tokio::time::timeout(FINAL_USAGE_REPORT_TIMEOUT, services.report_uses()).await != Ok(true) {
         tracing::warn!("cannot report the latest key usage; the counts will be marked incomplete");
@@ -365,6 +367,7 @@ fn start(
         clock_rate: clock_rate(config),
         settle: Duration::from_secs(config.raft.settle_s),
         feature_level: conclave_core::feature_levels::SUPPORTED,
+        state_cache_bytes: config.cache.state_mib << 20,
         keep_changes: Duration::from_secs(config.audit.keep_days * 24 * 60 * 60),
     };
     let shared =
@@ -380,7 +383,7 @@ fn start(
     );
     let seams = RaftDependencies {
         disk,
-        spawner: Arc::new(ThreadSpawner),
+        spawner: Arc::new(ReleasingSpawner),
         fatal,
         clock,
         observer: Arc::new(watch),
@@ -392,6 +395,7 @@ fn start(
     };
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
+    member.runtime().spawn(releasing_when_idle(std::future::pending::<()>()));
     if is_forced_new {
         new_cluster_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
     }
@@ -429,6 +433,12 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) 
         console_url: config.console_url(),
         calls_per_source: NonZeroU32::new(config.limits.calls_per_source),
         calls_per_principal: NonZeroU32::new(config.limits.calls_per_principal),
+        watch_limits: conclave_service::config::WatchLimits {
+            per_principal: config.limits.watches_per_principal,
+            per_node: config.limits.watches_per_node,
+        },
+        cached_keys: config.cache.keys,
+        cached_records: config.cache.records,
         ..ApiConfig::new(&config.cluster.name, config.node.id)
     }
 }
@@ -486,6 +496,7 @@ fn ready(config: &Config, build: Build) {
         let _ = std::io::stdout().write_all(b"ready\n");
     };
     let _ = std::thread::Builder::new().name("ready".to_owned()).spawn(announce);
+    crate::process::allocator::release_program_pages();
     notify(NotifyState::Ready);
 }
 

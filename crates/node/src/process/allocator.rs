@@ -56,6 +56,24 @@ pub fn release_free_memory() {
     mimalloc::collect(true);
 }
 
+/// Unmaps the unchanged pages of the program's files. A node locks every page that it has touched, and its start touches
+/// much code that never runs again, such as the command line's. Pages that are needed return from the page cache.
+pub fn release_program_pages() {
+    let mappings = procfs::process::Process::myself().and_then(|it| it.smaps());
+    for mapping in mappings.into_iter().flatten() {
+        let is_unchanged = mapping.inode != 0
+            && !mapping.perms.contains(procfs::process::MMPermissions::WRITE)
+            && mapping.extension.map.get("Anonymous") == Some(&0)
+            && mapping.extension.map.get("Swap") == Some(&0);
+        if is_unchanged {
+            let (start, end) = mapping.address;
+            // SAFETY: the mapping is read-only and has no private copy of a page, so it reads the same afterwards. A node
+            // maps no files but its program and libraries, and never unmaps those.
+            unsafe { madvise(start as *mut c_void, (end - start) as usize, libc::MADV_DONTNEED) };
+        }
+    }
+}
+
 /// Overrides libc's `madvise`, which the allocator calls to release pages. Linux rejects `MADV_DONTNEED` for locked
 /// memory, and a node locks all of its memory, so this tries `MADV_DONTNEED_LOCKED` (Linux 5.18 and later) first.
 ///

@@ -4,6 +4,7 @@ pub(crate) mod allocator;
 pub mod clock_and_entropy;
 mod entropy_source;
 pub mod hardening;
+pub(crate) mod idle_memory;
 pub(crate) mod log_queue;
 pub mod logging;
 #[cfg(debug_assertions)]

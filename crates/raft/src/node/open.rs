@@ -41,7 +41,7 @@ impl RaftNode {
         let (disk, fatal) = (deps.disk.clone(), deps.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
         let log = LogFile::open(disk, &*deps.spawner, fatal, options)?;
-        let state = open_state(&deps).await?;
+        let state = open_state(&deps, config.state_cache_bytes).await?;
         let machine = State(&state.read()).machine();
         if config.clock_rate == ClockRate::Real && machine.was_scaled() {
             return Err(MemberOpenError::ScaledTime { rate: machine.clock_rate });
@@ -111,10 +111,14 @@ impl RaftNode {
 }
 
 /// Opens the state file at background priority: verifying every page takes seconds of CPU with many keys.
-async fn open_state(deps: &RaftDependencies) -> Result<StateFile, MemberOpenError> {
+async fn open_state(
+    deps: &RaftDependencies,
+    cache_bytes: usize,
+) -> Result<StateFile, MemberOpenError> {
     let RaftDependencies { disk, clock, fatal, spawner, .. } = deps.clone();
     let (tell, opened) = tokio::sync::oneshot::channel();
-    let open = async move { drop(tell.send(StateFile::open(disk, clock, fatal))) };
+    let open =
+        async move { drop(tell.send(StateFile::open_with_cache(disk, clock, fatal, cache_bytes))) };
     spawner.spawn("state-open", ThreadPriority::Background, Box::pin(open))?;
     Ok(opened.await.map_err(io_error)??)
 }

@@ -14,6 +14,7 @@ pub struct RunningNode {
     node: RaftNode,
     stop: oneshot::Sender<oneshot::Sender<io::Result<()>>>,
     thread: std::thread::JoinHandle<()>,
+    runtime: tokio::runtime::Handle,
 }
 
 impl RunningNode {
@@ -33,11 +34,17 @@ impl RunningNode {
         let (opened, opening) = std::sync::mpsc::channel();
         let (stop, stopping) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
         let thread = std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
             runtime.block_on(live(config, deps, tls, listener, opened, stopping));
         })?;
         let node = opening.recv().map_err(|_| io::Error::other("the raft thread exited"))??;
-        Ok(Self { node, stop, thread })
+        Ok(Self { node, stop, thread, runtime: handle })
+    }
+
+    /// The runtime of the member's thread.
+    pub fn runtime(&self) -> &tokio::runtime::Handle {
+        &self.runtime
     }
 
     /// Returns the handle to the running member.

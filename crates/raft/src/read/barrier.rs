@@ -4,7 +4,8 @@
 //! reads that arrive while a round is in flight wait for the next one. A read index obtained before a read arrived
 //! could miss writes that were acknowledged before that read.
 //!
-//! Each thread sends its own rounds, because waking another thread costs more than a round.
+//! Each thread sends its own rounds, because waking another thread costs more than a round. Near the leader, one round is in
+//! flight while the next batch fills. A round that takes longer than [`ROUND_SPACING`] does not hold up the next one.
 
 use super::{ROUND_TIMEOUT, ReadBarrier};
 use crate::thread_slots::ThreadSlot;
@@ -15,11 +16,14 @@ use conclave_core::ports::replica::{Barrier, Unavailable};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
 /// How often a round that is waiting for the applier checks whether all its readers have given up.
 const ABANDONED_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a round delays the next. A caller far from the leader waits at most this much longer than one round trip.
+const ROUND_SPACING: Duration = Duration::from_millis(5);
 
 /// Delivers the read point to a waiting reader. Dropping the sender signals that the node is stopping.
 pub(super) type BarrierWaiter = oneshot::Sender<Barrier>;
@@ -66,6 +70,11 @@ impl ReadBarrier {
     /// Joins the next read barrier round that has not been sent yet, and waits for its result.
     async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
+        self.enqueue(waiter);
+        waiting.await.map_err(|_| Unavailable::Stopping)
+    }
+
+    fn enqueue(self: &Arc<Self>, waiter: BarrierWaiter) {
         let slot = self.readers.own();
         let is_first = {
             let mut waiters = slot.lock();
@@ -78,11 +87,31 @@ impl ReadBarrier {
             let filling = PendingReadBatch { slot: slot.clone(), has_ended: false };
             tokio::spawn(send_rounds(self.clone(), filling));
         }
-        waiting.await.map_err(|_| Unavailable::Stopping)
+    }
+
+    /// Releases the readers of a round, or queues them for a new one if it has failed.
+    fn finish(self: &Arc<Self>, round: Option<Barrier>, batch: Vec<BarrierWaiter>) {
+        let Some(barrier) = round else {
+            return batch.into_iter().filter(|it| !it.is_closed()).for_each(|it| self.enqueue(it));
+        };
+        self.rounds_answered.fetch_add(1, Ordering::Relaxed);
+        if self.local.applied() >= Some(barrier.index) {
+            wake(batch, barrier);
+        } else {
+            let reads = self.clone();
+            let applied = async move { reads.local.wait_applied(barrier.index).await };
+            tokio::spawn(release(applied, barrier, batch));
+        }
+    }
+
+    /// Waits until the round in flight may be overtaken by the next.
+    async fn overlap_permit(&self) -> Option<OwnedSemaphorePermit> {
+        tokio::time::sleep(ROUND_SPACING).await;
+        self.overlapping.clone().acquire_owned().await.ok()
     }
 
     /// Runs one ReadIndex round against the leader. On failure, pauses briefly and returns `None`.
-    async fn read_index(&self) -> Option<Barrier> {
+    async fn read_index(self: Arc<Self>) -> Option<Barrier> {
         if Mutant::NoReadBarrier.active() {
             let index = self.local.applied().unwrap_or(0);
             return Some(Barrier { index, time: self.clock.time_here() });
@@ -134,16 +163,28 @@ impl Drop for PendingReadBatch {
     }
 }
 
-/// Sends ReadIndex rounds while readers are waiting: one round is in flight while the next batch fills.
+/// Sends ReadIndex rounds while readers are waiting.
 async fn send_rounds(reads: Arc<ReadBarrier>, mut filling: PendingReadBatch) {
-    let mut batch = Vec::new();
     while !reads.local.is_stopping() {
+        let mut batch = Vec::new();
         filling.close(&mut batch);
         if batch.is_empty() {
             return;
         }
         // The batch is closed: no reader may join this round from here on.
-        let round = reads.read_index().await;
+        let mut sent = Box::pin(reads.clone().read_index());
+        let round = tokio::select! {
+            biased;
+            round = &mut sent => round,
+            permit = reads.overlap_permit(), if !Mutant::JoinSentRound.active() => {
+                let reads = reads.clone();
+                tokio::spawn(async move {
+                    reads.finish(sent.await, batch);
+                    drop(permit);
+                });
+                continue;
+            }
+        };
         if Mutant::JoinSentRound.active() {
             // Yield so that reads that arrived together with the response have time to be queued.
             for _ in 0..32 {
@@ -151,19 +192,7 @@ async fn send_rounds(reads: Arc<ReadBarrier>, mut filling: PendingReadBatch) {
             }
             filling.close(&mut batch);
         }
-        let Some(barrier) = round else {
-            // Drop readers that have timed out. The rest join the next round, which is not sent yet.
-            batch.retain(|waiter| !waiter.is_closed());
-            continue;
-        };
-        reads.rounds_answered.fetch_add(1, Ordering::Relaxed);
-        if reads.local.applied() >= Some(barrier.index) {
-            wake(batch.drain(..), barrier);
-        } else {
-            let reads = reads.clone();
-            let applied = async move { reads.local.wait_applied(barrier.index).await };
-            tokio::spawn(release(applied, barrier, std::mem::take(&mut batch)));
-        }
+        reads.finish(round, batch);
     }
 }
 

@@ -15,9 +15,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// Timeout for one read barrier round. The round is then retried, since the leader may have failed.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The most rounds in flight besides one per thread: enough for four threads at 160 ms from the leader.
+const OVERLAPPING_ROUNDS: usize = 128;
 
 /// Both sides of the read barrier: the readers waiting on this member, and the leader's confirmation rounds.
 pub(crate) struct ReadBarrier {
@@ -32,6 +36,7 @@ pub(crate) struct ReadBarrier {
     confirmers: Mutex<BTreeSet<u64>>,
     /// Number of rounds that obtained a read index from a leader.
     rounds_answered: AtomicU64,
+    overlapping: Arc<Semaphore>,
 }
 
 impl ReadBarrier {
@@ -51,6 +56,7 @@ impl ReadBarrier {
             readers,
             confirmers,
             rounds_answered,
+            overlapping: Arc::new(Semaphore::new(OVERLAPPING_ROUNDS)),
         }
     }
 }

@@ -66,7 +66,18 @@ pub async fn ask_others<T>(
     ask: impl Fn(&Member) -> SealPeerRequest,
     take: impl Fn(u32, SealPeerReply) -> Option<T>,
 ) -> Vec<(Member, Result<T, ApiError>)> {
-    let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN).min(SEARCH_TIMEOUT);
+    ask_others_within(ctx, call, SEARCH_TIMEOUT, ask, take).await
+}
+
+/// Like [`ask_others`], with a timeout of the caller's choice.
+pub(crate) async fn ask_others_within<T>(
+    ctx: &NodeContext,
+    call: &CallContext,
+    timeout: std::time::Duration,
+    ask: impl Fn(&Member) -> SealPeerRequest,
+    take: impl Fn(u32, SealPeerReply) -> Option<T>,
+) -> Vec<(Member, Result<T, ApiError>)> {
+    let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN).min(timeout);
     let replica = ctx.replica();
     let own = replica.member_id();
     let others = replica.members().into_iter().filter(|member| member.member != own.0);

@@ -149,6 +149,16 @@ impl ApiError {
         self
     }
 
+    /// Names the algorithm and the operation in an error that says that they do not fit.
+    pub(crate) fn naming_algorithm(mut self, algorithm: &str, operation: &str) -> Self {
+        if self.metadata().get("problem").is_some_and(|it| it == "Algorithm") {
+            self.message = Cow::Owned(format!(
+                "the key has the algorithm {algorithm}, which does not support {operation}"
+            ));
+        }
+        self.with("algorithm", algorithm)
+    }
+
     /// Creates a `NOT_FOUND` error for the name or id that the caller supplied.
     pub fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> Self {
         let given = given.to_string();

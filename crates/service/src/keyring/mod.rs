@@ -1,5 +1,6 @@
 //! Authorizes data-plane key use against one consistent state, and provides the key material.
 
+mod evicting_map;
 pub(crate) mod login_keys;
 mod material;
 pub mod public_keys;
@@ -48,7 +49,6 @@ use unwrapped_keys::UnwrappedKeys;
 use usage_reservation::UsageReservations;
 
 /// Caches of the key, version and alias records that data-plane calls use.
-#[derive(Default)]
 pub struct KeyRecordCaches {
     pub(crate) keys: RecordCache<KeyId, KeyRecord>,
     pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
@@ -58,6 +58,15 @@ pub struct KeyRecordCaches {
 }
 
 impl KeyRecordCaches {
+    fn new(capacity: usize) -> Self {
+        Self {
+            keys: RecordCache::new(capacity),
+            versions: RecordCache::new(capacity),
+            aliases: RecordCache::new(capacity),
+            public_keys: RecordCache::new(capacity),
+        }
+    }
+
     /// Empties all caches because a snapshot at `index` replaced the state.
     pub fn clear(&self, index: u64) {
         self.keys.clear(index);
@@ -102,7 +111,10 @@ pub struct KeyUseAuthorization {
     keyspace: KeyspaceId,
     /// The log index of the view on which the decision was based.
     pub as_of: u64,
-    seal_generation: u64,
+    /// The seal generation in that view.
+    pub seal_generation: u64,
+    /// For how long a client may cache a branch key, in seconds; 0 if it may not.
+    pub cache_age_s: u32,
 }
 
 impl KeyUseAuthorization {
@@ -211,14 +223,15 @@ impl KeyUseAuthorizer {
         mutations: Arc<MutationPipeline>,
         seal: Arc<WrappingKeyStore>,
     ) -> Self {
-        let unwrapped = UnwrappedKeys::new(seal.generation());
+        let unwrapped = UnwrappedKeys::new(seal.generation(), ctx.config.cached_keys);
+        let tables = KeyRecordCaches::new(ctx.config.cached_records);
         Self {
             ctx,
             entropy,
             mutations,
             seal,
             unwrapped,
-            tables: KeyRecordCaches::default(),
+            tables,
             blocks: UsageReservations::default(),
             generation: GenerationQueue::new(),
             data_key_generation: GenerationQueue::new(),
@@ -335,11 +348,20 @@ impl KeyUseAuthorizer {
             use_permit::check_key(&key, closing, operation, point.now.at_ms)?;
             return Err(Refusal::KeyKind { problem: KeyKindProblem::PublicOnly }.into());
         }
+        if purpose.needs_caching() {
+            use_permit::check_key(&key, closing, operation, point.now.at_ms)?;
+            key.cache_age_s(view.approval_policy())?;
+        }
         let consent = consent
             .or_else(|| ApprovalClearance::free(view.approval_policy(), &key, operation))
             .ok_or_else(|| self.blocker_before_approval(call, &who, &key, &version, is_counted))?;
         let permit = |version: &VersionRecord| {
             use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
+                .map_err(|refusal| match refusal {
+                    Refusal::KeyKind { .. } => ApiError::from(refusal)
+                        .naming_algorithm(key.algorithm.name(), operation.as_str()),
+                    other => other.into(),
+                })
         };
         let newest = match operation {
             Operation::Rewrap => {
@@ -370,6 +392,10 @@ impl KeyUseAuthorizer {
             keyspace: seal.keyspace,
             as_of: view.index(),
             seal_generation: seal.generation,
+            cache_age_s: key
+                .max_cache_age_s
+                .and_then(|_| key.cache_age_s(view.approval_policy()).ok())
+                .unwrap_or(0),
         })
     }
 

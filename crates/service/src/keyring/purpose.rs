@@ -17,6 +17,11 @@ pub trait LazyKeyUsePurpose: Sync {
     fn needs_private_key(&self) -> bool {
         self.operation().needs_private_key()
     }
+    /// Whether the use is refused unless the key allows caching.
+    fn needs_caching(&self) -> bool {
+        false
+    }
+
     /// Checks that the request fits `key`, before the use counts against a limit.
     fn check(&self, _key: &KeyRecord) -> Result<(), ApiError> {
         Ok(())
@@ -62,11 +67,33 @@ impl<P: LazyKeyUsePurpose> LazyKeyUsePurpose for WithAssociatedData<'_, P> {
         Some(self.1)
     }
 
+    fn needs_caching(&self) -> bool {
+        self.0.needs_caching()
+    }
+
     fn check(&self, key: &KeyRecord) -> Result<(), ApiError> {
         self.0.check(key)
     }
 
     fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
         self.0.full_purpose(algorithm, version)
+    }
+}
+
+/// A use whose result the client caches. It neither counts against a usage limit nor opens an approval request, because
+/// both forbid caching.
+pub struct BranchKeyUse(pub Operation);
+
+impl LazyKeyUsePurpose for BranchKeyUse {
+    fn operation(&self) -> Operation {
+        self.0
+    }
+
+    fn needs_caching(&self) -> bool {
+        true
+    }
+
+    fn full_purpose(&self, _: Algorithm, _: u32) -> Result<KeyUsePurpose, ApiError> {
+        Err(ApiError::alarm("a use that needs approval was allowed to be cached"))
     }
 }

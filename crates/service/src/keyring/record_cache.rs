@@ -1,13 +1,14 @@
 //! A sharded cache of state records, filled on a miss and invalidated when log entries are applied.
 
-use crate::limits::{RECORDS_PER_SHARD, SHARDS};
+use super::evicting_map::EvictingMap;
+use crate::limits::SHARDS;
 use conclave_core::ids::{InstanceId, KeyId};
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
+use std::hash::Hash;
 use std::sync::Arc;
 
 /// The lookup key of a cached record.
-pub(crate) trait RecordCacheKey: Ord + Clone {
+pub(crate) trait RecordCacheKey: Hash + Eq + Clone {
     /// Returns a hash that selects the shard. Equal keys must return equal values.
     fn spread(&self) -> usize;
 }
@@ -36,10 +37,11 @@ impl RecordCacheKey for (InstanceId, String) {
 /// is valid for every log index from its last change up to the last published applied index.
 pub(crate) struct RecordCache<K, V> {
     shards: Vec<RwLock<RecordCacheShard<K, V>>>,
+    per_shard: usize,
 }
 
 struct RecordCacheShard<K, V> {
-    records: BTreeMap<K, Arc<V>>,
+    records: EvictingMap<K, Arc<V>>,
     /// Highest log index at which a record of this shard was invalidated.
     invalidated_at: u64,
     /// For the `InsertAfterEvict` mutant: a record whose insertion is delayed until after the next invalidation.
@@ -50,7 +52,7 @@ struct RecordCacheShard<K, V> {
 impl<K, V> Default for RecordCacheShard<K, V> {
     fn default() -> Self {
         RecordCacheShard {
-            records: BTreeMap::new(),
+            records: EvictingMap::default(),
             invalidated_at: 0,
             #[cfg(debug_assertions)]
             late: None,
@@ -58,13 +60,14 @@ impl<K, V> Default for RecordCacheShard<K, V> {
     }
 }
 
-impl<K: RecordCacheKey, V> Default for RecordCache<K, V> {
-    fn default() -> Self {
-        RecordCache { shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
-    }
-}
-
 impl<K: RecordCacheKey, V> RecordCache<K, V> {
+    pub(crate) fn new(capacity: usize) -> Self {
+        RecordCache {
+            shards: (0..SHARDS).map(|_| RwLock::default()).collect(),
+            per_shard: capacity.div_ceil(SHARDS),
+        }
+    }
+
     /// Returns the cached record, if any.
     pub(crate) fn get(&self, key: &K) -> Option<Arc<V>> {
         self.shard(key).read().records.get(key).cloned()
@@ -82,8 +85,8 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
         if shard.invalidated_at > as_of {
             return false;
         }
-        if shard.records.len() >= RECORDS_PER_SHARD {
-            shard.records.clear();
+        if shard.records.len() >= self.per_shard {
+            shard.records.evict();
         }
         shard.records.insert(key.clone(), record);
         true
@@ -104,7 +107,7 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
             let mut shard = shard.write();
-            shard.records.clear();
+            shard.records = EvictingMap::default();
             shard.invalidated_at = shard.invalidated_at.max(index);
         }
     }
@@ -117,6 +120,7 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::DEFAULT_CACHE_ENTRIES;
     use uuid::Uuid;
 
     const A: KeyId = KeyId(Uuid::from_u128(1));
@@ -127,7 +131,7 @@ mod tests {
     fn what_was_read_before_an_invalidation_is_not_kept() {
         // (index at which the record was read, index of the invalidation, whether the record is cached)
         for (as_of, invalidated, kept) in [(5, 4, true), (5, 5, true), (5, 6, false)] {
-            let table = RecordCache::default();
+            let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
             table.invalidate(&A, invalidated);
             assert_eq!(table.insert(&A, Arc::new(()), as_of), kept, "{as_of} {invalidated}");
             assert_eq!(table.get(&A).is_some(), kept);
@@ -136,7 +140,7 @@ mod tests {
 
     #[test]
     fn an_invalidation_removes_one_record_and_guards_its_shard() {
-        let table = RecordCache::default();
+        let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
         assert!(table.insert(&A, Arc::new('a'), 1));
         assert!(table.insert(&B, Arc::new('b'), 1));
         table.invalidate(&A, 2);
@@ -147,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_empties_everything() {
-        let table = RecordCache::default();
+        let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
         table.insert(&A, Arc::new(()), 1);
         table.clear(9);
         assert_eq!(table.get(&A), None);
@@ -159,7 +163,7 @@ mod tests {
     #[test]
     fn the_mutant_that_inserts_late_keeps_what_was_invalidated() {
         conclave_core::mutants::with(conclave_core::mutants::Mutant::InsertAfterEvict, || {
-            let table = RecordCache::default();
+            let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
             table.insert(&A, Arc::new('a'), 1);
             table.invalidate(&A, 2);
             assert_eq!(table.get(&A).as_deref(), Some(&'a'));
@@ -169,20 +173,18 @@ mod tests {
     }
 
     #[test]
-    fn a_full_shard_starts_anew() {
-        let table = RecordCache::default();
-        let in_first_shard =
-            (0..u32::MAX).filter(|version| (A, *version).spread() % SHARDS == A.spread() % SHARDS);
-        for version in in_first_shard.take(RECORDS_PER_SHARD + 1) {
-            table.insert(&(A, version), Arc::new(()), 1);
-        }
-        assert_eq!(table.shard(&(A, 0)).read().records.len(), 1);
+    fn a_full_shard_evicts_one_record() {
+        let table = RecordCache::new(10 * SHARDS);
+        (0..=10).for_each(|version| assert!(table.insert(&(A, version), Arc::new(()), 1)));
+        assert_eq!((0..=10).filter_map(|version| table.get(&(A, version))).count(), 10);
     }
 
     #[test]
     fn all_versions_of_a_key_fit() {
-        let (table, versions) =
-            (RecordCache::default(), 1..=conclave_core::limits::MAX_VERSIONS_PER_KEY);
+        let (table, versions) = (
+            RecordCache::new(DEFAULT_CACHE_ENTRIES),
+            1..=conclave_core::limits::MAX_VERSIONS_PER_KEY,
+        );
         for version in versions.clone() {
             table.insert(&(A, version), Arc::new(()), 1);
         }

@@ -3,7 +3,7 @@
 use super::KeyUseAuthorizer;
 use super::record_cache::RecordCacheKey;
 use crate::error::ApiError;
-use crate::limits::{RECORDS_PER_SHARD, SHARDS};
+use crate::limits::{RESERVATIONS_PER_SHARD, SHARDS};
 use crate::request::call_context::CallContext;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::{KeyRecord, UsageLimit};
@@ -94,7 +94,7 @@ impl UsageReservations {
 
     fn put(&self, key: &KeyRecord, uses: u64) {
         let mut all = self.shard(key.id).left.lock();
-        if all.len() >= RECORDS_PER_SHARD && !all.contains_key(&key.id) {
+        if all.len() >= RESERVATIONS_PER_SHARD && !all.contains_key(&key.id) {
             all.pop_first();
         }
         all.insert(key.id, (term(key), uses));

@@ -33,6 +33,7 @@ pub fn impact(state: &State<'_>, point: &ViewAndTime, key: &KeyRecord) -> v1::Im
         destroys_at: destroys_at_ms.map(timestamp),
         purge_at: purge_at_ms.map(timestamp),
         log_index: point.view.index(),
+        ..Default::default()
     }
 }
 

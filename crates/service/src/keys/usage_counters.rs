@@ -38,6 +38,8 @@ pub(super) struct UsageBatch {
     pub(super) next: Option<UsageCounterKey>,
     /// Whether no counter is left at all, neither after these nor before them.
     pub(super) is_drained: bool,
+    /// Whether the table could double, as it does when an hour begins.
+    pub(super) has_room: bool,
 }
 
 /// The value of a usage counter: the number of uses and the time of the last one.
@@ -74,6 +76,7 @@ impl UsageCounters {
     pub(super) fn take(&self, from: Option<UsageCounterKey>, may_close: bool) -> UsageBatch {
         let mut unreported = self.unreported.lock();
         unreported.merge_newest();
+        let has_room = 2 * unreported.others.len() <= unreported.capacity;
         let counters = &mut unreported.others;
         if may_close && counters.is_empty() {
             self.gate.close();
@@ -88,7 +91,7 @@ impl UsageCounters {
             KeyUseCount { key, version, operation, principal, count, last_ms }
         };
         let counts = taken.into_iter().map(remove).collect();
-        UsageBatch { counts, next, is_drained: counters.is_empty() }
+        UsageBatch { counts, next, has_room, is_drained: counters.is_empty() }
     }
 
     /// Returns whether a use was dropped since the previous call.

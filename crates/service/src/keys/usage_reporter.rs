@@ -1,6 +1,7 @@
 //! Reports this node's usage counters, and the last uses of credentials, to the cluster every few seconds. A report whose
 //! response is lost is sent again under the same number, so that each use counts once.
 
+use super::usage_counters::UsageBatch;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use conclave_core::access::last_use::CredentialUse;
@@ -25,6 +26,8 @@ const USAGE_REPORT_INTERVAL: Duration = Duration::from_millis(REPORT_OVERDUE_MS 
 /// Delay after a full report, which leaves the log to other commands. 200,000 counters then take 40 seconds, plus the
 /// time to commit them.
 const FULL_REPORT_DELAY: Duration = Duration::from_millis(200);
+/// The most by which that delay is multiplied for keys in constant use; see [`delay_after`].
+const MAX_DELAY_FACTOR: u64 = 5;
 
 /// Timeout for committing one usage report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,6 +58,16 @@ struct UsageReporterState {
 enum Round {
     Periodic,
     Final,
+}
+
+/// Returns the delay after a full report. Counting a key costs the cluster more than an encryption does, and counters that fill
+/// again while they wait never drain. So the more uses most counters hold, the longer the delay, unless they could overflow.
+fn delay_after(batch: &UsageBatch) -> Duration {
+    let most_have = |uses: &u64| {
+        2 * batch.counts.iter().filter(|it| it.count >= *uses).count() > batch.counts.len()
+    };
+    let factor = (2..=MAX_DELAY_FACTOR).rev().find(most_have).filter(|_| batch.has_room);
+    FULL_REPORT_DELAY * factor.unwrap_or(1) as u32
 }
 
 impl UsageReporter {
@@ -104,6 +117,7 @@ impl UsageReporter {
         loop {
             let batch = self.ctx.tally.take(from, round == Round::Periodic);
             from = batch.next;
+            let delay = delay_after(&batch);
             // After a long pass, the counters that were added behind it are overdue too.
             let may_leave_counts =
                 round == Round::Periodic && began.elapsed() < USAGE_REPORT_INTERVAL;
@@ -121,7 +135,7 @@ impl UsageReporter {
                 return is_sent;
             }
             if round == Round::Periodic {
-                tokio::time::sleep(FULL_REPORT_DELAY).await;
+                tokio::time::sleep(delay).await;
             }
             if from.is_none() {
                 (began, began_ms) = begin_pass();

@@ -121,6 +121,9 @@ impl SealAndAuditHandler {
                     ceremonies.try_device_for_peer(&vote, Duration::from_millis(timeout_ms));
                 Ok(SealPeerReply::DeviceTried(tried.await?))
             }
+            SealPeerRequest::CacheHolders(key) => {
+                Ok(SealPeerReply::CacheHolders(ceremonies.ctx.own_cache_holders(key)))
+            }
             SealPeerRequest::Uses(search) => {
                 Ok(SealPeerReply::Uses(search::uses(&ceremonies.ctx, search).await?))
             }

@@ -1,12 +1,13 @@
 //! Messages between nodes for seal ceremonies and audit queries. The channel is mutually authenticated, and secrets are
 //! additionally encrypted to an ephemeral key.
 
+use crate::client_caches::holders::HolderReport;
 use crate::error::ApiError;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult,
 };
 use conclave_core::codec::{self, Encodable};
-use conclave_core::ids::CeremonyId;
+use conclave_core::ids::{CeremonyId, KeyId};
 use conclave_core::machine::command::{Command, ProveShare};
 use conclave_core::seal::auto_unseal::DeviceWarning;
 use conclave_crypto::seal::handover::SignedHandoverPublicKey;
@@ -107,6 +108,9 @@ pub enum SealPeerRequest {
         #[n(1)]
         timeout_ms: u64,
     },
+    /// Queries which clients of the receiver cache branch keys of this key.
+    #[n(12)]
+    CacheHolders(#[n(0)] KeyId),
 }
 
 /// A member's response to a seal ceremony or audit request.
@@ -157,6 +161,9 @@ pub enum SealPeerReply {
     /// The result of trying an auto-unseal device.
     #[n(9)]
     DeviceTried(#[n(0)] DeviceTrial),
+    /// The clients that cache branch keys.
+    #[n(10)]
+    CacheHolders(#[n(0)] HolderReport),
 }
 
 /// A node's attempt to encrypt and decrypt with an auto-unseal device.

@@ -10,6 +10,8 @@ use super::read_point::ViewAndTime;
 use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::access::login_contents::{LoginProof, OpenedLogin};
+use crate::client_caches::holders::CacheHolders;
+use crate::client_caches::streams::OpenStreams;
 use crate::config::ApiConfig;
 use crate::erasure::progress::PassTracker;
 use crate::error::ApiError;
@@ -55,6 +57,9 @@ pub struct NodeContext {
     pub webhook_checks: FairSlots<PrincipalId>,
     /// The progress of this node's erasure pass.
     pub(crate) erasure_pass: Arc<PassTracker>,
+    /// The open `WatchKeys` streams.
+    pub watches: Arc<OpenStreams>,
+    pub(crate) cache_holders: CacheHolders,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
@@ -72,6 +77,8 @@ impl NodeContext {
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
         Self {
             erasure_pass: Arc::new(PassTracker::new(clock.clone())),
+            watches: Arc::default(),
+            cache_holders: CacheHolders::new(clock.wall_ms()),
             config,
             clock,
             view,

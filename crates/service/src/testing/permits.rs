@@ -148,6 +148,7 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         material_expires: None,
         publication: None,
         outgoing_versions: None,
+        max_cache_age_s: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,

@@ -2,7 +2,7 @@
 
 use super::lock::StateLockGuard;
 use super::rewrite::ReplacedStateFile;
-use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile};
+use super::{CurrentStateVersion, STATE_FILE, StateFile};
 use crate::erasure::overwrite::DoomedFile;
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::record_checksum::with_checksum;
@@ -56,7 +56,7 @@ impl StateFile {
         };
         let disk = &self.shared.disk;
         let file =
-            redb_open::create_unfinished(disk, STATE_FILE, DATABASE_OPTIONS, tables::create_all)
+            redb_open::create_unfinished(disk, STATE_FILE, self.shared.options, tables::create_all)
                 .inspect_err(|_| self.discard_unfinished())
                 .map_err(|error| SnapshotError::Build(error.to_string()))?;
         let digest = StateDigest::default();

@@ -44,9 +44,6 @@ pub use rewrite::{ReplacedStateFile, StateRewrite};
 pub const STATE_FILE: &str = "state.redb";
 
 /// Options for the state file. Writes are paced, because a sync writes a lot and no request waits for it.
-const DATABASE_OPTIONS: DatabaseOptions =
-    DatabaseOptions { cache_bytes: STATE_CACHE_BYTES, unsynced_bytes: UNSYNCED_BYTES };
-
 /// A handle to the state file; clones share it.
 #[derive(Clone)]
 pub struct StateFile {
@@ -54,6 +51,7 @@ pub struct StateFile {
 }
 
 struct SharedStateFile {
+    options: DatabaseOptions,
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     fatal: FatalHook,
@@ -91,14 +89,29 @@ impl StateFile {
         clock: Arc<dyn Clock>,
         fatal: FatalHook,
     ) -> Result<Self, OpenError> {
+        Self::open_with_cache(disk, clock, fatal, STATE_CACHE_BYTES)
+    }
+
+    /// Like [`Self::open`], with a page cache of this size.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open_with_cache(
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        fatal: FatalHook,
+        cache_bytes: usize,
+    ) -> Result<Self, OpenError> {
+        let options = DatabaseOptions { cache_bytes, unsynced_bytes: UNSYNCED_BYTES };
         let create = tables::create_all;
         redb_open::discard_unfinished(&*disk, rewrite::REWRITTEN)?;
-        let database = redb_open::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
+        let database = redb_open::open_or_create(&disk, STATE_FILE, options, create)?;
         tables::create_missing(&database).map_err(OpenError::database(STATE_FILE))?;
         let current = RwLock::new(CurrentStateVersion::of(Arc::new(database), &fatal));
         let (turns, writing, building) = <(StateLock, StateLock, StateLock)>::default();
         let (stopped, copy) = (AtomicBool::new(false), Mutex::default());
         let shared = SharedStateFile {
+            options,
             disk,
             clock,
             fatal,

@@ -6,7 +6,7 @@
 use super::on_disk::OnDiskState;
 use super::overlay::UnsyncedOverlay;
 use super::read::StateVersion;
-use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile, write};
+use super::{CurrentStateVersion, STATE_FILE, StateFile, write};
 use crate::disk::{OpenMode, require_space};
 use crate::erasure::overwrite::DoomedFile;
 use crate::limits::REWRITE_BATCH_BYTES;
@@ -131,7 +131,7 @@ impl StateFile {
         require_space(&**disk, disk.open(STATE_FILE, OpenMode::Existing)?.len()?)?;
         let old = DoomedFile::open(&**disk, STATE_FILE)?.ok_or(io::ErrorKind::NotFound)?;
         let target =
-            redb_open::create_unfinished(disk, REWRITTEN, DATABASE_OPTIONS, tables::create_all)
+            redb_open::create_unfinished(disk, REWRITTEN, self.shared.options, tables::create_all)
                 .inspect_err(|_| drop(disk.remove(&redb_open::unfinished(REWRITTEN))))
                 .map_err(io::Error::other)?;
         let base = version.base.clone();

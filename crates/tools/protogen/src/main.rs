@@ -18,7 +18,7 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-const PROTOS: [&str; 10] = [
+const PROTOS: [&str; 11] = [
     "conclave/v1/keys.proto",
     "conclave/v1/instances.proto",
     "conclave/v1/crypto.proto",
@@ -27,6 +27,7 @@ const PROTOS: [&str; 10] = [
     "conclave/v1/approvals.proto",
     "conclave/v1/audit.proto",
     "conclave/v1/events.proto",
+    "conclave/v1/watch.proto",
     "conclave/v1/bench.proto",
     "peer/v1/peer.proto",
 ];
@@ -86,14 +87,16 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
     // The Debug form of this error has the file and the line.
     let descriptors = protox::compile(PROTOS, [protos]).map_err(|error| format!("{error:?}"))?;
     let public: Vec<_> = descriptors.file.iter().filter(|file| is_public(file)).cloned().collect();
-    let openapi = openapi::describe(&public, env!("CARGO_PKG_VERSION"));
+    let unary = without_streaming_services(&public);
+    let openapi = openapi::describe(&unary, env!("CARGO_PKG_VERSION"));
     let openapi = (serde_json::to_string_pretty(&openapi)? + "\n").into_bytes();
-    let calls = rpc_types::generate(&descriptors.file, &public)?;
+    let calls = rpc_types::generate(&without_streaming_services(&descriptors.file), &unary)?;
     let mut outputs = vec![
         (format!("{GENERATED}/openapi.json"), openapi),
         (format!("{GENERATED}/calls.rs"), calls.into_bytes()),
         (format!("{PYTHON}/v1.py"), python::messages(&public).into_bytes()),
-        (format!("{PYTHON}/services.py"), python::services(&public).into_bytes()),
+        (format!("{PYTHON}/services.py"), python::services(&unary).into_bytes()),
+        (format!("{PYTHON}/async_services.py"), python::async_services(&unary).into_bytes()),
         (format!("{PYTHON}/errors.py"), python::errors().into_bytes()),
         (format!("{GENERATED}/public.fds"), FileDescriptorSet { file: public }.encode_to_vec()),
     ];
@@ -119,4 +122,12 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
 /// Whether reflection and the OpenAPI description include the file. Only development nodes serve `bench.proto`.
 fn is_public(file: &FileDescriptorProto) -> bool {
     file.package() != "peer.v1" && file.name() != "conclave/v1/bench.proto"
+}
+
+/// Leaves out the files with streaming calls. OpenAPI cannot describe those, and the SDKs send them with code of their own.
+fn without_streaming_services(files: &[FileDescriptorProto]) -> Vec<FileDescriptorProto> {
+    let is_unary = |file: &&FileDescriptorProto| {
+        !file.service.iter().flat_map(|it| &it.method).any(|it| it.server_streaming())
+    };
+    files.iter().filter(is_unary).cloned().collect()
 }

@@ -102,6 +102,24 @@ pub fn services(files: &[FileDescriptorProto]) -> String {
     lines.join("\n") + "\n"
 }
 
+/// Generates `async_services.py`, with a coroutine function for each method of `services.py`.
+pub fn async_services(files: &[FileDescriptorProto]) -> String {
+    let mut lines = vec![format!(
+        "{HEADER}\"\"\"Every call of the API as a coroutine function. See `services` for the arguments.\"\"\"\n\n\
+         from . import services\nfrom ._threads import CallThreads"
+    )];
+    for service in of_api(files).flat_map(|file| &file.service) {
+        let name = service.name();
+        lines.push(format!("\n\nclass {name}:"));
+        lines.push(format!(
+            "    def __init__(self, service: services.{name}, threads: CallThreads) -> None:"
+        ));
+        let methods = service.method.iter().map(|method| snake(method.name()));
+        lines.extend(methods.map(|it| format!("        self.{it} = threads.wrap(service.{it})")));
+    }
+    lines.join("\n") + "\n"
+}
+
 /// Generates `errors.py`, with a class per reason code.
 pub fn errors() -> String {
     let mut lines = vec![format!(

@@ -98,6 +98,7 @@ pub fn irreversible_effects(
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)
         | Command::SetPublication(_)
+| Command::SetCacheAge(_)
         | Command::SetCertificate(_)
         | Command::CancelDeletion(_)
         | Command::RestoreKey(_)

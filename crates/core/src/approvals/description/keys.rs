@@ -152,6 +152,18 @@ impl CommandDescriber<'_> {
         format!("limit {} to {}", self.key(key), counted((*max_versions).into(), "version"))
     }
 
+    pub(super) fn set_cache_age(&self, command: &SetCacheAge) -> String {
+        let SetCacheAge { key, max_age_s } = command;
+        match u64::from(*max_age_s) {
+            0 => format!("forbid local encryption with {}", self.key(key)),
+            age_s => format!(
+                "allow local encryption with {}, which is not audited for each message and goes on for {} without contact to the cluster",
+                self.key(key),
+                duration(1_000 * age_s)
+            ),
+        }
+    }
+
     pub(super) fn set_publication(&self, command: &SetPublication) -> String {
         let SetPublication { key, ahead_ms, public_jwks, jwt_algorithm } = command;
         let changes = [

@@ -59,6 +59,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::SetKeyExpiry(command) => words.set_key_expiry(command),
         Command::SetVersionLimit(command) => words.set_version_limit(command),
         Command::SetPublication(command) => words.set_publication(command),
+Command::SetCacheAge(command) => words.set_cache_age(command),
         Command::SetCertificate(command) => words.set_certificate(command),
         Command::LockKeyExport(LockKeyExport { key }) => format!("lock {} against export", words.key(key)),
         Command::ReplaceKey(command) => words.replace_key(command),

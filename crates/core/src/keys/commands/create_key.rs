@@ -163,6 +163,7 @@ impl CommandRules for CreateKey {
             material_expires: None,
             publication: None,
             outgoing_versions: None,
+            max_cache_age_s: None,
             export_locked: None,
             alias_dates: None,
             max_versions: options.max_versions,

@@ -20,6 +20,7 @@ mod rotate_at_limit;
 mod rotate_key;
 mod scheduled_rotation;
 mod set_alias;
+mod set_cache_age;
 mod set_certificate;
 mod set_key_expiry;
 mod set_key_policy;
@@ -610,4 +611,15 @@ pub struct SetCertificate {
     /// The chain, or `None` to remove it.
     #[n(2)]
     pub chain: Option<CertificateChain>,
+}
+
+/// Allows or forbids clients to cache branch keys; see [`super::client_cache`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetCacheAge {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The maximum cache age in seconds, or 0 to forbid caching.
+    #[n(1)]
+    pub max_age_s: u32,
 }

@@ -82,6 +82,18 @@ pub enum KeyKindProblem {
     #[error("has imported material that has expired")]
     #[n(12)]
     MaterialExpired,
+    /// The key has no maximum cache age.
+    #[error("does not allow local encryption")]
+    #[n(13)]
+    CacheOff,
+    /// A cached branch key would bypass the key's usage limit.
+    #[error("has a usage limit, which local encryption would bypass")]
+    #[n(14)]
+    CacheUnderLimit,
+    /// A cached branch key would bypass an approval policy.
+    #[error("needs approval for its uses, which local encryption would bypass")]
+    #[n(15)]
+    CacheUnderApproval,
 }
 
 /// Why a key's transit settings cannot change as requested.

@@ -14,7 +14,7 @@ use tonic::Status;
 use tonic::codegen::Bytes;
 
 /// Size of the gRPC frame header: a compression flag and a four-byte length.
-const HEADER: usize = 5;
+pub(super) const HEADER: usize = 5;
 
 /// The encoding of the message in an HTTP body.
 #[derive(Clone, Copy)]
@@ -36,11 +36,14 @@ impl BodyEncoding {
 }
 
 /// The request and response message descriptors of one RPC.
+#[derive(Clone)]
 pub(super) struct RpcMessageTypes {
     request: MessageDescriptor,
     answer: MessageDescriptor,
     /// Whether the RPC is declared free of side effects, so that clients may send it as a GET.
     pub(super) allows_get: bool,
+    /// Whether the RPC returns a stream of messages.
+    pub(super) is_streaming: bool,
 }
 
 impl RpcMessageTypes {
@@ -48,7 +51,12 @@ impl RpcMessageTypes {
         let options = method.method_descriptor_proto().options.as_ref();
         let allows_get =
             options.is_some_and(|it| it.idempotency_level() == IdempotencyLevel::NoSideEffects);
-        Self { request: method.input(), answer: method.output(), allows_get }
+        Self {
+            request: method.input(),
+            answer: method.output(),
+            allows_get,
+            is_streaming: method.is_server_streaming(),
+        }
     }
 
     /// Converts an HTTP request body to a gRPC frame.
@@ -121,7 +129,7 @@ impl RpcMessageTypes {
 }
 
 /// Returns a buffer that holds the gRPC frame header and has capacity for a message of `length` bytes.
-fn frame(length: usize) -> Vec<u8> {
+pub(super) fn frame(length: usize) -> Vec<u8> {
     let mut framed = Vec::with_capacity(HEADER + length);
     framed.push(0);
     framed.extend_from_slice(&u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());

@@ -111,14 +111,22 @@ impl ConnectError {
         Self::field("connect-timeout-ms", sentence, None)
     }
 
-    /// Builds the HTTP response, with the error as its JSON body.
-    pub(super) fn into_http(self) -> Response<Body> {
-        let body = json!({
+    pub(super) fn streaming_content_type() -> Self {
+        let next = "set the header `content-type: application/connect+json`, and put the message in an envelope";
+        Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "this is a streaming call", next)
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
             "code": connect_code(self.error.code()).0,
             "message": self.error.message(),
             "details": details(&self.error),
-        });
-        let mut response = response(self.http, "application/json", body.to_string());
+        })
+    }
+
+    /// Builds the HTTP response, with the error as its JSON body.
+    pub(super) fn into_http(self) -> Response<Body> {
+        let mut response = response(self.http, "application/json", self.to_json().to_string());
         if let Some(allowed) = self.allowed {
             response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
         }

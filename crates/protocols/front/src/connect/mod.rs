@@ -10,6 +10,7 @@ mod error_response;
 mod json_item_limit;
 mod parse_errors;
 mod saved_json;
+mod server_streaming;
 
 use crate::http_helpers::{fields, response};
 use crate::in_process_client::{InProcessClient, check_status};
@@ -87,6 +88,9 @@ impl Connect {
         }
         let unknown = || ConnectError::unknown(path, self.calls.keys());
         let form = self.calls.get(path).ok_or_else(unknown)?;
+        if form.is_streaming {
+            return Box::pin(server_streaming::answer(form.clone(), parts, body, client)).await;
+        }
         let (codec, coding, body) = match parts.method {
             Method::POST => {
                 let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;

@@ -22,7 +22,7 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         "RestoreKey" => &[Action::RestoreKey],
         "PurgeKey" | "DeleteInstance" => &[Action::PurgeKey],
         "AddAlias" | "RemoveAlias" => &[Action::ManageAliases],
-        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" | "SetVersionLimit"
+        "SetKeyPolicy" | "SetKeyExpiry" | "LockKeyExport" | "SetVersionLimit" | "SetCacheAge"
         | "SetPublication" => &[Action::SetKeyPolicy],
         "RegisterResource" | "UnregisterResource" => &[Action::RegisterResource],
         "SyncKey" => &[Action::SyncKey],

@@ -99,6 +99,13 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::ImportedBefore => {
                 "use the key that has the material, or have its owner wrap it under new parameters: `CreateImportParams`"
             }
+            KeyKindProblem::CacheOff => "allow clients to cache branch keys: `SetCacheAge`",
+            KeyKindProblem::CacheUnderLimit => {
+                "encrypt in the cluster, or use an aes-256-gcm-siv key that has no usage limit"
+            }
+            KeyKindProblem::CacheUnderApproval => {
+                "encrypt in the cluster, or use a key whose uses need no approval"
+            }
             KeyKindProblem::MaterialExpired => {
                 "import the same material again with ImportKeyMaterial of the AWS KMS API, or set a later date: `SetKeyExpiry`"
             }

@@ -1,15 +1,15 @@
 //! The keyring: a cache of unwrapped key versions on an unsealed node. It makes no access decisions; every lookup
 //! requires a [`UsePermit`].
 
+use super::evicting_map::EvictingMap;
 use super::record_cache::RecordCacheKey;
 use super::seal_state::SealGeneration;
-use crate::limits::{KEYS_PER_SHARD, SHARDS, VERSIONS_PER_SHARD};
+use crate::limits::SHARDS;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::use_permit::UsePermit;
 use conclave_core::mutants::Mutant;
 use conclave_crypto::algorithm::LoadedKey;
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A cache of unwrapped key versions. Each entry carries the log index at which its version last changed and the seal
@@ -17,11 +17,13 @@ use std::sync::Arc;
 pub struct UnwrappedKeys {
     generation: Arc<SealGeneration>,
     shards: Vec<RwLock<UnwrappedKeyShard>>,
+    versions_per_shard: usize,
 }
 
 #[derive(Default)]
 struct UnwrappedKeyShard {
-    keys: BTreeMap<KeyId, BTreeMap<u32, UnwrappedKeyVersion>>,
+    /// The versions of each key, in ascending order.
+    keys: EvictingMap<KeyId, Vec<UnwrappedKeyVersion>>,
     /// The number of versions in `keys`.
     versions: usize,
     /// The highest log index at which an entry was evicted from this shard.
@@ -30,20 +32,25 @@ struct UnwrappedKeyShard {
 
 impl UnwrappedKeyShard {
     fn clear(&mut self) {
-        self.keys.clear();
+        self.keys = EvictingMap::default();
         self.versions = 0;
     }
 }
 
 struct UnwrappedKeyVersion {
+    version: u32,
     changed_at: u64,
     seal_generation: u64,
     key: Arc<LoadedKey>,
 }
 
 impl UnwrappedKeys {
-    pub(crate) fn new(generation: Arc<SealGeneration>) -> Self {
-        Self { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
+    pub(crate) fn new(generation: Arc<SealGeneration>, capacity: usize) -> Self {
+        Self {
+            generation,
+            shards: (0..SHARDS).map(|_| RwLock::default()).collect(),
+            versions_per_shard: capacity.div_ceil(SHARDS),
+        }
     }
 
     /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. `work` runs under
@@ -55,7 +62,11 @@ impl UnwrappedKeys {
         work: W,
     ) -> Result<R, W> {
         let shard = self.shard(permit.key()).read();
-        match shard.keys.get(&permit.key()).and_then(|versions| versions.get(&permit.version())) {
+        match shard
+            .keys
+            .get(&permit.key())
+            .and_then(|versions| versions.get(place_of(permit, versions).ok()?))
+        {
             Some(found)
                 if found.changed_at == permit.changed_at()
                     && found.seal_generation == seal_generation =>
@@ -81,16 +92,28 @@ impl UnwrappedKeys {
         if evicted || self.generation.now() != seal_generation {
             return false;
         }
-        let has_no_room =
-            shard.keys.len() >= KEYS_PER_SHARD && !shard.keys.contains_key(&permit.key());
-        if has_no_room || shard.versions >= VERSIONS_PER_SHARD {
-            shard.clear();
+        let unwrapped = UnwrappedKeyVersion {
+            version: permit.version(),
+            changed_at: permit.changed_at(),
+            seal_generation,
+            key,
+        };
+        let mut versions =
+            shard.keys.remove(&permit.key()).unwrap_or_else(|| Vec::with_capacity(1));
+        match place_of(permit, &versions) {
+            Ok(place) => versions[place] = unwrapped,
+            Err(place) => {
+                versions.insert(place, unwrapped);
+                shard.versions += 1;
+            }
         }
-        let unwrapped =
-            UnwrappedKeyVersion { changed_at: permit.changed_at(), seal_generation, key };
-        let replaced =
-            shard.keys.entry(permit.key()).or_default().insert(permit.version(), unwrapped);
-        shard.versions += usize::from(replaced.is_none());
+        // A key with very many versions may exceed the shard's share, so that it does not evict all others.
+        while shard.versions > self.versions_per_shard.max(2 * versions.len())
+            && let Some(evicted) = shard.keys.evict()
+        {
+            shard.versions -= evicted.len();
+        }
+        shard.keys.insert(permit.key(), versions);
         true
     }
 
@@ -121,6 +144,10 @@ impl UnwrappedKeys {
     fn shard(&self, key: KeyId) -> &RwLock<UnwrappedKeyShard> {
         &self.shards[key.spread() % SHARDS]
     }
+}
+
+fn place_of(permit: &UsePermit, versions: &[UnwrappedKeyVersion]) -> Result<usize, usize> {
+    versions.binary_search_by_key(&permit.version(), |it| it.version)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ fn data_key() -> Arc<LoadedKey> {
 fn keyring(generation: u64) -> (WrappingKeyStore, UnwrappedKeys) {
     let seal = WrappingKeyStore::default();
     seal.raise(generation);
-    let keys = UnwrappedKeys::new(seal.generation());
+    let keys = UnwrappedKeys::new(seal.generation(), 10 * SHARDS);
     (seal, keys)
 }
 
@@ -98,13 +98,13 @@ fn an_eviction_takes_all_versions_of_one_key() {
 }
 
 #[test]
-fn a_full_shard_starts_anew() {
+fn a_full_shard_evicts_one_key() {
     let (_, keys) = keyring(1);
-    for number in 0..=u128::try_from(KEYS_PER_SHARD).unwrap() {
+    for number in 0..=10 {
         let key = KeyId(Uuid::from_u128(number << 16 | 1));
         assert!(keys.insert(&permit(key, 1, 5), 10, 1, data_key()));
     }
-    assert_eq!(keys.len(), 1);
+    assert_eq!(keys.len(), 10);
 }
 
 #[test]

@@ -243,6 +243,7 @@ impl RaftTestCluster {
             clock_rate: ClockRate::Real,
             settle: Duration::ZERO,
             feature_level: self.feature_level,
+            state_cache_bytes: conclave_storage::limits::STATE_CACHE_BYTES,
             keep_changes: Duration::MAX,
         };
         let clock = Arc::new(ManualClock::default());

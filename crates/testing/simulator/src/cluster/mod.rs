@@ -325,6 +325,7 @@ impl SimCluster {
             clock_rate: ClockRate::Real,
             settle: SETTLE,
             feature_level: conclave_core::feature_levels::SUPPORTED,
+            state_cache_bytes: conclave_storage::limits::STATE_CACHE_BYTES,
             keep_changes: Duration::MAX,
         };
         let clock = Arc::new(seat.clock.clone());

@@ -196,7 +196,7 @@ fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) 
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
-    const WORDS: [(&str, &str); 22] = [
+    const WORDS: [(&str, &str); 23] = [
         ("CreateKey", "Created"),
         ("RotateKey", "Rotated"),
         ("ScheduledRotation", "Rotated on schedule"),
@@ -211,6 +211,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         ("SetKeyExpiry", "Expiry changed"),
         ("SetVersionLimit", "Version limit changed"),
         ("SetPublication", "Publication changed"),
+        ("SetCacheAge", "Cache age changed"),
         ("SetCertificate", "Certificate changed"),
         ("LockKeyExport", "Locked against export"),
         ("SetKeyPolicy", "Policy changed"),

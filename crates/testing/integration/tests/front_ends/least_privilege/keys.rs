@@ -17,6 +17,8 @@ pub enum KeyFixture {
     Trimmable,
     /// Has a second version, and a ciphertext of the first.
     Rotated,
+    /// A cipher that allows local encryption.
+    Cacheable,
     Convergent,
     Signing,
     Mac,
@@ -114,6 +116,7 @@ impl World {
         let steps = match key.fixture {
             Cipher => vec![("SetKeyPolicy", policy(json!({"deletionAllowed": true})))],
             Rotated => vec![("RotateKey", named())],
+            Cacheable => vec![("SetCacheAge", json!({"key": named()["key"], "maxCacheAgeS": 60}))],
             Trimmable => {
                 let minimums = json!({"minEncryptionVersion": 2, "minDecryptionVersion": 2});
                 vec![("RotateKey", named()), ("SetKeyPolicy", policy(minimums))]

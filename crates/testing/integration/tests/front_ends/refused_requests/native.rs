@@ -163,7 +163,8 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
         }),
         SetKeyExpiry => json!({"key": w.key().await.id, "expiresAt": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}),
         SetVersionLimit => json!({"key": w.key().await.id, "maxVersions": w.pick(&[0, 50, 500])}),
-        SetPublication => json!({
+        SetCacheAge => json!({"key": w.key().await.id, "maxCacheAgeS": w.maybe(60)}),
+SetPublication => json!({
             "key": w.key_of_kind(KeyKind::Signing).await.id,
             "publishAheadS": w.maybe(w.pick(&[0, 60, 9_000_000])),
             "publicJwks": w.maybe(w.chance(50)),
@@ -211,7 +212,12 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
     let key = async |kind| w.key_of_kind(kind).await.id;
     let item = match rpc {
         Encrypt | BatchEncrypt => json!({"key": key(KeyKind::Aead).await, "plaintext": HELLO}),
-        Decrypt | BatchDecrypt | Rewrap => {
+        GenerateBranchKey => {
+            let key = key(KeyKind::Aead).await;
+            w.prepare::<rpc::SetCacheAge>(json!({"key": key, "maxCacheAgeS": 60})).await;
+            json!({"key": key})
+        }
+        Decrypt | BatchDecrypt | Rewrap | BatchRewrap | DecryptBranchKey => {
             json!({"ciphertext": ciphertext(w).await.1, "associatedData": w.rarely(HELLO)})
         }
         GenerateDataKey => json!({"key": key(KeyKind::Aead).await, "bytes": w.maybe(16)}),
@@ -260,7 +266,10 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
             "items": [{"data": HELLO, "version": w.rarely(2)}],
         }),
     };
-    let is_batch = matches!(rpc, BatchEncrypt | BatchDecrypt | BatchSign | BatchVerify | BatchMac);
+    let is_batch = matches!(
+        rpc,
+        BatchEncrypt | BatchDecrypt | BatchRewrap | BatchSign | BatchVerify | BatchMac
+    );
     Some(rpc.request(if is_batch { json!({"items": [item, w.maybe(item.clone())]}) } else { item }))
 }
 

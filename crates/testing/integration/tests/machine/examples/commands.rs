@@ -285,6 +285,7 @@ pub fn commands() -> Vec<Command> {
             version: 2,
             chain: Some(crate::machine::script::certificate_chain("shop")),
         }),
+        Command::SetCacheAge(SetCacheAge { key: key_id("orders"), max_age_s: 300 }),
     ]
 }
 
@@ -455,6 +456,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::SetVersionLimit(_) => 95,
         Command::SetPublication(_) => 96,
         Command::SetCertificate(_) => 97,
+        Command::SetCacheAge(_) => 98,
     }
 }
 

@@ -102,6 +102,7 @@ pub fn key_record() -> KeyRecord {
         material_expires: None,
         publication: None,
         outgoing_versions: None,
+        max_cache_age_s: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,

@@ -382,3 +382,17 @@ fn a_restore_keeps_a_withdrawn_jwk_set_private_and_a_disabled_version_from_signi
         assert_eq!(s.machine.state().certificate_chain(key, 1), chain);
     }
 }
+
+#[test]
+fn a_restore_keeps_the_shorter_cache_age() {
+    let set = |max_age_s| Command::SetCacheAge(SetCacheAge { key: key_id("fields"), max_age_s });
+    let mut backup = company();
+    raise(&mut backup, feature_levels::CLIENT_CACHES);
+    backup.admin().send(Command::CreateKey(create_of("fields"))).unwrap();
+    backup.admin().send(set(300)).unwrap();
+    for (later, expected) in [(0, 0), (60, 60), (900, 300)] {
+        let mut lost = backup.clone();
+        lost.admin().send(set(later)).unwrap();
+        assert_eq!(restored(&backup, Some(&lost)).0.key("fields").max_cache_age_s, Some(expected));
+    }
+}

@@ -116,6 +116,7 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
         "a withdrawn JWK set is public: {key:?}"
     );
     assert!(key.publication().ahead_ms >= later.publication().ahead_ms, "{key:?}");
+    assert!(key.max_cache_age_s <= later.max_cache_age_s, "a longer cache age is back: {key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);
     assert!(uses(key) <= uses(&later), "{key:?}");
     for version in restored.versions(key.id) {

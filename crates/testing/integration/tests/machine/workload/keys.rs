@@ -377,6 +377,12 @@ impl Workload {
         self.by_staff(Command::SetVersionLimit(SetVersionLimit { key: key.id, max_versions }))
     }
 
+    pub(super) fn set_cache_age(&mut self) -> (Caller, Command) {
+        let key = with_key!(self, self.key_for(KeyAction::SetPolicy));
+        let max_age_s = *self.rng.pick(&[0, 60, 300]);
+        self.by_staff(Command::SetCacheAge(SetCacheAge { key: key.id, max_age_s }))
+    }
+
     pub(super) fn set_publication(&mut self) -> (Caller, Command) {
         let key = with_key!(
             self,

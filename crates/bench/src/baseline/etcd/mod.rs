@@ -1,7 +1,9 @@
 //! etcd baseline: runs a three-node etcd cluster with its defaults, to measure replicated writes and failovers.
 //!
-//! Only two etcd RPCs are needed, so their messages are defined here. The published client crates require `protoc` to
+//! Only a few etcd RPCs are needed, so their messages are defined here. The published client crates require `protoc` to
 //! build.
+
+mod security;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -10,12 +12,14 @@ use std::time::Duration;
 
 use conclave_client::{Error, Reason};
 use futures::stream::{FuturesUnordered, StreamExt};
+use security::EtcdTls;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, interval, sleep, timeout};
 use tonic::client::Grpc;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
@@ -32,6 +36,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// A running etcd cluster. Dropping it kills its processes and deletes its files.
 pub struct EtcdBaseline {
     leader: Vec<Channel>,
+    token: Option<AsciiMetadataValue>,
     /// Declared before `plan`, so that the processes are killed before their directory is removed.
     nodes: Vec<Child>,
     plan: EtcdLaunchConfig,
@@ -45,6 +50,7 @@ struct EtcdLaunchConfig {
     /// The command that each node is started through, if any.
     wrappers: Vec<Vec<String>>,
     folder: TempDir,
+    tls: Option<EtcdTls>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -99,8 +105,35 @@ impl EtcdBaseline {
         disk: &Path,
         hosts: [(Ipv4Addr, Vec<String>); NODES],
     ) -> Result<Self, Error> {
+        Self::launch(program, disk, hosts, false).await
+    }
+
+    /// Like [`Self::start`], with the work that Conclave always does: TLS for clients, mutual TLS between the nodes, and a token
+    /// in each request.
+    pub(crate) async fn start_secure(program: &Path, disk: &Path) -> Result<Self, Error> {
+        let mut etcd = Self::launch(
+            program,
+            disk,
+            std::array::from_fn(|_| (Ipv4Addr::LOCALHOST, Vec::new())),
+            true,
+        )
+        .await?;
+        etcd.token = Some(security::enable_authentication(&etcd.leader[0]).await?);
+        match put(etcd.leader[0].clone(), 0, None).await {
+            Ok(()) => Err(failed("a write without a token was accepted".to_owned())),
+            Err(_) => Ok(etcd),
+        }
+    }
+
+    async fn launch(
+        program: &Path,
+        disk: &Path,
+        hosts: [(Ipv4Addr, Vec<String>); NODES],
+        has_tls: bool,
+    ) -> Result<Self, Error> {
         let folder = tempfile::Builder::new().prefix("bench-etcd-").tempdir_in(disk);
         let folder = folder.map_err(not_started)?;
+        let tls = has_tls.then(|| EtcdTls::create(folder.path())).transpose()?;
         let mut clients = free_addresses(2 * NODES).map_err(not_started)?;
         for (address, (ip, _)) in clients.iter_mut().zip(hosts.iter().cycle()) {
             address.set_ip((*ip).into());
@@ -108,12 +141,12 @@ impl EtcdBaseline {
         let (peers, wrappers) =
             (clients.split_off(NODES), hosts.map(|(_, wrapper)| wrapper).into());
         let plan =
-            EtcdLaunchConfig { program: program.to_owned(), clients, peers, wrappers, folder };
+            EtcdLaunchConfig { program: program.to_owned(), clients, peers, wrappers, folder, tls };
         let nodes = (0..NODES).map(|number| plan.spawn(number)).collect::<Result<_, _>>()?;
-        let mut etcd = Self { leader: Vec::new(), nodes, plan };
+        let mut etcd = Self { leader: Vec::new(), token: None, nodes, plan };
         let address = etcd.plan.clients[etcd.leader().await?];
         for _ in 0..CONNECTIONS {
-            etcd.leader.push(connect(address).await?);
+            etcd.leader.push(etcd.plan.connect(address).await?);
         }
         Ok(etcd)
     }
@@ -138,7 +171,7 @@ impl EtcdBaseline {
         let begun = Instant::now();
         let mut others = Vec::new();
         for number in (0..NODES).filter(|number| *number != failed_node) {
-            others.push(connect(self.plan.clients[number]).await?);
+            others.push(self.plan.connect(self.plan.clients[number]).await?);
         }
         // A write sent before the election blocks for seconds, so attempts run concurrently.
         let (mut attempts, mut next) = (FuturesUnordered::new(), interval(PROBE_INTERVAL));
@@ -146,7 +179,7 @@ impl EtcdBaseline {
         let stored = async {
             loop {
                 tokio::select! {
-                    _ = next.tick() => attempts.extend(nodes.next().map(|node| put(node.clone(), 0))),
+                    _ = next.tick() => attempts.extend(nodes.next().map(|node| put(node.clone(), 0, None))),
                     Some(Ok(())) = attempts.next() => return,
                 }
             }
@@ -164,7 +197,7 @@ impl EtcdBaseline {
     pub async fn leader(&self) -> Result<usize, Error> {
         let found = async {
             loop {
-                let asked = self.plan.clients.iter().map(|address| status(*address));
+                let asked = self.plan.clients.iter().map(|address| self.plan.status(*address));
                 if let Ok(all) = futures::future::try_join_all(asked).await
                     && let Some(number) =
                         all.iter().position(|node| all.iter().all(|it| it.follows(node)))
@@ -186,7 +219,7 @@ impl EtcdBaseline {
 
 impl BenchWorkload for EtcdBaseline {
     async fn call(&self, slot: usize) -> Result<(), Error> {
-        put(self.leader[slot % self.leader.len()].clone(), slot).await
+        put(self.leader[slot % self.leader.len()].clone(), slot, self.token.clone()).await
     }
 
     async fn syncs(&self) -> Option<u64> {
@@ -216,17 +249,42 @@ fn syncs(metrics: &str) -> Option<u64> {
     Some(log + 2 * count("etcd_disk_backend_commit_duration_seconds_count ")?)
 }
 
-async fn put(channel: Channel, slot: usize) -> Result<(), Error> {
+async fn put(
+    channel: Channel,
+    slot: usize,
+    token: Option<AsciiMetadataValue>,
+) -> Result<(), Error> {
     let key = format!("conclave-bench-{slot}").into_bytes();
-    let request = PutRequest { key, value: VALUE.to_vec() };
-    let put = unary::<_, PutResponse>(channel, "/etcdserverpb.KV/Put", request);
+    let mut request = tonic::Request::new(PutRequest { key, value: VALUE.to_vec() });
+    if let Some(token) = token {
+        request.metadata_mut().insert("token", token);
+    }
+    let put = unary::<PutRequest, PutResponse>(channel, "/etcdserverpb.KV/Put", request);
     put.await.map(|PutResponse {}| ())
 }
 
 impl EtcdLaunchConfig {
+    fn url(&self, address: SocketAddr) -> String {
+        format!("{}://{address}", if self.tls.is_some() { "https" } else { "http" })
+    }
+
+    async fn status(&self, address: SocketAddr) -> Result<StatusResponse, Error> {
+        unary(self.connect(address).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {})
+            .await
+    }
+
+    async fn connect(&self, address: SocketAddr) -> Result<Channel, Error> {
+        let mut endpoint = Endpoint::from_shared(self.url(address));
+        if let Some(tls) = &self.tls {
+            endpoint = endpoint.and_then(|it| it.tls_config(tls.client.clone()));
+        }
+        let endpoint = endpoint.map_err(|error| failed(error.to_string()))?.tcp_nodelay(true);
+        endpoint.connect().await.map_err(|error| failed(error.to_string()))
+    }
+
     fn spawn(&self, number: usize) -> Result<Child, Error> {
         let name = |number: usize| format!("bench-{number}");
-        let url = |address: SocketAddr| format!("http://{address}");
+        let url = |address| self.url(address);
         let (client, peer) = (url(self.clients[number]), url(self.peers[number]));
         let members: Vec<_> =
             (0..NODES).map(|n| format!("{}={}", name(n), url(self.peers[n]))).collect();
@@ -245,6 +303,7 @@ impl EtcdLaunchConfig {
         let mut words = wrapper.chain([self.program.as_os_str()]);
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words);
+        command.args(self.tls.iter().flat_map(|tls| &tls.arguments));
         command.args(options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         command.spawn().map_err(not_started)
@@ -257,17 +316,11 @@ impl StatusResponse {
     }
 }
 
-async fn status(address: SocketAddr) -> Result<StatusResponse, Error> {
-    unary(connect(address).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await
-}
-
-async fn connect(address: SocketAddr) -> Result<Channel, Error> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}"));
-    let endpoint = endpoint.map_err(|error| failed(error.to_string()))?.tcp_nodelay(true);
-    endpoint.connect().await.map_err(|error| failed(error.to_string()))
-}
-
-async fn unary<Req, Res>(channel: Channel, path: &'static str, request: Req) -> Result<Res, Error>
+async fn unary<Req, Res>(
+    channel: Channel,
+    path: &'static str,
+    request: impl tonic::IntoRequest<Req>,
+) -> Result<Res, Error>
 where
     Req: prost::Message + 'static,
     Res: prost::Message + Default + 'static,
@@ -275,7 +328,7 @@ where
     let mut grpc = Grpc::new(channel);
     grpc.ready().await.map_err(|error| failed(error.to_string()))?;
     let path = tonic::codegen::http::uri::PathAndQuery::from_static(path);
-    let answer = grpc.unary(tonic::Request::new(request), path, ProstCodec::default()).await;
+    let answer = grpc.unary(request.into_request(), path, ProstCodec::default()).await;
     answer.map(tonic::Response::into_inner).map_err(|status| failed(status.to_string()))
 }
 

@@ -1,0 +1,96 @@
+//! The service `conclave.v1.Watch`.
+
+use super::within;
+use conclave_core::ids::KeyId;
+use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_MESSAGE};
+use conclave_proto::codec::UntypedCodec;
+use conclave_proto::dispatch::{self, MAX_ITEMS};
+use conclave_proto::{rpc, v1};
+use conclave_service::client_caches::watch::{CachedUse, KeyWatch};
+use conclave_service::error::ApiError;
+use conclave_service::keyring::KeyUseAuthorizer;
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::validate;
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use prost::Message;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Bytes};
+use tonic::server::{Grpc, NamedService};
+use tonic::{Request, Response, Status};
+
+/// Implements the `Watch` gRPC service. It replaces the generated server, which would decode a request before counting
+/// its items.
+#[derive(Clone)]
+pub(crate) struct WatchService {
+    pub(crate) ctx: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
+}
+
+impl WatchService {
+    async fn watch_keys(
+        self,
+        request: Request<Bytes>,
+    ) -> Result<Response<BoxStream<'static, Result<Bytes, Status>>>, Status> {
+        let request: Request<v1::WatchKeysRequest> = dispatch::typed(request)?;
+        let call = self.ctx.call(&request).inspect_err(|error| {
+            self.ctx.audit_early_refusal(request.extensions(), "WatchKeys", error)
+        })?;
+        let uses = cached_uses(request.into_inner().items)
+            .inspect_err(|error| self.ctx.audit_refusal(&call, "WatchKeys", error))?;
+        let mut watch = KeyWatch::new(self.ctx, self.key_use, call, uses);
+        let first = watch.check().await?;
+        let later =
+            stream::unfold(watch, |mut watch| async { Some((watch.next_check().await?, watch)) });
+        let checks = stream::iter([Ok(first)]).chain(later);
+        Ok(Response::new(checks.map_ok(|it| it.encode_to_vec().into()).err_into().boxed()))
+    }
+}
+
+fn cached_uses(items: Vec<v1::CachedUse>) -> Result<Vec<CachedUse>, ApiError> {
+    if !(1..=MAX_ITEMS).contains(&items.len()) {
+        return Err(ApiError::field(
+            "items",
+            format!("expected 1 to {MAX_ITEMS} items, got {}", items.len()),
+        ));
+    }
+    let parse =
+        |v1::CachedUse { key, key_id, version, associated_data, encrypts, seal_generation }| {
+            within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
+            let selector = validate::key(&key)?;
+            let key =
+                KeyId(key_id.parse().map_err(|_| ApiError::field("key_id", "expected a UUID"))?);
+            Ok(CachedUse { selector, key, version, associated_data, encrypts, seal_generation })
+        };
+    items.into_iter().map(parse).collect()
+}
+
+impl NamedService for WatchService {
+    const NAME: &'static str = "conclave.v1.Watch";
+}
+
+impl tower::Service<http::Request<Body>> for WatchService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let service = self.clone();
+        Box::pin(async move {
+            if request.uri().path() != rpc::WATCH_KEYS_PATH {
+                return Ok(Status::unimplemented("").into_http());
+            }
+            let handler = tower::service_fn(move |request| service.clone().watch_keys(request));
+            Ok(Grpc::new(UntypedCodec::default())
+                .max_decoding_message_size(MAX_MESSAGE)
+                .server_streaming(handler, request)
+                .await)
+        })
+    }
+}

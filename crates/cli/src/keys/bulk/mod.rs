@@ -1,0 +1,173 @@
+//! `conclave key disable|enable|rotate` for many keys. Each key gets a call of its own, with its own permission check,
+//! approvals and audit record. Keys that need no change are left out, so a repeated command continues where it stopped.
+
+mod report;
+mod selection;
+
+use super::{KeySubcommand, state_name};
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::CliResult;
+use crate::io::value_formats::{parse_seconds, seconds_text};
+use clap::Args;
+use conclave_client::{Client, Error, Reason, v1};
+use indicatif::ProgressBar;
+use report::KeyResult;
+pub use selection::KeySelection;
+use selection::SelectedKey;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+const CONCURRENT_CALLS: usize = 16;
+/// How often, and after which pause, a call that exceeds a rate limit is sent again.
+const RATE_LIMIT_RETRIES: u32 = 60;
+const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Arguments of `key enable`.
+#[derive(Debug, Args)]
+pub struct EnableArgs {
+    #[command(flatten)]
+    pub(super) keys: KeySelection,
+    /// Enable every disabled key that you can list, in all instances unless --instance selects one
+    #[arg(long, group = "selection", conflicts_with_all = ["key", "ring", "label"])]
+    all: bool,
+}
+
+/// Arguments of `key rotate`.
+#[derive(Debug, Args)]
+pub struct RotateArgs {
+    #[command(flatten)]
+    pub(super) keys: KeySelection,
+    /// With --ring or --label: leave out keys that were rotated this recently, so that a repeated command rotates no key
+    /// twice; 0 rotates all
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_seconds, conflicts_with = "key")]
+    unless_rotated_within: u64,
+}
+
+impl RotateArgs {
+    pub(super) fn change(&self) -> BulkChange {
+        BulkChange::Rotate { unless_within_s: self.unless_rotated_within }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum BulkChange {
+    Disable,
+    Enable,
+    Rotate { unless_within_s: u64 },
+}
+
+impl BulkChange {
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Disable => "disable",
+            Self::Enable => "enable",
+            Self::Rotate { .. } => "rotate",
+        }
+    }
+
+    /// Returns why the key is left out, if it is.
+    fn exclusion(self, key: &v1::Key) -> Option<String> {
+        let rotated_at = key
+            .versions
+            .iter()
+            .filter(|it| it.version > 1)
+            .filter_map(|it| Some(it.created_at?.seconds))
+            .max();
+        let age_s = rotated_at
+            .map(|at| u64::try_from(jiff::Timestamp::now().as_second() - at).unwrap_or(0));
+        match (self, key.state()) {
+            (Self::Rotate { unless_within_s }, v1::KeyState::Enabled) => {
+                age_s.filter(|it| *it < unless_within_s).map(|_| {
+                    format!(
+                        "rotated within {}; see --unless-rotated-within",
+                        seconds_text(unless_within_s)
+                    )
+                })
+            }
+            // An expired key still decrypts.
+            (Self::Disable, v1::KeyState::Enabled | v1::KeyState::Deactivated)
+            | (Self::Enable, v1::KeyState::Disabled) => None,
+            (_, state) => Some(format!("in the state {}", state_name(state).unwrap_or("unknown"))),
+        }
+    }
+
+    async fn apply(self, client: &Client, key: String) -> KeyResult {
+        let mut retries = 0..RATE_LIMIT_RETRIES;
+        loop {
+            // The request ID is left empty, so the client generates one for each key.
+            let request = v1::KeyRequest { key: key.clone(), ..Default::default() };
+            let answer = match self {
+                Self::Disable => client.disable_key(request).await,
+                Self::Enable => client.enable_key(request).await,
+                Self::Rotate { .. } => client.rotate_key(request).await,
+            };
+            match answer {
+                Ok(_) => return KeyResult::Changed,
+                Err(error) if error.reason == Reason::RateLimited && retries.next().is_some() => {
+                    tokio::time::sleep(RATE_LIMIT_PAUSE).await
+                }
+                Err(error) if error.reason == Reason::ApprovalRequired => {
+                    return KeyResult::Waiting(
+                        error.metadata.get("approval").cloned().unwrap_or_default(),
+                    );
+                }
+                Err(error) => return KeyResult::Failed(error),
+            }
+        }
+    }
+}
+
+/// Changes all selected keys. If one key is refused, the remaining keys are still tried.
+pub(super) async fn run(
+    change: BulkChange,
+    selection: &KeySelection,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
+    let command = format!("key {} {}", change.verb(), selection.flag());
+    let question = ConfirmationPrompt::new(selection.yes || selection.dry_run, &command)?;
+    let mut keys = selection.find(change, globals, client).await?;
+    if !selection.dry_run && keys.iter().any(SelectedKey::is_planned) {
+        question.ask(&report::question(change, &keys)).await?;
+        apply_all(change, &mut keys, client).await;
+    }
+    Ok(report::output(change, &keys, selection.dry_run))
+}
+
+async fn apply_all(change: BulkChange, keys: &mut [SelectedKey], client: &Client) {
+    let mut waiting: Vec<usize> =
+        (0..keys.len()).rev().filter(|place| keys[*place].is_planned()).collect();
+    let (progress, mut calls) = (ProgressBar::new(waiting.len() as u64), JoinSet::new());
+    loop {
+        while calls.len() < CONCURRENT_CALLS
+            && let Some(place) = waiting.pop()
+        {
+            let (client, id) = (client.clone(), keys[place].id.clone());
+            calls.spawn(async move { (place, change.apply(&client, id).await) });
+        }
+        let Some(Ok((place, result))) = calls.join_next().await else {
+            return progress.finish_and_clear();
+        };
+        // Every further call would wait for its timeout.
+        if matches!(&result, KeyResult::Failed(error) if error.is_unavailable()) {
+            waiting.clear();
+        }
+        keys[place].result = result;
+        progress.inc(1);
+    }
+}
+
+/// Returns the error for an interruption, if `verb` changes many keys.
+pub(crate) fn interruption(verb: &KeySubcommand) -> Option<Error> {
+    let (KeySubcommand::Disable(keys)
+    | KeySubcommand::Enable(EnableArgs { keys, .. })
+    | KeySubcommand::Rotate(RotateArgs { keys, .. })) = verb
+    else {
+        return None;
+    };
+    let next = "run the same command again; it leaves out the keys that are done";
+    keys.key.is_none().then(|| {
+        Error::new(Reason::Interrupted, "interrupted; some keys may have been changed", next)
+    })
+}

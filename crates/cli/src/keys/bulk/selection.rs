@@ -1,0 +1,138 @@
+//! Finds the keys that a command selects.
+
+use super::BulkChange;
+use super::report::KeyResult;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::value_formats::parse_label;
+use crate::io::{output, pagination};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args};
+use conclave_client::{Client, Error, Reason, v1};
+
+/// Page size for listing keys. Responses are limited in size, and a key can have many versions and registrations.
+const PAGE: u32 = 100;
+
+/// One key, or the keys of a ring or with a label.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("selection").required(true).multiple(true))]
+pub struct KeySelection {
+    /// Key ID (UUID) or alias
+    #[arg(group = "selection")]
+    pub(crate) key: Option<String>,
+    /// Select all keys in this key ring
+    #[arg(long, group = "selection", conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
+    ring: Option<String>,
+    /// Select all keys with exactly this label. With several labels, or with --ring, a key must match all
+    #[arg(long, value_name = "NAME=VALUE", group = "selection", conflicts_with = "key", value_parser = parse_label)]
+    label: Vec<(String, String)>,
+    /// List the selected keys, and change nothing
+    #[arg(long, conflicts_with = "key")]
+    pub(super) dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+pub(super) struct SelectedKey {
+    pub(super) id: String,
+    pub(super) instance: String,
+    pub(super) aliases: Vec<String>,
+    pub(super) result: KeyResult,
+}
+
+impl SelectedKey {
+    pub(super) fn is_planned(&self) -> bool {
+        matches!(self.result, KeyResult::Planned)
+    }
+}
+
+impl KeySelection {
+    fn is_all(&self) -> bool {
+        self.ring.is_none() && self.label.is_empty()
+    }
+
+    pub(super) fn flag(&self) -> &'static str {
+        match self.ring {
+            Some(_) => "--ring",
+            None if self.is_all() => "--all",
+            None => "--label",
+        }
+    }
+
+    pub(super) async fn find(
+        &self,
+        change: BulkChange,
+        globals: &GlobalArgs,
+        client: &Client,
+    ) -> Result<Vec<SelectedKey>, CliError> {
+        if self.is_all() && globals.instance.as_deref().is_none_or(str::is_empty) {
+            return self.list_in_all_instances(change, globals, client).await;
+        }
+        let keys = self.list(change, client).await?;
+        // A mistyped label must not look like a completed revocation.
+        if keys.is_empty() && !self.is_all() {
+            let next = "check the ring, the labels and --instance with: conclave key list";
+            return Err(Error::new(
+                Reason::NotFound,
+                "no key that you can list matches the selection",
+                next,
+            )
+            .into());
+        }
+        Ok(keys)
+    }
+
+    async fn list_in_all_instances(
+        &self,
+        change: BulkChange,
+        globals: &GlobalArgs,
+        client: &Client,
+    ) -> Result<Vec<SelectedKey>, CliError> {
+        let (mut keys, mut denied, mut has_listed) = (Vec::new(), None, false);
+        for instance in client.list_instances().await?.instances {
+            match self.list(change, &globals.client_in(&instance.id)?).await {
+                Ok(found) => {
+                    keys.extend(found);
+                    has_listed = true;
+                }
+                Err(error)
+                    if matches!(error.reason, Reason::PermissionDenied | Reason::NotFound) =>
+                {
+                    output::warn(&format!(
+                        "skipping instance {}: {}",
+                        instance.name, error.message
+                    ));
+                    denied = Some(error);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        denied.filter(|_| !has_listed).map_or(Ok(keys), |error| Err(error.into()))
+    }
+
+    async fn list(&self, change: BulkChange, client: &Client) -> Result<Vec<SelectedKey>, Error> {
+        let has_labels = |key: &v1::Key| {
+            self.label.iter().all(|(name, value)| key.labels.get(name) == Some(value))
+        };
+        let select = |key: v1::Key| {
+            let result = change.exclusion(&key).map_or(KeyResult::Planned, KeyResult::Unchanged);
+            SelectedKey { id: key.id, instance: key.instance, aliases: key.aliases, result }
+        };
+        let page = async |cursor| {
+            let states = Vec::from_iter(self.is_all().then_some(v1::KeyState::Disabled.into()));
+            let ring = self.ring.clone().unwrap_or_default();
+            let page = client
+                .list_keys(v1::ListKeysRequest {
+                    states,
+                    ring,
+                    limit: PAGE,
+                    cursor,
+                    ..Default::default()
+                })
+                .await?;
+            Ok((page.keys.into_iter().filter(has_labels).map(select).collect(), page.next_cursor))
+        };
+        pagination::all(page).await
+    }
+}

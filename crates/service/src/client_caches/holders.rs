@@ -1,0 +1,145 @@
+//! Remembers, in memory, who may still hold a branch key that this node has issued or confirmed.
+
+use crate::audit::search::ask_others_within;
+use crate::keys::render::name_of;
+use crate::limits::{CACHE_HOLDERS, CACHE_HOLDERS_LISTED, REPORT_TIMEOUT};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest};
+use crate::request::call_context::CallContext;
+use crate::request::node_context::NodeContext;
+use crate::time::timestamp;
+use conclave_core::ids::{KeyId, PrincipalId};
+use conclave_core::keys::model::KeyRecord;
+use conclave_proto::v1;
+use minicbor::{Decode, Encode};
+use parking_lot::Mutex;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+/// The interval at which expired holders are removed.
+const SWEEP_INTERVAL_MS: u64 = 10_000;
+
+type Holder = (PrincipalId, Option<IpAddr>);
+
+#[derive(Clone, Copy, Debug, Default, Encode, Decode)]
+struct Confirmation {
+    #[n(0)]
+    at_ms: u64,
+    #[n(1)]
+    expires_at_ms: u64,
+}
+
+impl Confirmation {
+    fn extend(&mut self, other: Self) {
+        self.at_ms = self.at_ms.max(other.at_ms);
+        self.expires_at_ms = self.expires_at_ms.max(other.expires_at_ms);
+    }
+}
+
+/// What one node knows about the holders of one key.
+#[derive(Debug, Encode, Decode)]
+pub struct HolderReport {
+    #[n(0)]
+    holders: Vec<(Holder, Confirmation)>,
+    /// The time from which the report lacks no confirmation.
+    #[n(1)]
+    complete_since_ms: u64,
+}
+
+/// The holders of all keys. Times are those of the node's wall clock.
+pub struct CacheHolders(Mutex<HolderTable>);
+
+struct HolderTable {
+    holders: BTreeMap<(KeyId, Holder), Confirmation>,
+    complete_since_ms: u64,
+    swept_at_ms: u64,
+}
+
+impl CacheHolders {
+    pub(crate) fn new(now_ms: u64) -> Self {
+        Self(Mutex::new(HolderTable {
+            holders: BTreeMap::new(),
+            complete_since_ms: now_ms,
+            swept_at_ms: now_ms,
+        }))
+    }
+}
+
+impl NodeContext {
+    /// Notes that the caller may use a branch key of `key` for `age_s` seconds from now.
+    pub fn note_cache_holder(&self, call: &CallContext, key: KeyId, age_s: u32) {
+        let Some(principal) = call.principal().filter(|_| age_s > 0) else { return };
+        let (at_ms, id) = (self.clock.wall_ms(), (key, (principal, call.peer.address())));
+        let mut table = self.cache_holders.0.lock();
+        if at_ms.abs_diff(table.swept_at_ms) > SWEEP_INTERVAL_MS {
+            table.holders.retain(|_, it| it.expires_at_ms > at_ms);
+            table.swept_at_ms = at_ms;
+        }
+        if table.holders.len() >= CACHE_HOLDERS && !table.holders.contains_key(&id) {
+            table.complete_since_ms = at_ms;
+            return;
+        }
+        let expires_at_ms = at_ms + 1_000 * u64::from(age_s);
+        table.holders.entry(id).or_default().extend(Confirmation { at_ms, expires_at_ms });
+    }
+
+    pub(crate) fn own_cache_holders(&self, key: KeyId) -> HolderReport {
+        let (now_ms, table) = (self.clock.wall_ms(), self.cache_holders.0.lock());
+        let mut all = table
+            .holders
+            .range((key, (PrincipalId::NOBODY, None))..)
+            .take_while(|((of, _), _)| *of == key)
+            .filter(|(_, it)| it.expires_at_ms > now_ms)
+            .map(|((_, holder), it)| (*holder, *it));
+        let holders = all.by_ref().take(CACHE_HOLDERS_LISTED).collect();
+        HolderReport {
+            holders,
+            complete_since_ms: all.next().map_or(table.complete_since_ms, |_| now_ms),
+        }
+    }
+
+    /// Asks all nodes for the holders of `key`, and adds them to its impact report.
+    pub async fn add_cache_holders(
+        &self,
+        call: &CallContext,
+        key: &KeyRecord,
+        impact: &mut v1::ImpactAnswer,
+    ) {
+        let Some(age_s) = key.max_cache_age_s else { return };
+        let take = |_, reply| {
+            if let SealPeerReply::CacheHolders(report) = reply { Some(report) } else { None }
+        };
+        let others = ask_others_within(
+            self,
+            call,
+            REPORT_TIMEOUT,
+            |_| SealPeerRequest::CacheHolders(key.id),
+            take,
+        )
+        .await;
+        let others = others.into_iter().map(|(member, report)| (member.node_id, report.ok()));
+        let needed_since_ms =
+            self.clock.wall_ms().saturating_sub(1_000 * u64::from(age_s)).max(key.created_at_ms);
+        let mut merged = BTreeMap::<Holder, Confirmation>::new();
+        for (node, report) in
+            others.chain([(self.config.node_id, Some(self.own_cache_holders(key.id)))])
+        {
+            if report.as_ref().is_none_or(|it| it.complete_since_ms > needed_since_ms) {
+                impact.cache_holders_incomplete.push(node);
+            }
+            for (holder, confirmation) in report.into_iter().flat_map(|it| it.holders) {
+                merged.entry(holder).or_default().extend(confirmation);
+            }
+        }
+        impact.cache_holders_incomplete.sort_unstable();
+        let (mut holders, view) = (Vec::from_iter(merged), self.view.load());
+        holders.sort_by_key(|(_, it)| Reverse(it.at_ms));
+        let render = |((principal, address), it): (Holder, Confirmation)| v1::CacheHolder {
+            principal: name_of(&view, principal),
+            address: address.map(|it| it.to_string()).unwrap_or_default(),
+            confirmed_at: Some(timestamp(it.at_ms)),
+            expires_at: Some(timestamp(it.expires_at_ms)),
+        };
+        impact.cache_holders = holders.into_iter().take(CACHE_HOLDERS_LISTED).map(render).collect();
+    }
+}

@@ -1,0 +1,6 @@
+//! The node's side of local encryption: it confirms or withdraws the branch keys that clients cache, and knows who holds one.
+//! See `docs/design/local-encryption.md`.
+
+pub mod holders;
+pub mod streams;
+pub mod watch;
