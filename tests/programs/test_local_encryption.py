@@ -166,6 +166,7 @@ def test_messages_go_everywhere_also_after_a_rotation_and_a_restore(site):
 
 def test_every_kind_of_revocation_reaches_the_clients(site):
     site.cluster()
+    site.principal("mary", "instance:default", "Manager")
     # Each case has a key and a principal of its name. Then come the results of encrypting and of decrypting.
     cases = {
         "disable": ("key disable {0} --yes", "KEY_STATE", "KEY_STATE"),
@@ -174,6 +175,7 @@ def test_every_kind_of_revocation_reaches_the_clients(site):
         "principal": ("principal disable {0} --yes", "UNAUTHENTICATED", "UNAUTHENTICATED"),
         "off": ("key policy {0} --max-cache-age off", "KEY_KIND", TEXT),
         "limit": ("key policy {0} --max-uses 1000", "KEY_KIND", TEXT),
+        "approval": ("policy set key:{0} --operations Decrypt --approvers 2 --yes", "KEY_KIND", "APPROVAL_REQUIRED"),
         "seal": ("operator seal --yes", "SEALED", "SEALED"),
     }
 

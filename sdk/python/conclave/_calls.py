@@ -123,7 +123,7 @@ class Call:
         nodes, pause = self._cluster.nodes, FIRST_PAUSE_S
         while True:
             failures: list[ConclaveError] = []
-            first, chosen = self._cluster.preferred if chosen is None else chosen, None
+            first = self._cluster.preferred if chosen is None else chosen
             for tried in range(len(nodes)):
                 place = (first + tried) % len(nodes)
                 try:
@@ -138,7 +138,8 @@ class Call:
                     continue
                 except EARLY_ERRORS as error:
                     raise self._verdict(error) from None
-                self._cluster.preferred = place
+                if place != chosen:
+                    self._cluster.preferred = place
                 return body
             may_pass = any(isinstance(it, errors.NoQuorumError | ResponseLostError) for it in failures)
             if not (may_pass or self._may_have_run) or time.monotonic() + 2 * pause > self._deadline:

@@ -1,8 +1,11 @@
 """One attempt at one node, over a pool of HTTPS connections."""
 
+import contextlib
 import http.client
+import itertools
 import json
 import os
+import socket
 import struct
 import threading
 import time
@@ -36,6 +39,7 @@ class Node:
         self._idle: list[http.client.HTTPSConnection] = []
         self._lock = threading.Lock()
         self._process = os.getpid()
+        self._streams = itertools.count()
 
     def post(self, method: str, body: bytes, headers: dict[str, str], timeout: float, *, reuse: bool) -> Response:
         """Raises the node's refusal, `ResponseLostError`, or `UnreachableError` if nothing was sent."""
@@ -65,14 +69,14 @@ class Node:
         self, method: str, body: bytes, headers: dict[str, str], open_timeout: float, timeout: float
     ) -> Generator[dict[str, Any], None, None]:
         """Yields the messages of a streaming call, which has a connection of its own."""
-        connection, headers = self._connect(open_timeout), headers | {"content-type": "application/connect+json"}
+        connection, headers = self._connect(open_timeout, next(self._streams)), headers | {"content-type": "application/connect+json"}
         try:
-            socket = connection.sock
+            channel = connection.sock
             connection.request("POST", f"/conclave.v1.{method}", ENVELOPE.pack(0, len(body)) + body, headers)
             with connection.getresponse() as response:
                 if response.status != http.HTTPStatus.OK:
                     raise self._foreign(response.status)
-                socket.settimeout(timeout)
+                channel.settimeout(timeout)
                 while True:
                     flags, length = ENVELOPE.unpack(response.read(ENVELOPE.size))
                     message = json.loads(response.read(length))
@@ -80,11 +84,14 @@ class Node:
                         break
                     yield message
         except (OSError, http.client.HTTPException, struct.error, ValueError) as error:
+            if "ALERT_CERTIFICATE" in str(error) or "ALERT_UNKNOWN_CA" in str(error):
+                raise errors.UnauthenticatedError(f"{self._host} refused the client certificate") from None
             raise self._failure(ResponseLostError, error) from None
         finally:
             connection.close()
         if "error" in message:
-            raise self._refusal(response.status, message["error"])
+            # The status is always 200. An error without a reason is a failure of the node or of a proxy.
+            raise self._refusal(http.HTTPStatus.BAD_GATEWAY, message["error"])
 
     def ready_latency(self, timeout: float) -> float | None:
         """Returns how long the node takes for a health check, or `None` if it is not ready."""
@@ -108,10 +115,17 @@ class Node:
         while connection := self._take_idle():
             connection.close()
 
-    def _connect(self, timeout: float) -> http.client.HTTPSConnection:
+    def _connect(self, timeout: float, skip: int = 0) -> http.client.HTTPSConnection:
+        """If the host has several IP addresses, `skip` selects the one to use, so that streams try each in turn."""
         connection = http.client.HTTPSConnection(self._host, self._port, timeout=timeout, context=self._tls.reread())
         try:
-            connection.connect()
+            if skip:
+                found = socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
+                with contextlib.suppress(ConnectionRefusedError):
+                    plain = socket.create_connection((str(found[skip % len(found)][4][0]), self._port), timeout)
+                    connection.sock = self._tls.context.wrap_socket(plain, server_hostname=self._host)
+            if not connection.sock:
+                connection.connect()
         except OSError as error:
             connection.close()
             raise self._failure(UnreachableError, error) from None

@@ -13,7 +13,7 @@ SURVEY_INTERVAL_S, PROBE_TIMEOUT_S = 0.5, 2.0
 # A node's latency is the least of this many health checks, since load only ever adds time.
 LATENCY_SAMPLES = 16
 # A node is near if it takes at most this many times as long as the nearest, plus the margin.
-NEAR_FACTOR, NEAR_MARGIN_S = 1.5, 0.01
+NEAR_FACTOR, NEAR_MARGIN_S = 1.25, 0.01
 
 
 class Spreader:
@@ -22,7 +22,7 @@ class Spreader:
         self._reset()
 
     def _reset(self) -> None:
-        self._lock, self._in_flight, self._turn = threading.Lock(), 0, 0
+        self._lock, self._in_flight, self._turn = threading.Lock(), collections.Counter[int | None](), 0
         self._latencies = [collections.deque[float](maxlen=LATENCY_SAMPLES) for _ in self._nodes]
         self._survey_due = [0.0 for _ in self._nodes]
         self._process = os.getpid()
@@ -37,13 +37,13 @@ class Spreader:
     def call(self) -> Iterator[int | None]:
         """Counts a call as in flight, and yields the node to try first if other calls are in flight too."""
         with self._locked():
-            place = self._choose() if self._in_flight and len(self._nodes) > 1 else None
-            self._in_flight += 1
+            place = self._choose() if self._in_flight.total() and len(self._nodes) > 1 else None
+            self._in_flight[place] += 1
         try:
             yield place
         finally:
             with self._locked():
-                self._in_flight -= 1
+                self._in_flight[place] -= 1
 
     def exclude(self, place: int) -> None:
         """Spreads no calls to a node until it has passed a health check."""
@@ -59,6 +59,8 @@ class Spreader:
                 self._survey_due[place] = time.monotonic() + 2 * PROBE_TIMEOUT_S
         ready = {place: min(samples) for place, samples in enumerate(self._latencies) if samples}
         near = [place for place in ready if ready[place] <= NEAR_FACTOR * min(ready.values()) + NEAR_MARGIN_S]
+        # Calls pile up at a node that hangs, and would occupy every thread before its health check fails.
+        near = [place for place in near if self._in_flight[place] <= 1.5 * self._in_flight.total() / len(near)]
         self._turn += 1
         return near[self._turn % len(near)] if near else None
 

@@ -14,7 +14,7 @@ from ._key_cache import KeyCache, WatchedUse, now
 # A node that has missed two checks is given up.
 SILENCE_S = 1.1
 # After each round over all nodes that fails, a stream gets one more `SILENCE_S` to open, up to this many.
-MAX_PATIENCE = 5
+MAX_PATIENCE = 2
 REOPEN_PAUSE_S, ROUND_PAUSE_S = 0.05, 0.25
 
 

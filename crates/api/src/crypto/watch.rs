@@ -38,9 +38,13 @@ impl WatchService {
         let call = self.ctx.call(&request).inspect_err(|error| {
             self.ctx.audit_early_refusal(request.extensions(), "WatchKeys", error)
         })?;
+        let has_deadline = request.metadata().contains_key("grpc-timeout");
         let uses = cached_uses(request.into_inner().items)
             .inspect_err(|error| self.ctx.audit_refusal(&call, "WatchKeys", error))?;
         let mut watch = KeyWatch::new(self.ctx, self.key_use, call, uses);
+        if has_deadline {
+            watch.end_at_deadline();
+        }
         let first = watch.check().await?;
         let later =
             stream::unfold(watch, |mut watch| async { Some((watch.next_check().await?, watch)) });

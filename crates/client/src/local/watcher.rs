@@ -3,6 +3,7 @@
 //! The watcher has a thread and connections of its own. A cached encryption never yields, so a task in the application's
 //! runtime might not run for as long as the application encrypts.
 
+use std::cell::Cell;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,7 +18,9 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Status, Streaming};
 
 use super::cache::{BranchKeyCache, WatchedUse, now_ms};
+use crate::client::ClientState;
 use crate::transport::attempt::{AttemptOutcome, classify};
+use crate::transport::connection::TLS_FAILURE;
 use crate::transport::credentials::Credentials;
 use crate::transport::node::NodeEndpoint;
 use crate::transport::retry::is_node_specific;
@@ -26,7 +29,7 @@ use crate::{Client, Reason};
 /// A node that has missed two checks is given up.
 const SILENCE: Duration = Duration::from_millis(1_100);
 /// After each round over all nodes that fails, a stream gets one more [`SILENCE`] to open, up to this many.
-const MAX_PATIENCE: u32 = 5;
+const MAX_PATIENCE: u32 = 2;
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
@@ -44,11 +47,19 @@ enum Failure {
 struct Watcher {
     cache: Weak<BranchKeyCache>,
     client: Client,
+    /// The application's client, whose credentials may need to be read again.
+    parent: Weak<ClientState>,
+    /// The number of failed rounds, which selects the first IP address of a host name to try.
+    failed_rounds: Cell<usize>,
 }
 
 pub(super) fn spawn(client: &Client) -> std::io::Result<()> {
-    let watcher =
-        Watcher { cache: Arc::downgrade(&client.inner.branch_keys), client: client.detached() };
+    let watcher = Watcher {
+        cache: Arc::downgrade(&client.inner.branch_keys),
+        client: client.detached(),
+        parent: Arc::downgrade(&client.inner),
+        failed_rounds: Cell::new(0),
+    };
     watcher.client.prefer(client.order().next().unwrap_or(0));
     let (report, started) = std::sync::mpsc::channel();
     // The runtime is built on the new thread, because it must not be dropped inside another.
@@ -90,6 +101,7 @@ impl Watcher {
                     self.cache.upgrade()?.confirm(&uses, 0, &[]);
                 }
                 patience = MAX_PATIENCE.min(patience + 1);
+                self.failed_rounds.update(|it| it + 1);
                 sleep(ROUND_PAUSE).await;
             }
         }
@@ -99,9 +111,16 @@ impl Watcher {
         &self,
         node: &NodeEndpoint,
         uses: &[Arc<WatchedUse>],
-        credentials: &Credentials,
+        credentials: &Arc<Credentials>,
     ) -> Result<Streaming<Bytes>, Failure> {
-        let wire = node.wire(&credentials.tls.config).await.map_err(|_| Failure::Unavailable)?;
+        let tls = &credentials.tls.config;
+        let wire = node.wire_from(tls, self.failed_rounds.get()).await.map_err(|why| {
+            // The nodes may have another CA by now. New credentials invalidate the cache.
+            if let Some(parent) = self.parent.upgrade().filter(|_| why.starts_with(TLS_FAILURE)) {
+                parent.caller.credentials.renew(credentials);
+            }
+            Failure::Unavailable
+        })?;
         let items = uses.iter().map(|it| it.item.clone()).collect();
         let mut request = Request::new(Bytes::from(v1::WatchKeysRequest { items }.encode_to_vec()));
         *request.metadata_mut() =
@@ -111,6 +130,13 @@ impl Watcher {
             PathAndQuery::from_static(rpc::WATCH_KEYS_PATH),
         );
         let response = grpc.server_streaming(request, path, UntypedCodec::default()).await;
+        if let Err(status) = &response
+            && std::error::Error::source(status).is_some()
+            && tls.client_auth_cert_resolver.has_certs()
+            && node.certificate_refusal(tls).await.is_some()
+        {
+            return Err(Failure::Refused);
+        }
         Ok(response.map_err(|status| failure(node, &status))?.into_inner())
     }
 

@@ -30,7 +30,7 @@ const AGENT: HeaderValue =
     HeaderValue::from_static(concat!("conclave-client/", env!("CARGO_PKG_VERSION")));
 
 /// Starts the description of a failed TLS handshake.
-pub(super) const TLS_FAILURE: &str = "TLS: ";
+pub(crate) const TLS_FAILURE: &str = "TLS: ";
 
 /// An open connection; clones share it.
 #[derive(Clone)]

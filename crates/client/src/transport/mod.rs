@@ -1,7 +1,7 @@
 //! How a call reaches a node: connections, credentials, retries and failover.
 
 pub(crate) mod attempt;
-mod connection;
+pub(crate) mod connection;
 pub(crate) mod credentials;
 mod encoded_call;
 pub(crate) mod instance_header;

@@ -108,6 +108,15 @@ impl NodeEndpoint {
 
     /// Returns the cached connection, or opens a new one if there is none that is open and uses `tls`.
     pub(crate) async fn wire(&self, tls: &Arc<ClientConfig>) -> Result<ConnectionHandle, String> {
+        self.wire_from(tls, 0).await
+    }
+
+    /// Like [`Self::wire`], with `skip` as in [`Self::connect`].
+    pub(crate) async fn wire_from(
+        &self,
+        tls: &Arc<ClientConfig>,
+        skip: usize,
+    ) -> Result<ConnectionHandle, String> {
         if let Some(handle) = self.cached(tls) {
             return Ok(handle);
         }
@@ -115,7 +124,7 @@ impl NodeEndpoint {
         if let Some(handle) = self.cached(tls) {
             return Ok(handle);
         }
-        let handle = self.connect(tls, 0).await?;
+        let handle = self.connect(tls, skip).await?;
         self.adopt(handle.connection.clone());
         Ok(handle)
     }

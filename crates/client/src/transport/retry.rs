@@ -150,6 +150,12 @@ impl Client {
         let mut pause = INITIAL_BACKOFF;
         let (mut is_first_round, mut has_searched, mut has_abandoned) = (true, false, false);
         let mut spread = call.is_spread().then(|| self.spread());
+        let chosen = spread.as_ref().and_then(|it| it.place);
+        let prefer = |place| {
+            if Some(place) != chosen {
+                self.prefer(place);
+            }
+        };
         loop {
             let mut queue: VecDeque<usize> = self.order().collect();
             if let Some(first) = spread.as_mut().and_then(|it| it.place.take()) {
@@ -182,7 +188,7 @@ impl Client {
                 match outcome {
                     AttemptOutcome::Answered(answer) if is_good(&answer) => {
                         node.note_response(true);
-                        self.prefer(place);
+                        prefer(place);
                         return Ok(answer);
                     }
                     AttemptOutcome::Answered(answer) => {
@@ -200,7 +206,7 @@ impl Client {
                         return Err(seen.verdict(kind));
                     }
                     AttemptOutcome::Refused(error) if !is_node_specific(&error.reason) => {
-                        self.prefer(place);
+                        prefer(place);
                         return Err(error.with_request_id(kind.request_id()));
                     }
                     AttemptOutcome::Refused(error) => {

@@ -18,7 +18,7 @@ use crate::client::{Client, ClientState};
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 /// A node's latency is the least of this many health checks, since load only ever adds time.
 const LATENCY_SAMPLES: usize = 16;
-/// A node is near if it takes at most 1.5 times as long as the nearest, plus this.
+/// A node is near if it takes at most 1.25 times as long as the nearest, plus this.
 const NEAR_MARGIN: Duration = Duration::from_millis(10);
 /// A node gives each connection to one worker thread, and by default has at most this many.
 const MAX_CONNECTIONS: usize = 4;
@@ -79,6 +79,11 @@ impl Client {
         spreader.peak.fetch_max(in_flight, Relaxed);
         let near = nearest(nodes.iter().map(|node| node.latency()));
         self.survey_if_due(&near);
+        if let Some(first) =
+            near.first().filter(|_| self.order().take(1).all(|it| !near.contains(&it)))
+        {
+            self.prefer(*first);
+        }
         let turn = spreader.turn.fetch_add(1, Relaxed).checked_rem(near.len());
         SpreadCall { spreader, place: turn.map(|turn| near[turn]) }
     }
@@ -127,7 +132,7 @@ async fn survey(client: Arc<ClientState>, place: usize, connections: usize) {
 fn nearest(latencies: impl Iterator<Item = Option<Duration>>) -> Vec<usize> {
     let ready: Vec<_> =
         latencies.enumerate().filter_map(|(place, latency)| Some((latency?, place))).collect();
-    let limit = ready.iter().min().map(|(least, _)| *least * 3 / 2 + NEAR_MARGIN);
+    let limit = ready.iter().min().map(|(least, _)| *least * 5 / 4 + NEAR_MARGIN);
     ready
         .into_iter()
         .filter(|(latency, _)| Some(*latency) <= limit)

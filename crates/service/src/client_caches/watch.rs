@@ -38,6 +38,7 @@ pub struct KeyWatch {
     /// A withdrawn use is `None`.
     uses: Vec<Option<CachedUse>>,
     began_ms: u64,
+    lifetime_ms: u64,
     slot: Option<StreamSlot>,
 }
 
@@ -50,13 +51,18 @@ impl KeyWatch {
         uses: Vec<CachedUse>,
     ) -> Self {
         let (began_ms, uses) = (ctx.clock.elapsed_ms(), uses.into_iter().map(Some).collect());
-        Self { ctx, key_use, call, uses, began_ms, slot: None }
+        Self { ctx, key_use, call, uses, began_ms, lifetime_ms: WATCH_LIFETIME_MS, slot: None }
+    }
+
+    /// Ends the stream before the deadline of its call. Use it only if the client has set one.
+    pub fn end_at_deadline(&mut self) {
+        self.lifetime_ms = WATCH_LIFETIME_MS.min(self.call.deadline.remaining().as_millis() as u64);
     }
 
     /// Waits for the next check and runs it. Returns `None` at the end of the stream.
     pub async fn next_check(&mut self) -> Option<Result<v1::WatchKeysAnswer, ApiError>> {
         if self.uses.iter().all(Option::is_none)
-            || self.age_ms() >= WATCH_LIFETIME_MS
+            || self.age_ms() + WATCH_INTERVAL.as_millis() as u64 >= self.lifetime_ms
             || self.ctx.watches.is_stopping()
         {
             return None;
@@ -135,7 +141,14 @@ impl KeyWatch {
         let mut draft = AuditDraft::new(operation, 0);
         match self.key_use.decide(&self.call, &purpose, &target, point.clone(), &mut draft).await {
             Ok(it) if (it.key(), it.version()) == (key, version) => Ok(it.cache_age_s),
-            Err(error) if error.code() == Code::Unavailable => Err(error),
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Code::Unavailable | Code::ResourceExhausted | Code::Internal
+                ) =>
+            {
+                Err(error)
+            }
             _ => Ok(0),
         }
     }

@@ -13,6 +13,10 @@ const DATA_KEY: [u8; 32] = [7; 32];
 pub fn envelopes(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let _ = (Envelope::from_text(&text), parse_digest(&text));
+    let _ = ciphertext::local::find_in_text(input);
+    if let Ok(message) = ciphertext::local::LocalMessage::decode(input) {
+        assert_eq!(message.encode(), input);
+    }
     if let Ok(envelope) = Envelope::decode(input) {
         assert_eq!(envelope.encode(), input);
         assert_eq!(Envelope::from_text(&envelope.to_text()), Ok(envelope));

@@ -128,11 +128,37 @@ pub(super) async fn run(
     let command = format!("key {} {}", change.verb(), selection.flag());
     let question = ConfirmationPrompt::new(selection.yes || selection.dry_run, &command)?;
     let mut keys = selection.find(change, globals, client).await?;
+    if let BulkChange::Rotate { .. } = change {
+        note_requested_rotations(&mut keys, client).await?;
+    }
     if !selection.dry_run && keys.iter().any(SelectedKey::is_planned) {
         question.ask(&report::question(change, &keys)).await?;
         apply_all(change, &mut keys, client).await;
     }
     Ok(report::output(change, &keys, selection.dry_run))
+}
+
+/// Marks the keys whose rotation already waits for approval. The cluster recognizes other repeated requests itself, but each
+/// rotation has new key material.
+async fn note_requested_rotations(keys: &mut [SelectedKey], client: &Client) -> Result<(), Error> {
+    let page = async |cursor| {
+        let page = client
+            .list_approvals(v1::ListApprovalsRequest { state: "open".to_owned(), limit: 0, cursor })
+            .await?;
+        Ok((page.approvals, page.next_cursor))
+    };
+    let open = match crate::io::pagination::all(page).await {
+        Err(error) if error.reason == Reason::PermissionDenied => Vec::new(),
+        listed => listed?,
+    };
+    for key in keys.iter_mut().filter(|key| key.is_planned()) {
+        if let Some(request) =
+            open.iter().find(|it| it.key_id == key.id && it.command == "RotateKey")
+        {
+            key.result = KeyResult::Waiting(request.id.clone());
+        }
+    }
+    Ok(())
 }
 
 async fn apply_all(change: BulkChange, keys: &mut [SelectedKey], client: &Client) {

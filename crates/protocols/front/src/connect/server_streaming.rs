@@ -67,6 +67,9 @@ async fn call(
     let coding =
         parts.headers.get("connect-content-encoding").filter(|_| body[0] & COMPRESSED != 0);
     let coding = coding.and_then(|it| it.to_str().ok()).unwrap_or_default();
+    if body[0] != if matches!(coding, "" | "identity") { 0 } else { COMPRESSED } {
+        return Err(ConnectError::field("message", "the envelope has invalid flags", None));
+    }
     let message = decompress(coding, body.slice(HEADER..), |bytes| client.reserve_memory(bytes))?;
     let message = types.read(encoding, &message)?;
     as_grpc(&mut parts.headers)?;
