@@ -537,6 +537,10 @@ rules! { |client, world|
         tested
     };
     ScheduleBackups => client.schedule_backups(v1::ScheduleBackupsRequest::default());
+    InviteWitness => client.invite_witness(v1::InviteMemberRequest { node: 1, ..Default::default() });
+    SetSite => client.set_site(v1::SetSiteRequest { node: 1, ..Default::default() });
+    PreferSite => client.prefer_site(v1::PreferSiteRequest::default());
+    RecordSiteDrill => client.record_site_drill(v1::RecordSiteDrillRequest::default());
     GetBackupSchedule => client.get_backup_schedule();
     PreviewBackupSchedule => client.preview_backup_schedule(v1::BackupSchedule {
         every_s: 60,

@@ -143,7 +143,7 @@ class Site:
 
         def is_unsealed():
             self.unseal()
-            return all(node["sealed"] is False for node in self.json("status", check=False)["nodes"])
+            return all(it["sealed"] is it["witness"] for it in self.json("status", check=False)["nodes"])
 
         wait("all nodes are unsealed", is_unsealed)
 

@@ -494,3 +494,19 @@ def test_one_faulty_peer_cannot_make_a_node_erase_its_keys(site: Site) -> None:
     assert "data-3" in hosts.files() and not has_left(hosts, 3)
     claim_removal(site, 2, cluster_id)
     wait("node 3 believes both", lambda: has_left(hosts, 3))
+
+
+def test_a_witness_with_a_working_device_stays_sealed(site):
+    class WithWitness(Tokens):
+        def provide(self, node):
+            config = site.directory / f"{node}.toml"
+            config.write_text(read(config).replace("{id = 3, ", "{id = 3, witness = true, "))
+            return super().provide(node)
+
+        def wait_ready(self):
+            self.wait_for("ready", "ready", "witness")
+
+    hosts = WithWitness(site)
+    hosts.restart()
+    hosts.wait_ready()
+    assert hosts.files() == ["data-1", "data-2"] and [hosts.serves(node) for node in NODES] == [True, True, False]

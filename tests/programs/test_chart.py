@@ -73,6 +73,7 @@ def test_values_that_cannot_work_are_refused(helm):
         *(({"backups": {"every": it}}, "every") for it in ("banana", "6", "0s", "-6h", "1y", "59s", "366d")),
         ({"nodeIds": [1, 2, 2]}, "nodeIds"),
         ({"runAsUser": 0}, "runAsUser"),
+        ({"sites": {"topologyKey": "zone"}, "antiAffinity": "preferred"}, "share a site"),
         ({"extraConfig": '[seal]\n[tls]\nca = "a"'}, "the section [tls]"),
         ({"restore": {"enabled": True}}, "set either restore.backup"),
         ({"restore": {"enabled": True, "backup": "-", "pod": 4}}, "choose a pod from 1 to 3"),
@@ -85,3 +86,13 @@ def test_values_that_cannot_work_are_refused(helm):
 def test_every_spelling_of_an_interval_stays_valid(helm):
     for every in "1m", "365d", "1h30m", "1.5h", "1 hour and 30 minutes", "1 day, 12 hours", "01:30:00", "PT6H", "P1D":
         assert f"--every={every}" in helm({"backups": {"every": every}}).stdout
+
+
+def test_sites_are_recorded_only_if_the_scheduler_must_keep_them_apart(helm):
+    for key, sites in ("", [None] * 3), ("topology.kubernetes.io/zone", ["zone-1", "zone-2", "zone-3"]):
+        found = by_kind(helm({"sites": {"topologyKey": key}}))
+        members = tomllib.loads(found["ConfigMap"]["data"]["node-2.toml"])["cluster"]["initial_members"]
+        assert [it.get("site") for it in members] == sites
+        rules = found["StatefulSet"]["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"]
+        [term] = rules["requiredDuringSchedulingIgnoredDuringExecution"]
+        assert term["topologyKey"] == (key or "kubernetes.io/hostname")

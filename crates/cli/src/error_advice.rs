@@ -29,7 +29,7 @@ const INSTANCE_GROUPS: [&str; 15] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 72] = [
+const CLI_EQUIVALENTS: [(&str, &str); 73] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -68,6 +68,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 72] = [
     ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
     ("SetKeyExpiry", "conclave key policy KEY --expires DATE"),
     ("SetPublication", "conclave key policy KEY --publish-ahead off"),
+    ("SetSite", "conclave operator members site NODE NAME"),
     ("SetCacheAge", "conclave key policy KEY --max-cache-age 5m"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),

@@ -43,11 +43,29 @@ pub enum OfflineTask {
         accepted_s: Option<i64>,
     },
     /// Describe a data directory, so the operator can review it before forcing a new cluster from it.
-    Survey {
-        /// The data directory of the surviving node.
+    Survey(QuorumRecovery),
+    /// Bar a stopped member from its cluster, and return its retirement record.
+    Retire {
+        /// The member's data directory.
         data_dir: PathBuf,
-        /// Revocation logs (`ledger` files) of the lost nodes.
-        ledgers: Vec<PathBuf>,
+    },
+    /// Download, decrypt and verify the newest off-site backup.
+    Download {
+        /// Where the backup is.
+        bucket: BucketAccess,
+        /// The file with the age identity.
+        identity: PathBuf,
+        /// Where to write the backup.
+        file: PathBuf,
+        /// Where to write its ledger.
+        ledger: PathBuf,
+    },
+    /// Unwrap every key version in a restored data directory. Returns their number.
+    UnwrapVersions {
+        /// The directory.
+        data_dir: PathBuf,
+        /// A threshold of shares.
+        shares: Vec<ShareText>,
     },
     /// Verify an audit export or a copy of a node's data-plane audit log.
     VerifyAudit {
@@ -66,12 +84,7 @@ pub enum OfflineTask {
         message: Vec<u8>,
     },
     /// Force a new cluster from this data directory after the quorum is permanently lost.
-    RecoverQuorum {
-        /// The data directory of the surviving node.
-        data_dir: PathBuf,
-        /// Revocation logs (`ledger` files) of the lost nodes.
-        ledgers: Vec<PathBuf>,
-    },
+    RecoverQuorum(QuorumRecovery),
     /// Convert a data directory of format 1.
     MigrateData {
         /// The old directory.
@@ -94,6 +107,36 @@ pub enum OfflineTask {
         /// Whether only to report what would be copied.
         dry_run: bool,
     },
+}
+
+/// The inputs of `recover-quorum`.
+#[derive(Clone, Debug)]
+pub struct QuorumRecovery {
+    /// The data directory of the surviving node.
+    pub data_dir: PathBuf,
+    /// Revocation logs (`ledger` files) of the lost nodes.
+    pub ledgers: Vec<PathBuf>,
+    /// Retirement records. With any, the recovery is a promotion.
+    pub retired: Vec<PathBuf>,
+    /// The bucket in which to claim the promotion.
+    pub bucket: Option<BucketAccess>,
+    /// Another node ID for the directory.
+    pub as_node: Option<u32>,
+}
+
+/// How to reach S3-compatible storage.
+#[derive(Clone, Debug)]
+pub struct BucketAccess {
+    /// `s3://BUCKET/PREFIX`.
+    pub url: String,
+    /// The URL of the service.
+    pub endpoint: String,
+    /// The bucket's region.
+    pub region: Option<String>,
+    /// The file with the access key.
+    pub credentials_file: PathBuf,
+    /// The service's CA, unless the system trusts it.
+    pub ca: Option<PathBuf>,
 }
 
 /// A transit engine of Vault or OpenBao.

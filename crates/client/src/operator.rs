@@ -91,6 +91,30 @@ impl Client {
         /// `NOT_FOUND`; `INVALID_ARGUMENT` if the change would leave the cluster unable to operate.
         fn change_member(ChangeMemberRequest) -> ChangeMemberAnswer = change(ChangeMember);
 
+        /// Creates a join token for a witness.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS`, or a [common error](crate#common-errors).
+        fn invite_witness(InviteMemberRequest) -> InviteMemberAnswer = change(InviteWitness);
+
+        /// Records in which site a node stands.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn set_site(SetSiteRequest) -> SitesAnswer = change(SetSite);
+
+        /// Chooses the site that should have the leader.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn prefer_site(PreferSiteRequest) -> SitesAnswer = change(PreferSite);
+
+        /// Records that a site drill has passed.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn record_site_drill(RecordSiteDrillRequest) -> SitesAnswer = change(RecordSiteDrill);
+
         /// Revokes a certificate, so that it can no longer be used to authenticate.
         ///
         /// # Errors

@@ -80,6 +80,8 @@ settings! {
         pub audit: AuditLogConfig,
         /// How purged keys are erased from the node's files.
         pub erasure: ErasureConfig,
+        /// The bucket for off-site backups.
+        pub offsite: OffsiteConfig,
         /// Where the node may send webhooks and email.
         pub notice: NotificationConfig,
         /// The timing of heartbeats, elections and cluster time.
@@ -120,6 +122,10 @@ settings! {
         pub peer: String => HostPort,
         /// The address at which clients reach this member.
         pub api: String => HostPort,
+        /// The member's site, which initializing the cluster records. Change it later with `conclave operator members site`.
+        pub site: Option<String> = None => ClusterName,
+        /// Whether initializing the cluster makes the member a witness, which never holds keys.
+        pub witness: bool = false => Flag,
     }
 
     /// The `[node]` configuration section: this node's id and data directory.
@@ -270,6 +276,27 @@ settings! {
         /// receipt. `replace` writes a new backup and erases all older ones, so a purge that was made by mistake is
         /// permanent.
         pub backups: ErasedBackups = ErasedBackups::List => OneOf(&["list", "replace"]),
+    }
+
+    /// The `[offsite]` configuration section: backups to S3-compatible storage.
+    pub struct OffsiteConfig {
+        /// Where the node uploads its backups, as `s3://BUCKET` or `s3://BUCKET/PREFIX`. With it, you must also set
+        /// `endpoint`, `credentials_file` and `recipient`.
+        pub bucket: Option<String> = None => Text,
+        /// The URL of the storage service, without the bucket's name.
+        pub endpoint: Option<String> = None => Url,
+        /// The bucket's region. Without it, requests are signed for `us-east-1`.
+        pub region: Option<String> = None => Text,
+        /// The file with `aws_access_key_id` and `aws_secret_access_key`. A change needs no restart.
+        pub credentials_file: Option<PathBuf> = None => Path,
+        /// The CA certificate of the storage service. Without it, the system's CAs are trusted.
+        pub ca: Option<PathBuf> = None => Path,
+        /// The age public key to which the backups are encrypted. Keep its identity away from the nodes.
+        pub recipient: Option<String> = None => Text,
+        /// The time between two full backups, in seconds. Changes in between are uploaded within seconds.
+        pub every_s: u64 = 86_400 => Number(1, 31_536_000),
+        /// For how many seconds a backup is kept after its period has ended.
+        pub keep_s: u64 = 604_800 => Number(0, 315_360_000),
     }
 
     /// The `[limits]` configuration section: request rate limits.

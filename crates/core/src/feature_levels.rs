@@ -167,3 +167,6 @@ pub const LONG_ROTATION: u32 = 14;
 
 /// From this level on, a key can allow clients to cache branch keys.
 pub const CLIENT_CACHES: u32 = 14;
+
+/// From this level on there are sites, witnesses, demotions and off-site backups, with their alarms.
+pub const SITES: u32 = 14;

@@ -19,6 +19,7 @@ mod health;
 mod limits;
 mod listen;
 mod node;
+pub mod offsite;
 pub mod outbound;
 pub mod process;
 mod restore;

@@ -1,7 +1,9 @@
 //! Dispatches the commands that need no running cluster.
 
 use crate::audit::verify;
-use crate::restore::{inspect, recover, restore, survey, verify, write_ledger};
+use crate::restore::{
+    inspect, offsite, recover, restore, retirement, survey, verify, write_ledger,
+};
 use conclave_cli::offline::{OfflineResult, OfflineTask};
 use conclave_client::{Error, Reason};
 use conclave_crypto::seal::commitment::sign;
@@ -20,8 +22,13 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
             OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
                 restore(&file, &data_dir, &ledgers, accepted_s).await
             }
-            OfflineTask::Survey { data_dir, ledgers } => {
-                survey(&data_dir, &ledgers).await.map(|(done, _)| done)
+            OfflineTask::Survey(asked) => survey(&asked).await,
+            OfflineTask::Retire { data_dir } => retirement::retire(&data_dir).await,
+            OfflineTask::Download { bucket, identity, file, ledger } => {
+                offsite::download(&bucket, &identity, &file, &ledger).await
+            }
+            OfflineTask::UnwrapVersions { data_dir, shares } => {
+                offsite::unwrap_versions(&data_dir, &shares)
             }
             OfflineTask::VerifyAudit { folder, anchors } => {
                 verify::check(&folder, anchors.as_deref())
@@ -38,7 +45,7 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                 let signature = sign(keyspace, epoch, &share, &message);
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
-            OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
+            OfflineTask::RecoverQuorum(asked) => recover(&asked).await,
             OfflineTask::MigrateVault { source, client, instance, lock_export, dry_run } => {
                 crate::migrate::vault::run(&source, &client, &instance, lock_export, dry_run).await
             }

@@ -6,6 +6,7 @@ use crate::limits::{
 };
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::ArcSwap;
+use conclave_core::membership::sites::SiteLayout;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -58,6 +59,8 @@ pub struct ApiConfig {
     pub cached_keys: usize,
     /// The capacity of each cache of records.
     pub cached_records: usize,
+    /// The sites and witnesses that initializing the cluster records.
+    pub initial_sites: SiteLayout,
 }
 
 /// The limits on the `WatchKeys` streams at one node.
@@ -112,6 +115,7 @@ impl ApiConfig {
                 per_principal: DEFAULT_WATCHES_PER_PRINCIPAL,
                 per_node: DEFAULT_WATCHES_PER_NODE,
             },
+            initial_sites: SiteLayout::default(),
             cached_keys: DEFAULT_CACHE_ENTRIES,
             cached_records: DEFAULT_CACHE_ENTRIES,
         }

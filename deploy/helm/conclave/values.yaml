@@ -106,6 +106,10 @@ runAsUser: 65532
 
 # "required" never puts two nodes on one machine. "preferred" is for trials on fewer machines than nodes.
 antiAffinity: required
+sites:
+  # A label of the machines, such as topology.kubernetes.io/zone. No two nodes then get the same value, so each is a site of
+  # its own, and a new cluster records pod N as the site zone-N.
+  topologyKey: ""
 # For a node and for the restore. A node that is killed for its memory use comes back sealed, so no limit is set.
 resources:
   requests:

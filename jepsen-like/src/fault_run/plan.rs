@@ -17,6 +17,7 @@ use crate::scale::{Scale, seed_from_env};
 const FULL_OPERATIONS: u64 = 50_000;
 const FULL_KILLS: u64 = 500;
 const FULL_POWER_LOSSES: u64 = 100;
+const FULL_SITE_LOSSES: u64 = 20;
 /// Restarts slow down as the history grows, so more rounds than this are divided among several clusters.
 const ROUNDS_PER_CLUSTER: u64 = 50;
 
@@ -32,8 +33,8 @@ pub struct FaultRunArgs {
     /// The least duration of each phase
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     duration: u64,
-    /// With `full`, each nemesis goes on until it has 50,000 operations, 500 kills or 100 power losses; default:
-    /// CONCLAVE_TEST_SCALE, else ci
+    /// With `full`, each nemesis goes on until it has 50,000 operations, 500 kills, 100 power losses or 20 site losses;
+    /// default: CONCLAVE_TEST_SCALE, else ci
     #[arg(long)]
     scale: Option<Scale>,
     /// The phases, such as kill,partition+pause,no-sync; default: each nemesis, three combinations and the controls
@@ -73,6 +74,7 @@ pub(super) enum Nemesis {
     Pause,
     Kill,
     PowerLoss,
+    SiteLoss,
 }
 
 /// A deliberate defect that the checks must find.
@@ -81,6 +83,7 @@ pub(super) enum Nemesis {
 pub(super) enum Control {
     NoSync,
     NoReadBarrier,
+    OneSite,
 }
 
 /// What happens in a phase.
@@ -126,16 +129,19 @@ impl FromStr for PhaseKind {
         let unknown = |_| {
             let known: Vec<_> = all.iter().map(name_of).collect();
             format!(
-                "expected all, no-sync, no-read-barrier, or these joined by +: {}",
+                "expected all, no-sync, no-read-barrier, one-site, or these joined by +: {}",
                 known.join(", ")
             )
         };
         let mut nemeses = match control {
             Some(Control::NoSync) => vec![Nemesis::PowerLoss],
             Some(Control::NoReadBarrier) => vec![Nemesis::Partition],
-            None if name == "all" => {
-                all.iter().copied().filter(|it| *it != Nemesis::Upgrade).collect()
-            }
+            Some(Control::OneSite) => vec![Nemesis::SiteLoss],
+            None if name == "all" => all
+                .iter()
+                .copied()
+                .filter(|it| !matches!(it, Nemesis::Upgrade | Nemesis::SiteLoss))
+                .collect(),
             None => name
                 .split('+')
                 .map(|it| <Nemesis as ValueEnum>::from_str(it, false).map_err(unknown))
@@ -143,6 +149,9 @@ impl FromStr for PhaseKind {
         };
         nemeses.sort();
         nemeses.dedup();
+        if nemeses.len() > 1 && nemeses.contains(&Nemesis::SiteLoss) {
+            return Err("site-loss cannot be combined with other faults".to_owned());
+        }
         Ok(PhaseKind { name: name.to_owned(), nemeses, control })
     }
 }
@@ -177,6 +186,7 @@ impl FaultRunArgs {
             let rounds = match kind.nemeses[..] {
                 [Nemesis::Kill] => share(FULL_KILLS),
                 [Nemesis::PowerLoss] => share(FULL_POWER_LOSSES),
+                [Nemesis::SiteLoss] => share(FULL_SITE_LOSSES),
                 _ => 0,
             };
             let upgrades = kind.nemeses.contains(&Nemesis::Upgrade);
@@ -228,7 +238,7 @@ impl FaultRunArgs {
 
     fn binary(&self, control: Option<Control>) -> Result<BinaryUnderTest> {
         Ok(match control {
-            None => BinaryUnderTest::new(&self.bin)?,
+            None | Some(Control::OneSite) => BinaryUnderTest::new(&self.bin)?,
             Some(Control::NoSync) => BinaryUnderTest::new(&self.bin)?
                 .with_env("LD_PRELOAD", need_library("libeatmydata.so", "eatmydata")?),
             Some(Control::NoReadBarrier) => {

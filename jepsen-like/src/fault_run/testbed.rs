@@ -93,6 +93,9 @@ impl<'a> Testbed<'a> {
         if phase.old_binary.is_none() {
             testbed.use_current_features()?;
         }
+        if phase.has(Nemesis::SiteLoss) {
+            super::nemesis::site_loss::place_nodes(&testbed)?;
+        }
         testbed.devices.values().flat_map(|it| &it.disk).try_for_each(SmallDisk::sync)?;
         Ok(testbed)
     }
@@ -116,7 +119,9 @@ impl<'a> Testbed<'a> {
                 .then(|| SmallDisk::mount_image(&dir.join("data")))
                 .transpose()?,
             clock: has(Nemesis::Clock).then(|| FakeClock::new(&dir)).transpose()?,
-            delay: has(Nemesis::Delay).then(|| self.network.as_node(id, proxy)).transpose()?,
+            delay: (has(Nemesis::Delay) || has(Nemesis::SiteLoss))
+                .then(|| self.network.as_node(id, proxy))
+                .transpose()?,
         };
         self.devices.insert(id, devices);
         self.install(id);

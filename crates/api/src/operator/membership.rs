@@ -71,6 +71,7 @@ impl MembershipHandler {
         &self,
         call: &CallContext,
         request: &v1::InviteMemberRequest,
+        is_witness: bool,
     ) -> Result<v1::InviteMemberAnswer, ApiError> {
         let node_id = request.node;
         if node_id == 0 {
@@ -80,8 +81,25 @@ impl MembershipHandler {
         let checked = self.check_not_live_member(node_id).await;
         let token = token::issue(&*self.entropy);
         let hash = token_hash(token.secret());
-        let invite = checked.map(|()| Command::InviteMember(InviteMember { node_id, hash }));
-        let done = self.change_members::<rpc::InviteMember>(call, request, invite).await?;
+        let invite = checked.map(|()| InviteMember { node_id, hash });
+        let done = match is_witness {
+            true => {
+                self.change_members::<rpc::InviteWitness>(
+                    call,
+                    request,
+                    invite.and_then(|it| self.witness_invitation(it)),
+                )
+                .await?
+            }
+            false => {
+                self.change_members::<rpc::InviteMember>(
+                    call,
+                    request,
+                    invite.map(Command::InviteMember),
+                )
+                .await?
+            }
+        };
         let shown = if done.replayed { String::new() } else { token.encode().to_string() };
         Ok(v1::InviteMemberAnswer {
             node: node_id,
@@ -101,13 +119,16 @@ impl MembershipHandler {
             v1::MemberChange::Voter => MemberChange::Voter,
             v1::MemberChange::Removed => MemberChange::Removed,
             v1::MemberChange::Leader => MemberChange::Leader,
+            v1::MemberChange::Learner => MemberChange::Learner,
             v1::MemberChange::Unspecified => {
-                return Err(ApiError::field("to", "must be VOTER, REMOVED or LEADER"));
+                return Err(ApiError::field("to", "must be VOTER, LEARNER, REMOVED or LEADER"));
             }
         };
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
-        let member = chosen(&reports, request.node, to).cloned();
+        let member = chosen(&reports, request.node, to)
+            .cloned()
+            .and_then(|it| self.check_sites(&it, to, request.force).map(|()| it));
         let chosen = member.as_ref().ok().map(|member| (member.node_id, member.member));
         let own = self.ctx.replica().member_id().0;
         if to == MemberChange::Removed && chosen.is_some_and(|(_, id)| id == own) {
@@ -198,7 +219,7 @@ impl MembershipHandler {
     }
 
     /// Proposes `command`. If it is an error, because a precondition failed, a retry still gets its stored result.
-    async fn change_members<R: Rpc<Request: Change>>(
+    pub(super) async fn change_members<R: Rpc<Request: Change>>(
         &self,
         call: &CallContext,
         request: &R::Request,
@@ -274,7 +295,12 @@ impl MembershipHandler {
             loop {
                 let view = self.ctx.view.load_full();
                 let members = view.members();
-                let mut desired = members.coming.iter().chain(&members.leaving).map(|it| it.member);
+                let mut desired = members
+                    .coming
+                    .iter()
+                    .chain(&members.leaving)
+                    .chain(members.pending_demotions())
+                    .map(|it| it.member);
                 let is_desired = member
                     .is_some_and(|id| desired.any(|it| it == id) || members.successor == Some(id));
                 if view.index() >= since && !is_desired {
@@ -310,7 +336,9 @@ fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Membe
             format!("node {node} is not a voter"),
             "promote the node first: `ChangeMember`",
         )),
-        MemberChange::Removed if member.voter => quorum_without(reports, node).map(|()| member),
+        MemberChange::Removed | MemberChange::Learner if member.voter => {
+            quorum_without(reports, node).map(|()| member)
+        }
         _ => Ok(member),
     }
 }

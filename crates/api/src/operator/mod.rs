@@ -3,6 +3,7 @@
 mod accept_clock_jump;
 mod confirm_restore;
 pub mod membership;
+mod sites;
 
 use crate::handler_macro::handlers;
 use conclave_proto::v1;
@@ -160,7 +161,15 @@ impl OperatorService {
         call: &CallContext,
         request: v1::InviteMemberRequest,
     ) -> Result<v1::InviteMemberAnswer, ApiError> {
-        self.members.invite(call, &request).await
+        self.members.invite(call, &request, false).await
+    }
+
+    async fn invite_witness(
+        &self,
+        call: &CallContext,
+        request: v1::InviteMemberRequest,
+    ) -> Result<v1::InviteMemberAnswer, ApiError> {
+        self.members.invite(call, &request, true).await
     }
 
     async fn change_member(

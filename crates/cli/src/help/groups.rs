@@ -71,7 +71,7 @@ const OPERATOR: &[CommandGroup] = &[
     ),
     group(
         "Backup and disaster recovery commands",
-        &["snapshot", "recover-quorum", "confirm-restore"],
+        &["snapshot", "retire", "recover-quorum", "confirm-restore"],
     ),
     group(
         "Maintenance commands",

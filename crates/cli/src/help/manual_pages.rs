@@ -62,6 +62,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("operations/configure", &["server"]),
     ("operations/install", &["pki cluster"]),
     ("operations/lost-quorum", &["operator recover-quorum"]),
+    ("operations/sites", &["operator retire", "operator members site", "operator members prefer"]),
     ("operations/members", &["operator members"]),
     ("operations/migrate", &["migrate"]),
     ("operations/monitoring", &["status"]),

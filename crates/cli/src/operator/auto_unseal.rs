@@ -264,6 +264,7 @@ fn node_state(status: &v1::StatusAnswer, node: &v1::NodeStatus) -> (&'static str
     let alarm =
         alarms.find(|it| it.node == node.id && it.kind == AlarmKind::AutoUnsealFails.as_str());
     match (node.sealed, alarm) {
+        _ if node.witness => ("witness", None),
         (None, _) => ("unreachable", None),
         (_, Some(alarm)) => {
             ("failing", Some(format!("{}\n  next: {}", alarm.text, with_cli_names(&alarm.next))))

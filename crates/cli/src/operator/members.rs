@@ -34,12 +34,40 @@ pub enum MembersSubcommand {
         /// Admit the node only if it has this member ID, which the node prints in its log
         #[arg(long, value_name = "ID", conflicts_with = "token_out")]
         member: Option<String>,
+        /// Make the new node a witness, which can vote but never holds keys. This is permanent for its node ID
+        #[arg(long, requires = "token_out")]
+        witness: bool,
     },
     /// Let a new node (a learner) vote, once it has caught up with the leader
     Promote {
         /// Node ID
         #[arg(value_name = "NODE")]
         node: u32,
+        /// Make the change even if the loss of a site would then do more harm
+        #[arg(long)]
+        force: bool,
+    },
+    /// Make a voter a learner, which still serves clients
+    Demote {
+        /// Node ID
+        #[arg(value_name = "NODE")]
+        node: u32,
+        /// Make the change even if the loss of a site would then do more harm
+        #[arg(long)]
+        force: bool,
+    },
+    /// Record in which site, such as a data center, a node stands
+    Site {
+        /// Node ID
+        #[arg(value_name = "NODE")]
+        node: u32,
+        /// Name of the site, or "" for none
+        name: String,
+    },
+    /// Keep the leader in this site while that is healthy
+    Prefer {
+        /// Name of the site, or "" for none
+        name: String,
     },
     /// Permanently remove a node: its certificates will be rejected and its ID cannot be reused
     Remove {
@@ -49,6 +77,9 @@ pub enum MembersSubcommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
+        /// Make the change even if the loss of a site would then do more harm
+        #[arg(long)]
+        force: bool,
     },
     /// Transfer leadership to another node
     TransferLeader {
@@ -65,16 +96,44 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
             let (json, text) = members(&client).await?;
             Ok(CommandOutput::new(json!({"members": json}), text))
         }
-        MembersSubcommand::Add { node, token_out: None, member } => {
+        MembersSubcommand::Add { node, token_out: None, member, .. } => {
             add(node, member.unwrap_or_default(), globals, &client).await
         }
-        MembersSubcommand::Add { node, token_out: Some(path), .. } => {
-            invite(node, path, globals, &client).await
+        MembersSubcommand::Add { node, token_out: Some(path), witness, .. } => {
+            invite(node, path, witness, globals, &client).await
         }
-        MembersSubcommand::Promote { node } => {
-            change(node, v1::MemberChange::Voter, globals, &client).await
+        MembersSubcommand::Demote { node, force } => {
+            change(node, v1::MemberChange::Learner, force, globals, &client).await
         }
-        MembersSubcommand::Remove { node, yes } => {
+        MembersSubcommand::Site { node, name } => {
+            sites(
+                client
+                    .set_site(v1::SetSiteRequest {
+                        request_id: globals.request_id(),
+                        node,
+                        site: name,
+                    })
+                    .await?,
+                &client,
+            )
+            .await
+        }
+        MembersSubcommand::Prefer { name } => {
+            sites(
+                client
+                    .prefer_site(v1::PreferSiteRequest {
+                        request_id: globals.request_id(),
+                        site: name,
+                    })
+                    .await?,
+                &client,
+            )
+            .await
+        }
+        MembersSubcommand::Promote { node, force } => {
+            change(node, v1::MemberChange::Voter, force, globals, &client).await
+        }
+        MembersSubcommand::Remove { node, yes, force } => {
             let question = ConfirmationPrompt::new(yes, "operator members remove")?;
             question
                 .ask(&format!(
@@ -82,10 +141,10 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
                      cannot be reused."
                 ))
                 .await?;
-            change(node, v1::MemberChange::Removed, globals, &client).await
+            change(node, v1::MemberChange::Removed, force, globals, &client).await
         }
         MembersSubcommand::TransferLeader { node } => {
-            change(node.unwrap_or(0), v1::MemberChange::Leader, globals, &client).await
+            change(node.unwrap_or(0), v1::MemberChange::Leader, false, globals, &client).await
         }
     }
 }
@@ -102,10 +161,20 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
     Ok(CommandOutput::new(json, text))
 }
 
-async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
+async fn invite(
+    node: u32,
+    path: PathBuf,
+    is_witness: bool,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
     let file = OutputFile::create_to_keep(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
-    let answer = client.invite_member(request).await?;
+    let answer = if is_witness {
+        client.invite_witness(request).await?
+    } else {
+        client.invite_member(request).await?
+    };
     let token = Zeroizing::new(answer.token);
     if token.is_empty() {
         return Err(super::shown_once("join token").into());
@@ -126,10 +195,12 @@ async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client)
 async fn change(
     node: u32,
     to: v1::MemberChange,
+    force: bool,
     globals: &GlobalArgs,
     client: &Client,
 ) -> CliResult {
-    let request = v1::ChangeMemberRequest { request_id: globals.request_id(), node, to: to.into() };
+    let request =
+        v1::ChangeMemberRequest { request_id: globals.request_id(), node, to: to.into(), force };
     let answer = client.change_member(request).await?;
     let (listed, table) = members(client).await?;
     let json = change_json!(answer, "members": listed, "done": answer.done);
@@ -137,6 +208,7 @@ async fn change(
         true => match to {
             v1::MemberChange::Removed => format!("Removed node {}.\n\n{table}", answer.node),
             v1::MemberChange::Leader => format!("Node {} is the leader.\n\n{table}", answer.node),
+            v1::MemberChange::Learner => format!("Node {} is a learner.\n\n{table}", answer.node),
             _ => format!("Node {} is a voter.\n\n{table}", answer.node),
         },
         false => {
@@ -148,12 +220,26 @@ async fn change(
                     )
                 }
                 v1::MemberChange::Leader => format!("Node {node} is not the leader yet."),
+                v1::MemberChange::Learner => format!(
+                    "Node {node} will become a learner once a majority of the other voters is reachable."
+                ),
                 _ => format!("Node {node} will become a voter once it has caught up."),
             };
             format!("{waits}\n\n{table}")
         }
     };
     Ok(CommandOutput::new(json, text))
+}
+
+async fn sites(answer: v1::SitesAnswer, client: &Client) -> CliResult {
+    let cluster = client.status(None).await?.cluster.unwrap_or_default();
+    let sites: Vec<_> = cluster.sites.iter().map(status::sites::json).collect();
+    let text = if sites.is_empty() {
+        "No member has a site.".to_owned()
+    } else {
+        status::sites::text(&cluster)
+    };
+    Ok(CommandOutput::new(change_json!(answer, "sites": sites), text))
 }
 
 /// Lists the cluster members, as JSON and as a table.
@@ -167,6 +253,8 @@ async fn members(client: &Client) -> Result<(Vec<Value>, String), conclave_clien
             "id": node.id,
             "member_id": node.member_id,
             "role": role(node),
+            "site": crate::io::value_formats::text_json(&node.site),
+            "witness": node.witness,
             "state": status::state(node),
             "last_log_index": node.last_log_index,
             "behind": behind(node),

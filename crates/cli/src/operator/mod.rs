@@ -9,12 +9,15 @@ mod custodian_recovery;
 mod diagnose;
 mod init;
 mod members;
+mod offsite;
 mod qr;
+mod recover_quorum;
 mod rekey_and_rotate;
 mod seal;
 mod share_drill;
 mod share_input;
 mod share_output;
+mod site_drill;
 mod snapshot;
 mod unseal;
 mod upcoming;
@@ -28,7 +31,6 @@ use crate::io::value_formats::text_json;
 use crate::offline::OfflineRunner;
 use conclave_client::v1::MemberSeal;
 use serde_json::json;
-use std::path::PathBuf;
 
 /// Verbs of `operator`.
 #[derive(Debug, Subcommand)]
@@ -47,12 +49,10 @@ pub enum OperatorSubcommand {
     /// Let nodes unseal themselves with a TPM or a PKCS #11 token
     #[command(subcommand)]
     AutoUnseal(auto_unseal::AutoUnsealSubcommand),
-    /// Check that a share is intact and valid, without sending it to the cluster
-    Drill {
-        /// File containing the share, or `-` for stdin [default: prompt for the share, with input hidden]
-        #[arg(long, value_name = "FILE")]
-        share_file: Option<PathBuf>,
-    },
+    /// Check that a share is valid, that a site could be lost, or that the off-site backup restores
+    ///
+    /// No share is sent to the cluster, and nothing is stopped. Without --without-site and --bucket, the drill checks one share.
+    Drill(site_drill::DrillArgs),
     /// Replace the root key and its shares, for example after a share is lost
     ///
     /// A rekey can also change the custodians and the threshold. Keys and ciphertexts do not change, and the cluster
@@ -96,7 +96,9 @@ pub enum OperatorSubcommand {
     ///
     /// Run this on the surviving node's host while the node is stopped. Its data directory becomes the first node of a
     /// new cluster.
-    RecoverQuorum(snapshot::RecoverQuorumArgs),
+    RecoverQuorum(recover_quorum::RecoverQuorumArgs),
+    /// Permanently bar a stopped node from its cluster, and print the record that a promotion needs
+    Retire(recover_quorum::RetireArgs),
     /// Check the host and peer connections of each node in --addr, and suggest fixes
     Diagnose,
     /// List upcoming expiries and limits, each with the command that deals with it
@@ -138,9 +140,7 @@ pub(crate) async fn run(
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
         OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
         OperatorSubcommand::AutoUnseal(verb) => auto_unseal::run(verb, globals, offline).await,
-        OperatorSubcommand::Drill { share_file } => {
-            share_drill::run(share_file, globals, offline).await
-        }
+        OperatorSubcommand::Drill(args) => site_drill::run(args, globals, offline).await,
         OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
         OperatorSubcommand::RotateWrappingKey(verb) => {
             rekey_and_rotate::rotate(verb, globals, offline).await
@@ -149,7 +149,8 @@ pub(crate) async fn run(
         OperatorSubcommand::Seal { yes } => seal::run(yes, globals).await,
         OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
-        OperatorSubcommand::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
+        OperatorSubcommand::RecoverQuorum(args) => recover_quorum::recover(args, offline).await,
+        OperatorSubcommand::Retire(args) => recover_quorum::retire(args, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Upcoming(args) => upcoming::run(&args, globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
@@ -182,7 +183,10 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "interrupted; the ceremony continues, and a share that was already used may have been counted",
             "run `conclave status` to see the progress and the next step; a share is never counted twice",
         ),
-        OperatorSubcommand::Drill { .. } => (
+        OperatorSubcommand::Retire(_) => {
+            ("interrupted; the node may already be retired", "run `conclave operator retire` again")
+        }
+        OperatorSubcommand::Drill(_) => (
             "interrupted; the drill may not have been recorded",
             "run `conclave operator drill` again",
         ),

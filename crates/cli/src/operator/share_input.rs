@@ -86,7 +86,7 @@ impl ShareInputArgs {
 }
 
 /// Reads the shares in a file, or from stdin if `path` is `-`.
-async fn in_file(path: &Path) -> Result<Vec<ShareText>, CliError> {
+pub(super) async fn in_file(path: &Path) -> Result<Vec<ShareText>, CliError> {
     let name = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
     let InputPrefix::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
         return Err(damaged(&format!("{name} is too large to be a share file")));

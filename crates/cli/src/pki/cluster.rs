@@ -32,12 +32,24 @@ pub struct ClusterArgs {
     /// Further names for every node's certificate, such as that of a load balancer
     #[arg(long = "shared-name", value_name = "HOST[,…]", value_delimiter = ',')]
     shared_names: Vec<String>,
+    /// The site of each host, in the same order, such as a,a,b,b,c
+    #[arg(long, value_name = "NAME[,…]", value_delimiter = ',', value_parser = super::parse_site)]
+    sites: Vec<String>,
+    /// Make this one of the hosts a witness, which votes but never holds keys
+    #[arg(long, value_name = "HOST")]
+    witness: Option<String>,
     /// Validity of the certificates in days
     #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
     /// DNS name or IP address of each node; the first becomes node 1
     #[arg(value_name = "HOST", required = true, value_delimiter = ',')]
     hosts: Vec<String>,
+}
+
+impl ClusterArgs {
+    fn is_witness(&self, host: &str) -> bool {
+        self.witness.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(host))
+    }
 }
 
 pub(super) fn run(args: &ClusterArgs) -> CliResult {
@@ -70,6 +82,20 @@ fn check(args: &ClusterArgs, hosts: &[String]) -> Result<(), CliError> {
             "give each node its own host",
         ));
     }
+    if ![0, hosts.len()].contains(&args.sites.len()) {
+        return Err(CliError::usage(
+            format!("--sites has {} names for {} hosts", args.sites.len(), hosts.len()),
+            "name one site for each host",
+        ));
+    }
+    if args.witness.is_some()
+        && (hosts.len() < 2 || !hosts.iter().any(|host| args.is_witness(host)))
+    {
+        return Err(CliError::usage(
+            "--witness must be one of several hosts",
+            "list the witness among the hosts too",
+        ));
+    }
     if fs::read_dir(&args.dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(
             format!("{} is not empty", args.dir.display()),
@@ -83,7 +109,12 @@ fn issue_all(dir: &Path, args: &ClusterArgs, hosts: &[String]) -> Result<(), Err
     init(dir, &args.cluster)?;
     issue(dir, &CertificateSubject::Operator(args.operator.clone()), args.days)?;
     for (id, host) in (1..).zip(hosts) {
-        let hosts = [host].into_iter().chain(&args.shared_names).cloned().collect();
+        // With a shared name, a witness could pose as a node that takes shares.
+        let hosts = [host]
+            .into_iter()
+            .chain(args.shared_names.iter().filter(|_| !args.is_witness(host)))
+            .cloned()
+            .collect();
         issue(dir, &CertificateSubject::Node { id, hosts }, args.days)?;
     }
     Ok(())
@@ -103,7 +134,11 @@ fn write_files(staging: &Path, dir: &Path, args: &ClusterArgs, hosts: &[String])
             fs::set_permissions(etc.join(public), Permissions::from_mode(0o644))?;
         }
     }
-    let addresses: Vec<String> = hosts.iter().map(|host| address(host, API_PORT)).collect();
+    let addresses: Vec<String> = hosts
+        .iter()
+        .filter(|host| !args.is_witness(host))
+        .map(|host| address(host, API_PORT))
+        .collect();
     let ca = dir.join("ca.pem").display().to_string().replace('\'', r"'\''");
     let variables =
         format!("export CONCLAVE_ADDR='{}'\nexport CONCLAVE_CA_CERT='{ca}'\n", addresses.join(","));
@@ -115,7 +150,10 @@ fn configuration(args: &ClusterArgs, hosts: &[String], id: usize) -> String {
     let ClusterArgs { cluster, operator, .. } = args;
     let member = |(id, host): (usize, &String)| {
         let (peer, api) = (address(host, PEER_PORT), address(host, API_PORT));
-        format!("  {{ id = {id}, peer = \"{peer}\", api = \"{api}\" }},\n")
+        let site =
+            args.sites.get(id - 1).map(|it| format!(", site = \"{it}\"")).unwrap_or_default();
+        let witness = if args.is_witness(host) { ", witness = true" } else { "" };
+        format!("  {{ id = {id}, peer = \"{peer}\", api = \"{api}\"{site}{witness} }},\n")
     };
     let members: String = (1..).zip(hosts).map(member).collect();
     let listeners = match is_ipv6(&hosts[id - 1]) {

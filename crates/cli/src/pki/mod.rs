@@ -174,3 +174,10 @@ fn internal(error: &rcgen::Error) -> Error {
 
 #[cfg(test)]
 mod tests;
+
+/// Parses the name of a site in an option.
+pub fn parse_site(text: &str) -> Result<String, String> {
+    conclave_formats::names::site_name(text)
+        .map(|()| text.to_owned())
+        .map_err(|error| error.to_string())
+}

@@ -3,6 +3,7 @@
 pub(crate) mod auto_unseal;
 mod json;
 pub(crate) mod seal;
+pub(crate) mod sites;
 mod text;
 
 use clap::Args;

@@ -16,6 +16,14 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
         text.push_str(&format!("{}\n", super::seal::seal_text(&seal)));
     }
     text.extend(mixed_versions(&status.nodes));
+    text += &super::sites::text(&cluster);
+    let uploaded = status
+        .nodes
+        .iter()
+        .filter_map(|node| node.offsite_log_index)
+        .max()
+        .filter(|index| *index > 0);
+    text.extend(uploaded.map(|index| format!("off-site backup: up to log index {index}\n")));
     text.extend(status.nodes.iter().filter_map(|node| node.erasure_pass.as_ref()).map(pass_line));
     for alarm in &cluster.alarms {
         let v1::Alarm { kind, node, since, text: wrong, next } = alarm;
@@ -118,7 +126,7 @@ fn some_of(needed: usize, nodes: &[String]) -> String {
 
 /// Summarizes the seal state of the reachable nodes: `sealed`, `unsealed` or, for example, `1 of 2 unsealed`.
 fn seal(nodes: &[v1::NodeStatus]) -> String {
-    let answering = nodes.iter().filter_map(|node| node.sealed);
+    let answering = nodes.iter().filter(|node| !node.witness).filter_map(|node| node.sealed);
     let (sealed, open): (Vec<bool>, Vec<bool>) = answering.partition(|sealed| *sealed);
     match (sealed.len(), open.len()) {
         (_, 0) => "sealed".to_owned(),
@@ -147,6 +155,7 @@ fn nodes(nodes: &[v1::NodeStatus]) -> String {
     let rows = nodes.iter().map(|node| {
         let number = |value: Option<u64>| value.map(|n| n.to_string()).unwrap_or_default();
         let seal = match node.sealed {
+            _ if node.witness => "witness",
             Some(true) => "sealed",
             Some(false) => "unsealed",
             None => "",

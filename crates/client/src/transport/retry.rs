@@ -27,11 +27,12 @@ const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// The mutations that return a secret only to their first attempt.
-const SECRET_ONLY_ONCE: [&str; 4] = [
+const SECRET_ONLY_ONCE: [&str; 5] = [
     rpc::CreateToken::PATH,
     rpc::CreateAccessKey::PATH,
     rpc::RenewToken::PATH,
     rpc::InviteMember::PATH,
+    rpc::InviteWitness::PATH,
 ];
 /// The calls that keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
 const SLOW_CALLS: [&str; 2] = [rpc::SuggestRoles::PATH, rpc::CreateImportParams::PATH];

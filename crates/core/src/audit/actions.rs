@@ -18,7 +18,7 @@ const CHANGES: &str = "\
     RestoreBackup RestoreKey RetireGrant RetireWrappingKey RevokeCertificate RevokeCredential RevokeGrant RevokeToken \
     RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
     SetDeletionFloor SetGroupMember SetHomeRing SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota \
-    SetCacheAge SetCertificate SetPublication SetVersionEnabled SetVersionLimit \
+    DemoteMember InviteWitness PreferSite RecordSiteDrill SetSite SetCacheAge SetCertificate SetPublication SetVersionEnabled SetVersionLimit \
     SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery \
     StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole \
     UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";

@@ -131,6 +131,15 @@ crate::named_enum::named_enum! {
     /// The node was removed from the cluster and has sealed itself. Only that node shows it, and no report carries it.
     #[n(35)]
     NodeRemoved => "node_removed",
+    /// A node of another cluster with the same name is running, such as the one from which this was recovered.
+    #[n(36)]
+    OtherHistory => "other_history",
+    /// The node cannot upload its off-site backup.
+    #[n(37)]
+    OffsiteBackupFails => "offsite_backup_fails",
+    /// No site drill has passed for a long time.
+    #[n(38)]
+    SiteDrillOverdue => "site_drill_overdue",
 }
 
 /// A problem on one node that needs an operator's attention.

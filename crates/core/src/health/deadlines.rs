@@ -62,6 +62,9 @@ crate::named_enum::named_enum! {
     /// The newest certificate that is stored with a key expires.
     #[n(13)]
     KeyCertificate => "key_certificate",
+    /// A site drill is due.
+    #[n(14)]
+    SiteDrill => "site_drill",
 }
 
 /// One row of the table of deadlines.
@@ -99,6 +102,7 @@ impl DeadlineKind {
             Self::NodeCertificate => (Some(A::CertificateExpires), Status, NODES, false),
             Self::CaCertificate => (Some(A::CertificateExpires), Status, NODES, false),
             Self::Share => (Some(A::ShareUnproven), Status, NODES, false),
+            Self::SiteDrill => (Some(A::SiteDrillOverdue), Status, NODES, false),
             Self::KeyExpiry => (Some(A::KeyExpires), GetKey, KEYS, false),
             // Conclave keeps signing, so it concerns only the key's managers.
             Self::KeyCertificate => (None, GetKey, &[Action::UpdateKey] as &[_], false),

@@ -168,6 +168,7 @@ commands! {
     96 = SetPublication since 14,
     97 = SetCertificate since 14,
     98 = SetCacheAge since 14,
+    99 = ChangeSites since 14,
 }
 
 encodable_compiled_once!(Command);

@@ -1,6 +1,7 @@
 //! Cluster members, the desired membership, join tokens and revoked certificates.
 
 pub(crate) mod commands;
+pub mod sites;
 
 use crate::codec::Encodable;
 use crate::codec::canonical_hash::CanonicalHasher;
@@ -9,6 +10,7 @@ use crate::machine::outcome::{LimitKind, ReadmissionRefusal, Refusal};
 use crate::seal::commands::ReadmitMember;
 use crate::{feature_levels, limits};
 use minicbor::{Decode, Encode};
+use sites::SiteLayout;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member of the cluster.
@@ -63,6 +65,23 @@ pub struct MembersRecord {
     /// started a change before it was withdrawn.
     #[n(7)]
     pub lately: Option<Vec<PastMembershipChange>>,
+    /// Sites and witnesses. Read them with [`MembersRecord::layout`].
+    #[n(8)]
+    pub sites: Option<Box<SiteLayout>>,
+    /// Pending and recent demotions, at most one for each node.
+    #[n(9)]
+    pub demotions: Option<Vec<Demotion>>,
+}
+
+/// The demotion of a voter to a learner.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Demotion {
+    /// The voter.
+    #[n(0)]
+    pub member: Member,
+    /// The index of the log entry that completed or replaced the demotion; `None` while it is pending.
+    #[n(1)]
+    pub until: Option<u64>,
 }
 
 impl Encodable for MembersRecord {}
@@ -145,6 +164,26 @@ pub fn token_hash(secret: &[u8; 32]) -> [u8; 32] {
 }
 
 impl MembersRecord {
+    /// Returns the sites and witnesses.
+    pub fn layout(&self) -> &SiteLayout {
+        self.sites.as_deref().unwrap_or(SiteLayout::NONE)
+    }
+
+    /// The voters that are to become learners.
+    pub fn pending_demotions(&self) -> impl Iterator<Item = &Member> {
+        self.demotions.iter().flatten().filter(|it| it.until.is_none()).map(|it| &it.member)
+    }
+
+    /// Whether a Raft membership change at log index `index` may take this member's vote.
+    pub fn allows_demotion_at(&self, index: u64, member: u64) -> bool {
+        let is_recent =
+            |until: u64| index <= until.saturating_add(limits::PAST_MEMBERSHIP_CHANGE_ENTRIES);
+        self.demotions
+            .iter()
+            .flatten()
+            .any(|it| it.member.member == member && it.until.is_none_or(is_recent))
+    }
+
     /// Whether this node is waiting to be added or has a join token.
     pub fn expects(&self, node_id: u32) -> bool {
         self.coming.iter().any(|member| member.node_id == node_id)
@@ -195,6 +234,11 @@ impl MembersRecord {
         let left = self.leaving.extract_if(.., is_it).map(past(true));
         let ended: Vec<PastMembershipChange> = came.chain(left).collect();
         self.successor.take_if(|desired| *desired == member.member);
+        for demotion in
+            self.demotions.iter_mut().flatten().filter(|it| it.member.node_id == member.node_id)
+        {
+            demotion.until.get_or_insert(index);
+        }
         let mut lately = self.lately.take().unwrap_or_default();
         let is_repeated = |old: &PastMembershipChange| {
             ended.iter().any(|new| (&new.member, new.leaves) == (&old.member, old.leaves))

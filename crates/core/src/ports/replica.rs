@@ -151,6 +151,11 @@ pub trait PeerSealHandler: Send + Sync + 'static {
         None
     }
 
+    /// The log index of this node's off-site backup: 0 before the first upload, and `None` if the node has no bucket.
+    fn offsite_index(&self) -> Option<u64> {
+        None
+    }
+
     /// Adds a command signature to a proposal if the cluster requires one. Returns `None` if this node is sealed.
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>>;
 
@@ -262,6 +267,12 @@ pub struct NodeReport {
     /// The node's latest use of its auto-unseal device since it started.
     #[n(19)]
     pub device_check: Option<DeviceCheck>,
+    /// Whether the node knows itself to be a witness. Only alarms rely on it.
+    #[n(20)]
+    pub is_witness: Option<bool>,
+    /// See [`PeerSealHandler::offsite_index`].
+    #[n(21)]
+    pub offsite_index: Option<u64>,
 }
 
 impl NodeReport {

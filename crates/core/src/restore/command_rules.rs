@@ -108,6 +108,7 @@ impl Command {
             | Self::ChangeMember(_)
             | Self::ReadmitMember(_) => Lost,
             Self::SettleMember(_) => Holds(&[R::RemovedNodes]),
+            Self::ChangeSites(_) => Holds(&[R::Witnesses]),
             Self::RevokeCertificate(_) => Holds(&[R::RevokedCertificates]),
 
             // The seal. The restored cluster starts sealed, and no backup is older than the first unseal.
@@ -184,5 +185,6 @@ super::described_enum! {
     Recipients = "recipients": "subscriptions and email addresses removed or changed",
     RevokedCertificates = "revoked_certificates": "certificates revoked",
     RemovedNodes = "removed_nodes": "nodes removed (their node IDs cannot be reused)",
+    Witnesses = "witnesses": "witnesses invited (their node IDs never get keys)",
     SkippedEpochs = "skipped_epochs": "share epochs skipped",
 }

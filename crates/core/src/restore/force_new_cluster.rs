@@ -27,9 +27,15 @@ impl ForceNewClusterParams {
     /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
     pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
         self.step(records, digest, |step| {
-            // Keep removed nodes and revoked certificates: the certificates may be in anyone's hands.
-            let MembersRecord { removed, revoked, .. } = step.read().members();
-            step.state.put_members(&MembersRecord { removed, revoked, ..MembersRecord::default() });
+            // Keep removed nodes and revoked certificates: the certificates may be in anyone's hands. Nodes that
+            // join again have their former sites, and a witness stays one.
+            let MembersRecord { removed, revoked, sites, .. } = step.read().members();
+            step.state.put_members(&MembersRecord {
+                removed,
+                revoked,
+                sites,
+                ..MembersRecord::default()
+            });
             if let Some(mut seal) = step.read().seal() {
                 seal.ceremony = None;
                 // Pending renewals and recoveries may have been cancelled after this state was saved.

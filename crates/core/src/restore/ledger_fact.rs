@@ -48,6 +48,8 @@ pub(super) enum LedgerFact {
         removed: BTreeSet<u32>,
         #[n(1)]
         revoked: Vec<RevokedCertificate>,
+        #[n(2)]
+        witnesses: Option<BTreeSet<u32>>,
     },
     #[n(3)]
     Seal {
@@ -379,8 +381,12 @@ fn meta(name: &[u8], value: &[u8]) -> Option<LedgerFact> {
             Some(LedgerFact::Cluster { deletion_floor_ms, approvals })
         }
         MEMBERS => {
-            let MembersRecord { removed, revoked, .. } = decode_record(value);
-            Some(LedgerFact::Members { removed, revoked })
+            let MembersRecord { removed, revoked, sites, .. } = decode_record(value);
+            Some(LedgerFact::Members {
+                removed,
+                revoked,
+                witnesses: sites.map(|it| it.witnesses).filter(|it| !it.is_empty()),
+            })
         }
         SEAL => {
             let seal: SealRecord = decode_record(value);

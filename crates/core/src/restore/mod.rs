@@ -97,6 +97,8 @@ pub enum LedgerGapPolicy {
     Unchanged,
     /// Any key may have been disabled or rotated.
     DisableKeys,
+    /// There is no such period: retirement records prove that the state has every committed entry.
+    NoGap,
 }
 
 /// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`ForceNewClusterParams::finish`].
@@ -116,12 +118,13 @@ impl<'a> Restore<'a> {
         ledgers: &'a LedgerSet,
         unknown: LedgerGapPolicy,
     ) -> Self {
-        let merge = RestoreContext::new(
+        let mut merge = RestoreContext::new(
             params.action,
             state,
             ledgers,
             unknown == LedgerGapPolicy::DisableKeys,
         );
+        merge.knows_rotations |= unknown == LedgerGapPolicy::NoGap;
         Restore { params, merge, pass: None, after: None }
     }
 

@@ -29,11 +29,18 @@ pub(super) fn cluster(step: &mut ApplyContext, merge: &mut RestoreContext) {
         merge.tighten(step, &mut policy, approvals);
         step.machine.approvals = policy;
     }
-    if let Some(LedgerFact::Members { removed, revoked }) = merge.fact(Table::Meta, MEMBERS) {
+    if let Some(LedgerFact::Members { removed, revoked, witnesses }) =
+        merge.fact(Table::Meta, MEMBERS)
+    {
         let mut members = step.read().members();
         for node in removed {
             if members.removed.insert(node) {
                 merge.count(ReappliedChange::RemovedNodes);
+            }
+        }
+        for node in witnesses.into_iter().flatten() {
+            if members.sites.get_or_insert_default().witnesses.insert(node) {
+                merge.count(ReappliedChange::Witnesses);
             }
         }
         for certificate in revoked {

@@ -51,7 +51,7 @@ pub fn encrypt_share_to(
     wiping_deep_stack(encrypt).ok_or(ShareEncryptionError::Encrypt)
 }
 
-fn parse(recipient: &str) -> Result<Box<dyn Recipient>, ShareEncryptionError> {
+pub(super) fn parse(recipient: &str) -> Result<Box<dyn Recipient>, ShareEncryptionError> {
     fn boxed<R: Recipient + FromStr + 'static>(text: &str) -> Option<Box<dyn Recipient>> {
         Some(Box::new(text.parse::<R>().ok()?))
     }

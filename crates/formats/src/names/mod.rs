@@ -35,6 +35,11 @@ pub enum NameError {
         "a cluster name must have 1 to {MAX_CLUSTER_NAME} characters from a-z 0-9 - and begin with a letter or digit"
     )]
     ClusterName,
+    /// The site name has an invalid character or length.
+    #[error(
+        "a site name must have 1 to {MAX_CLUSTER_NAME} characters from a-z 0-9 - and begin with a letter or digit"
+    )]
+    SiteName,
     /// The instance or key ring name has an invalid character or length, or is a UUID.
     #[error(
         "an instance name must have {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID"
@@ -111,6 +116,11 @@ pub fn cluster_name(name: &str) -> Result<(), NameError> {
         && name.bytes().all(allowed)
         && !name.starts_with('-');
     if fits { Ok(()) } else { Err(NameError::ClusterName) }
+}
+
+/// Validates the name of a site.
+pub fn site_name(name: &str) -> Result<(), NameError> {
+    cluster_name(name).map_err(|_| NameError::SiteName)
 }
 
 /// Validates the name of a key ring. The name must not parse as a UUID.

@@ -1,6 +1,7 @@
 //! The `conclave server` command, which runs a node.
 
 use crate::exit_error::ExitError;
+use crate::offsite::uploader::OffsiteSettings;
 use crate::process::clock_and_entropy::SystemClock;
 use crate::process::{hardening, logging};
 use crate::tls::NodeTls;
@@ -55,6 +56,7 @@ pub fn run(args: &ServerArgs, build: Build) -> Result<u8, ExitError> {
         super::preflight::warn_of_missing_unseal_files(&config);
         NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
         crate::audit::sinks::check(&config)?;
+        OffsiteSettings::of(&config.offsite)?.map(|it| it.check_files()).transpose()?;
         // A failed write does not matter: the exit code carries the result too.
         let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());
         return Ok(exit::DONE);

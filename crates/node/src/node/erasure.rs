@@ -18,6 +18,7 @@ use std::sync::Arc;
 pub(super) struct NodeFiles<'a> {
     pub(super) config: &'a Config,
     pub(super) writer: &'a BackupWriter<'a>,
+    pub(super) offsite: Option<&'a crate::offsite::uploader::OffsiteUploader<'a>>,
     pub(super) services: &'a Services,
     pub(super) hardware: &'a HostHardware,
     pub(super) ledger: &'a Arc<RevocationLogObserver>,
@@ -38,6 +39,12 @@ impl OtherFiles for NodeFiles<'_> {
             let backups =
                 self.writer.erase(self.services.backups(), self.config.erasure.backups, progress);
             let mut report = backups.await.map_err(io::Error::other)?;
+            if let Some(offsite) = self.offsite {
+                let OtherFilesReport { erased, kept } =
+                    offsite.erase(self.config.erasure.backups).await;
+                report.erased.extend(erased);
+                report.kept.extend(kept);
+            }
             report.kept.splice(..0, strays);
             report.erased.extend(has_replaced_ledger.then(|| LEDGER_FILE.to_owned()));
             Ok(report)

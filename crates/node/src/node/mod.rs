@@ -27,6 +27,7 @@ use crate::listen::{
     self, ApiWorkerPool, ConnectionLimits, DrainSignal, HttpHandler, Listener, ProtocolHandler,
     health_probes,
 };
+use crate::offsite::uploader::{OffsiteSettings, OffsiteUploader};
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::idle_memory::{ReleasingSpawner, releasing_when_idle};
@@ -40,6 +41,7 @@ use crate::tls::watch::keep_current as keep_tls_current;
 use crate::{exit, outbound};
 use conclave_config::Config;
 use conclave_core::health::alarms::Alarms;
+use conclave_core::membership::sites::SiteLayout;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
 use conclave_crypto::self_test;
@@ -138,6 +140,7 @@ async fn live(
         joined = join_cluster(config, &directory) => joined?,
         () = stop.asked() => return Ok(exit::DONE),
     }
+    let offsite = OffsiteSettings::of(&config.offsite)?;
     let api_tls = tls.api()?;
     let api = tokio::net::TcpListener::from_std(sockets.api).map_err(|e| cannot_run(&e))?;
     let local = tokio::net::TcpListener::from_std(sockets.local).map_err(|e| cannot_run(&e))?;
@@ -178,10 +181,12 @@ async fn live(
     let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
     let data_dir = &config.node.data_dir;
     let current = tokio::sync::Mutex::default();
+    let offsite = offsite.map(|it| OffsiteUploader::new(it, &services, identity.clone()));
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
     let other_files = erasure::NodeFiles {
         config,
         writer: &writer,
+        offsite: offsite.as_ref(),
         services: &services,
         hardware: &hardware,
         ledger: &ledger,
@@ -207,6 +212,7 @@ async fn live(
         () = services.run_auto_unseal(&hardware, &alarms) => None,
         () = services.keep_advancing_ceremonies() => None,
         () = writer.keep_writing(&services) => None,
+        Some(()) = OptionFuture::from(offsite.as_ref().map(|it| it.keep_uploading(&alarms))) => None,
         () = services.keep_erasing(&other_files, &alarms) => None,
         () = join::keep_finding_members(config, member.node()) => None,
         () = removal::watch(member.node(), &services, &hardware) => None,
@@ -437,6 +443,7 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) 
             per_principal: config.limits.watches_per_principal,
             per_node: config.limits.watches_per_node,
         },
+        initial_sites: initial_sites(config),
         cached_keys: config.cache.keys,
         cached_records: config.cache.records,
         ..ApiConfig::new(&config.cluster.name, config.node.id)
@@ -454,6 +461,15 @@ fn initial_members(config: &Config, known: &DataDirIdentity) -> Vec<InitialMembe
     let (api, peer) = (config.api_advertise().to_owned(), config.peer_advertise().to_owned());
     let own = InitialMember { id: config.node.id, peer, api };
     others.cloned().map(member).chain([own]).collect()
+}
+
+fn initial_sites(config: &Config) -> SiteLayout {
+    let members = || config.cluster.initial_members.iter();
+    SiteLayout {
+        sites: members().filter_map(|it| Some((it.id, it.site.clone()?))).collect(),
+        witnesses: members().filter(|it| it.witness).map(|it| it.id).collect(),
+        ..SiteLayout::default()
+    }
 }
 
 fn random_seed(entropy: &dyn Entropy) -> u64 {

@@ -1,6 +1,7 @@
 //! Polls the voters' clocks periodically, and acts on the results.
 
 use super::MaintenanceContext;
+use super::site_preference::SitePreference;
 use crate::audit::anchors::AuditAnchorProposer;
 use crate::membership::leadership_transfer::transfer_leadership;
 use crate::status::clock_poll::ClockPollResult;
@@ -24,9 +25,14 @@ const TIME_FLUSH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// Polls the voters' clocks until the member stops. On the leader, also proposes audit anchors.
 pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
     let mut asked: Option<Instant> = None;
+    let mut preference = SitePreference::default();
     let (mut better, mut noted, mut anchors) = (0, Instant::now(), AuditAnchorProposer::default());
     while !tasks.local.is_stopping() {
         let leads = tasks.local.is_leader();
+        if !leads {
+            preference = SitePreference::default();
+        }
+        tasks.update_round_trip();
         let is_in_doubt = tasks.clock.estimate.is_in_doubt();
         let every =
             if leads || is_in_doubt { LEADER_POLL_INTERVAL } else { FOLLOWER_POLL_INTERVAL };
@@ -48,6 +54,10 @@ pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
             if leads {
                 tasks.settle(&answers).await;
                 anchors.write(&tasks.status, &tasks.proposer, &answers).await;
+                if let Some(excluded) = preference.excluded_from_transfer(&tasks.local, &answers) {
+                    tracing::info!("transferring leadership to the preferred site");
+                    transfer_leadership(&tasks.local, &excluded, tasks.local.config.election).await;
+                }
                 better = if is_less_fit { better + 1 } else { 0 };
                 if better >= POLLS_BEFORE_TRANSFER {
                     better = 0;
@@ -67,6 +77,18 @@ pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
 }
 
 impl MaintenanceContext {
+    /// Lets the timing of elections follow the round trips to the voters that have a site.
+    fn update_round_trip(&self) {
+        let desired = self.local.desired_members();
+        let placed = self
+            .local
+            .voters()
+            .into_iter()
+            .map(|it| it.node_id)
+            .filter(|id| desired.layout().site_of(*id).is_some());
+        *self.membership.failover.round_trip.lock() = self.status.round_trips.longest(placed);
+    }
+
     /// On the leader, accepts a forward clock jump once the clocks have agreed long enough, if most voters were off.
     async fn settle(&self, answers: &ClockPollResult) {
         let held = self.local.applier.newest().held();

@@ -3,6 +3,7 @@
 pub(crate) mod clock_poller;
 pub(crate) mod disk_health;
 mod feature_level;
+mod site_preference;
 pub(crate) mod state_supervisor;
 pub(crate) mod timer_ticks;
 

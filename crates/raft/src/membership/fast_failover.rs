@@ -37,6 +37,10 @@ const MAX_ANSWERED_PROBES: u32 = 4;
 
 /// Time that each voter gets to campaign before the next one starts: a few round trips and disk syncs.
 const TURN: Duration = Duration::from_millis(150);
+/// Between sites, a turn lasts this many round trips: for the pre-vote, the vote and the first heartbeat.
+const ROUND_TRIPS_PER_TURN: u32 = 3;
+/// Between sites, a leader may be silent for this many round trips, so that it can answer the probe.
+const ROUND_TRIPS_OF_SILENCE: u32 = 4;
 /// Number of times that each voter campaigns before falling back to the normal election timeout.
 const CAMPAIGNS: u32 = 3;
 
@@ -53,6 +57,18 @@ pub(crate) struct FailoverState {
     silent_checks: AtomicU32,
     /// Number of probes that the leader has answered since its last append request.
     answered_probes: AtomicU32,
+    /// The round-trip time to the farthest voter. It is zero unless members have sites.
+    pub(crate) round_trip: parking_lot::Mutex<Duration>,
+}
+
+impl FailoverState {
+    fn round_trip(&self) -> Duration {
+        *self.round_trip.lock()
+    }
+
+    fn turn(&self) -> Duration {
+        TURN.max(self.round_trip() * ROUND_TRIPS_PER_TURN)
+    }
 }
 
 /// Watches for a silent leader until the member stops.
@@ -61,6 +77,7 @@ pub(crate) async fn watch_leader(peers: Arc<PeerTracker>) {
     let silence = (local.config.election / 2).max(3 * local.config.heartbeat);
     let (mut watched, mut load) = (None, SchedulingLoad::default());
     while !local.is_stopping() {
+        let silence = silence.max(peers.failover.round_trip() * ROUND_TRIPS_OF_SILENCE);
         // On an overloaded machine a healthy process can wait for a processor as long as a silent leader is given.
         let silence = if load.is_overloaded() { 2 * silence } else { silence };
         let due = Instant::now() + silence / SILENT_CHECKS;
@@ -144,7 +161,7 @@ impl PeerTracker {
             {
                 return;
             }
-            match self.probe(member, TURN).await {
+            match self.probe(member, self.failover.turn()).await {
                 Some(Err(TransportError::Refused(_))) => return self.replace_leader(member).await,
                 Some(Err(_)) => {}
                 // The leader is still alive, or has been replaced.
@@ -178,21 +195,26 @@ impl PeerTracker {
         let Some(raft) = local.consensus() else { return };
         let Some((turn, voters)) = self.turn_after(gone) else { return };
         let Some(vote) = self.drop_lease(gone).await else { return };
-        // A voter that is unfit to lead lets all the others campaign first.
-        let turn =
-            if self.failover.is_less_fit.load(Ordering::Relaxed) { turn + voters } else { turn };
+        // A voter that is unfit to lead lets all the others campaign first. A witness already has its place in the order.
+        let is_witness = local.desired_members().layout().is_witness(local.config.member.node_id);
+        let turn = if self.failover.is_less_fit.load(Ordering::Relaxed) && !is_witness {
+            turn + voters
+        } else {
+            turn
+        };
         tracing::info!(
             leader = format!("{gone:016x}"),
+            turn_ms = self.failover.turn().as_millis() as u64,
             "lost contact with the leader: electing a new one"
         );
-        tokio::time::sleep(TURN * turn).await;
+        tokio::time::sleep(self.failover.turn() * turn).await;
         for _ in 0..CAMPAIGNS {
             let is_open =
                 local.server(|now| now.vote == vote) == Some(true) && self.doubts_leader();
             if !is_open || local.is_stopping() || raft.trigger().elect(true).await.is_err() {
                 return;
             }
-            tokio::time::sleep(TURN * voters).await;
+            tokio::time::sleep(self.failover.turn() * voters).await;
         }
     }
 
@@ -201,7 +223,14 @@ impl PeerTracker {
         let membership = self.local.server(|now| now.membership_config.clone())?;
         let left = membership.membership().voter_ids().filter(|voter| *voter != gone);
         let mut left: Vec<u64> = left.collect();
-        left.sort_unstable();
+        // The leader's whole site may be gone, so its voters come last. A witness comes before them, since it may be the only
+        // survivor with the newest entries.
+        let desired = self.local.desired_members();
+        let node_of = |voter| membership.membership().get_node(&voter).map_or(0, |it| it.node_id);
+        let site_of = |voter| desired.layout().site_of(node_of(voter));
+        left.sort_unstable_by_key(|&voter| {
+            (site_of(voter) == site_of(gone), desired.layout().is_witness(node_of(voter)), voter)
+        });
         let turn = left.iter().position(|voter| *voter == self.local.id())?;
         Some((u32::try_from(turn).ok()?, u32::try_from(left.len()).ok()?))
     }

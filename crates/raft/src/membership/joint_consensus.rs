@@ -5,6 +5,7 @@
 
 use crate::adapter::types::{Metrics, TypeConfig};
 use crate::apply::Raft;
+use conclave_core::membership::MembersRecord;
 use conclave_core::ports::replica::Member;
 use openraft::membership::RaftMembershipEdit;
 use openraft::raft::Precondition;
@@ -20,10 +21,15 @@ pub(super) async fn change_membership(
     raft: &Raft,
     seen: &Metrics,
     change: ChangeMembers<u64, Member>,
+    desired: &MembersRecord,
 ) -> ChangeResult<()> {
+    let current = seen.membership_config.membership();
+    let index = seen.last_log_index.unwrap_or(0);
+    // Keeping a voter that is being removed does no harm, because the next step removes the learner.
+    let keeps_learners = current.voter_ids().any(|voter| desired.allows_demotion_at(index, voter));
     let committed_leader_id = seen.vote.leader_id.term.into();
     let mut last_membership_log_id = *seen.membership_config.log_id();
-    for membership in steps(seen.membership_config.membership(), change)? {
+    for membership in steps(current, change, keeps_learners)? {
         let unchanged: [Precondition<TypeConfig>; 2] = [
             Precondition::CommittedLeaderId { committed_leader_id },
             Precondition::LastMembershipLogId { last_membership_log_id },
@@ -34,12 +40,14 @@ pub(super) async fn change_membership(
     Ok(())
 }
 
-/// Returns the memberships that lead from `current` to the result of `change`. Voters that lose their vote are removed.
+/// Returns the memberships that lead from `current` to the result of `change`. Voters that lose their vote are removed,
+/// unless `keeps_learners` is set.
 fn steps(
     current: &Membership,
     change: ChangeMembers<u64, Member>,
+    keeps_learners: bool,
 ) -> ChangeResult<Vec<Membership>> {
-    let target = change.apply(current, false)?;
+    let target = change.apply(current, keeps_learners)?;
     Ok(match (&current.get_joint_config()[..], &target.get_joint_config()[..]) {
         ([before], [after]) if before != after => {
             let nodes = current.nodes().map(|(id, member)| (*id, member.clone()));

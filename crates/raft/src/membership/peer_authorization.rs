@@ -83,6 +83,7 @@ impl PeerTracker {
                 self.local.config.cluster_name
             ));
         }
+        self.status.note_cluster_of(from.node_id, from.cluster_id);
         if from.to.is_some_and(|to| to != self.local.id()) {
             return refuse(format!(
                 "wrong member: the receiving node is member {}",
@@ -160,6 +161,18 @@ impl PeerTracker {
         let own = self.local.cluster_id();
         let is_of_this_cluster = own.is_some() && from.cluster_id == own;
         if !self.knows_node(id) && !is_of_this_cluster {
+            if own.is_some() && from.cluster_id.is_some() {
+                // The caller learns only that there is another cluster, so that it raises the alarm too.
+                let member = self.local.config.member.clone();
+                return Ok(PeerResponse::Hello(Box::new(HelloResponse {
+                    member,
+                    cluster_id: own,
+                    has_members,
+                    knows_caller: false,
+                    seen: None,
+                    members: None,
+                })));
+            }
             return Err(PeerRejection(format!(
                 "node {id} is not a member. A new node requires an unused join token: conclave operator members add \
                  {id} --token-out FILE; then restart the node"

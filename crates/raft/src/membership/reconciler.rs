@@ -60,7 +60,11 @@ pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) 
         }
         let desired = manager.local.desired_members();
         manager.admit_invited(&desired).await;
-        if desired.coming.is_empty() && desired.leaving.is_empty() && desired.successor.is_none() {
+        if desired.coming.is_empty()
+            && desired.leaving.is_empty()
+            && desired.successor.is_none()
+            && desired.pending_demotions().next().is_none()
+        {
             continue;
         }
         let answering = answering(&manager, &desired).await;
@@ -70,6 +74,19 @@ pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) 
                 manager.view_if_desired(&answering, |of| of.successor == Some(successor)).await
         {
             manager.transfer_to_successor(&raft, &now, successor).await;
+        }
+        for demoted in desired.pending_demotions() {
+            let is_desired = |of: &MembersRecord| of.pending_demotions().any(|it| it == demoted);
+            let Some(now) = manager.view_if_desired(&answering, is_desired).await else { continue };
+            manager
+                .carry_out(
+                    &raft,
+                    &now,
+                    now.next_demotion_step(demoted),
+                    demoted,
+                    Some(MemberChange::Learner),
+                )
+                .await;
         }
         for coming in &desired.coming {
             let is_desired = |of: &MembersRecord| of.coming.contains(coming);
@@ -161,7 +178,10 @@ impl PeerTracker {
         match step {
             MembershipStep::Wait => {}
             MembershipStep::Change(change) => {
-                if let Err(error) = change_membership(raft, &now.metrics, change).await {
+                if let Err(error) =
+                    change_membership(raft, &now.metrics, change, &self.local.desired_members())
+                        .await
+                {
                     // Another change is in progress, or leadership was lost. The next check retries.
                     tracing::info!(node, %error, "the membership change failed; the leader will retry");
                 }
@@ -274,18 +294,30 @@ impl ReconcilerInputs {
         if gone.is_empty() {
             return MembershipStep::Settle;
         }
+        self.without_voters(&gone)
+            .unwrap_or(MembershipStep::Change(ChangeMembers::RemoveNodes(gone)))
+    }
+
+    fn next_demotion_step(&self, demoted: &Member) -> MembershipStep {
+        self.unfinished()
+            .or_else(|| self.without_voters(&[demoted.member].into()))
+            .unwrap_or(MembershipStep::Settle)
+    }
+
+    /// Returns the next step to take the votes of these members, or `None` if they have none.
+    fn without_voters(&self, gone: &BTreeSet<u64>) -> Option<MembershipStep> {
         let voters = self.voters();
-        let left: BTreeSet<u64> = voters.difference(&gone).copied().collect();
+        let left: BTreeSet<u64> = voters.difference(gone).copied().collect();
         if left.len() == voters.len() {
-            return MembershipStep::Change(ChangeMembers::RemoveNodes(gone));
+            return None;
         }
         if left.is_empty() || !self.is_quorum_of(&left) {
-            return MembershipStep::Wait;
+            return Some(MembershipStep::Wait);
         }
-        match gone.contains(&self.metrics.id) {
+        Some(match gone.contains(&self.metrics.id) {
             true => MembershipStep::TransferLeadership,
             false => MembershipStep::Change(ChangeMembers::ReplaceAllVoters(left)),
-        }
+        })
     }
 }
 

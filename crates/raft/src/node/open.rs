@@ -127,7 +127,7 @@ async fn open_state(
 fn assemble(local: Arc<LocalMember>, estimate: ClusterTimeEstimator) -> io::Result<NodeParts> {
     let replication = Arc::new(SharedReplicationState::open(&local.log)?);
     let clock = Arc::new(ClusterClock { local: local.clone(), estimate });
-    let status = Arc::new(StatusReporter { local: local.clone(), clock: clock.clone() });
+    let status = Arc::new(StatusReporter::new(local.clone(), clock.clone()));
     let validator = Arc::new(PeerValidator::new(status.clone()));
     let proposer = Arc::new(Proposer::new(clock.clone()));
     let reads =

@@ -106,6 +106,33 @@ impl OfflineNodeFiles {
         Ok((last.leader_id.term, last.index, at_ms))
     }
 
+    /// Returns the voters of the newest membership, even if that is not known to be committed. During a change there are two
+    /// sets.
+    ///
+    /// # Errors
+    /// A file is unreadable.
+    pub async fn voter_sets(&self) -> io::Result<Vec<Vec<conclave_core::membership::Member>>> {
+        let applied = read_applied(&self.state.read())?;
+        let (mut newest, mut next) =
+            (applied.membership.membership().clone(), applied.index().map_or(0, |index| index + 1));
+        loop {
+            let entries = self.log.read(next..next + REPLAY_BATCH_ENTRIES as u64, usize::MAX).await;
+            let Some((last, _)) = entries.last() else { break };
+            next = last + 1;
+            for (_, bytes) in &entries {
+                if let openraft::EntryPayload::Membership(membership) =
+                    log_store::decode_entry(bytes)?.payload
+                {
+                    newest = membership;
+                }
+            }
+        }
+        let members = |voters: &BTreeSet<u64>| {
+            voters.iter().filter_map(|id| newest.get_node(id).cloned()).collect()
+        };
+        Ok(newest.get_joint_config().iter().map(members).collect())
+    }
+
     /// Replaces the state with the contents of a snapshot.
     ///
     /// # Errors

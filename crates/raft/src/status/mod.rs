@@ -1,6 +1,8 @@
 //! Status reports of this member and its peers.
 
 pub(crate) mod clock_poll;
+mod other_history;
+mod round_trips;
 
 use crate::local::LocalMember;
 use crate::time::clock::ClusterClock;
@@ -10,6 +12,7 @@ use openraft::ServerState;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Timeout for a peer's status report, on top of any time spent waiting for a log index.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -18,9 +21,16 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct StatusReporter {
     pub(crate) local: Arc<LocalMember>,
     pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) round_trips: round_trips::RoundTrips,
+    other_history_met: parking_lot::Mutex<Option<Instant>>,
 }
 
 impl StatusReporter {
+    pub(crate) fn new(local: Arc<LocalMember>, clock: Arc<ClusterClock>) -> Self {
+        let (round_trips, other_history_met) = Default::default();
+        Self { local, clock, round_trips, other_history_met }
+    }
+
     /// Builds this member's status report, waiting up to `timeout` for `at_index` to be applied.
     pub(crate) async fn report(&self, at_index: Option<u64>, timeout: Duration) -> NodeReport {
         let local = &self.local;
@@ -28,6 +38,7 @@ impl StatusReporter {
             // On timeout the report simply has no state digest.
             let _ = tokio::time::timeout(timeout, local.wait_applied(index)).await;
         }
+        self.clear_other_history_if_gone();
         let applied = local.applied();
         let asked = at_index.or(applied);
         let metrics = local.metrics();
@@ -47,6 +58,12 @@ impl StatusReporter {
             can_auto_unseal: Some(local.deps.seal.can_auto_unseal()),
             erasure_pass: local.deps.seal.erasure_pass(),
             device_check: local.deps.seal.device_check(),
+            offsite_index: local.deps.seal.offsite_index(),
+            is_witness: local
+                .desired_members()
+                .layout()
+                .is_witness(local.config.member.node_id)
+                .then_some(true),
             version: local.config.version.clone(),
             last_log_index: last_log.unwrap_or(0),
             commit_index: metrics
@@ -82,8 +99,14 @@ impl StatusReporter {
         let wait = if at_index.is_some() { timeout } else { timeout.min(REPORT_TIMEOUT) };
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = PeerRequest::Report(at_index, wait_ms);
+        let began = Instant::now();
         match self.local.ask(member, request, wait + REPORT_TIMEOUT).await? {
-            PeerResponse::Report(report) => Ok(*report),
+            PeerResponse::Report(report) => {
+                if at_index.is_none() {
+                    self.round_trips.add(member.node_id, began.elapsed());
+                }
+                Ok(*report)
+            }
             other => Err(Unavailable::Unreachable(format!("{other:?}"))),
         }
     }

@@ -199,6 +199,7 @@ impl ProposedMembershipChange<'_> {
         let may_go = |id: &u64| {
             let has_another = of_node(after, node_of(id)) > 0;
             has_another
+                || desired.allows_demotion_at(self.index, *id)
                 || node_of(id).is_some_and(|node| desired.allows_removal_at(self.index, node))
         };
         after.difference(before).all(may_vote) && before.difference(after).all(may_go)

@@ -25,7 +25,14 @@ pub fn prepare(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
     clock_rate: Option<u32>,
+    sites: &[String],
 ) -> Result<u32, ExitError> {
+    if ![0, layout.nodes.len()].contains(&sites.len()) {
+        return Err(ExitError::usage(
+            format!("--sites has {} names for {} nodes", sites.len(), layout.nodes.len()),
+            "name one site for each node, or pass --nodes",
+        ));
+    }
     refuse_format_1(folder, layout)?;
     certificates(folder, layout)?;
     for directory in [folder.path("shares"), folder.path("demo")] {
@@ -38,13 +45,21 @@ pub fn prepare(
         folder.make_directory(&folder.node(place.id))?;
         let path = folder.config(place.id);
         if is_new || folder.read(&path)?.is_none() {
-            folder.write(&path, configuration(folder, layout, place).as_bytes())?;
+            folder.write(&path, configuration(folder, layout, place, sites).as_bytes())?;
         }
         if let Some(rate) = clock_rate {
             set_clock_rate(folder, &path, rate)?;
         }
     }
     let config = Config::load(&folder.config(1))?;
+    if !sites.is_empty()
+        && !config.cluster.initial_members.iter().filter_map(|it| it.site.as_ref()).eq(sites)
+    {
+        return Err(ExitError::usage(
+            "the cluster was created with other sites",
+            "omit --sites and run conclave operator members site, or choose another --dir",
+        ));
+    }
     Ok(config.development.clock_rate)
 }
 
@@ -117,11 +132,23 @@ fn configuration(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
     place: &DevNodePorts,
+    sites: &[String],
 ) -> String {
+    let site = |id: u32| {
+        sites.get(id as usize - 1).map(|it| format!(", site = \"{it}\"")).unwrap_or_default()
+    };
     let members: Vec<String> = layout
         .members()
         .iter()
-        .map(|m| format!("  {{ id = {}, peer = \"{}\", api = \"{}\" }},\n", m.id, m.peer, m.api))
+        .map(|m| {
+            format!(
+                "  {{ id = {}, peer = \"{}\", api = \"{}\"{} }},\n",
+                m.id,
+                m.peer,
+                m.api,
+                site(m.id)
+            )
+        })
         .collect();
     let path = |path: &Path| Value::String(path.display().to_string());
     let pki = folder.pki();

@@ -42,6 +42,9 @@ pub struct DevArgs {
     /// Number of nodes: 1, 3, 5 or 7 [default: 3, or the existing cluster's size]
     #[arg(long, value_name = "N", value_parser = node_count)]
     nodes: Option<u32>,
+    /// For a new cluster: the site of each node, such as a,a,b,b,c
+    #[arg(long, value_name = "NAME[,…]", value_delimiter = ',', value_parser = conclave_cli::pki::parse_site)]
+    sites: Vec<String>,
     /// First port, P. Node i uses P+10(i-1) for its API and the next two for peers and health probes; 0 picks free
     /// ports [default: 7410, or the existing cluster's ports]
     #[arg(long, value_name = "PORT")]
@@ -67,7 +70,7 @@ pub async fn run(args: DevArgs, build: Build) -> Result<u8, ExitError> {
         () = stop.asked() => return Ok(exit::DONE),
     };
     let mut nodes = DevNodeProcesses::default();
-    let first_round = start_and_smoke_test(&folder, &layout, args.clock_rate, build, &mut nodes);
+    let first_round = start_and_smoke_test(&folder, &layout, &args, build, &mut nodes);
     let outcome = tokio::select! {
         round = first_round => round.map(Some),
         () = stop.asked() => Ok(None),
@@ -91,13 +94,13 @@ pub async fn run(args: DevArgs, build: Build) -> Result<u8, ExitError> {
 async fn start_and_smoke_test(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
-    clock_rate: Option<u32>,
+    args: &DevArgs,
     build: Build,
     nodes: &mut DevNodeProcesses,
 ) -> Result<bool, ExitError> {
     let progress = StartupProgress::new();
     progress.step("preparing certificates and configuration");
-    let clock_rate = certs_and_configs::prepare(folder, layout, clock_rate)?;
+    let clock_rate = certs_and_configs::prepare(folder, layout, args.clock_rate, &args.sites)?;
     progress.step(&format!("starting {}", counted(layout.nodes.len() as u64, "node")));
     nodes.start(folder, layout).await?;
     let opened = async {

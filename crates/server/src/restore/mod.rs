@@ -2,7 +2,10 @@
 
 mod backup_file;
 mod backup_ledger;
+pub(crate) mod offsite;
+mod promotion;
 mod recover_quorum;
+pub(crate) mod retirement;
 mod summary;
 
 use backup_file::{BackupIncrementReader, CONTENTS_DIFFER, OpenedBackup};
@@ -110,7 +113,7 @@ async fn build(
         report: &begun.report,
         state_ms: backup.header.at_ms,
         now_ms: SystemClock.wall_ms(),
-        disables_keys: unknown == LedgerGapPolicy::DisableKeys,
+        gap: unknown,
         notes: backup.dropped().into_iter().chain(notes).collect(),
     };
     let mut json =
@@ -216,6 +219,17 @@ pub fn lineage() -> [u8; 16] {
     let mut random = [0; 16];
     SystemEntropy.fill(&mut random);
     random
+}
+
+/// Like [`lock_data_dir`], for the directory of a node that has run this data format.
+fn lock_existing(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
+    if !data_dir.exists() {
+        return Err(unusable(&data_dir.display(), &"the directory does not exist"));
+    }
+    if let Some((problem, next)) = conclave_node::data_dir::needs_migration(data_dir) {
+        return Err(Error::new(Reason::LocalFile, problem, next));
+    }
+    lock_data_dir(data_dir)
 }
 
 /// Opens the data directory and takes its exclusive lock.

@@ -1,9 +1,9 @@
 //! The report that `snapshot restore` and `recover-quorum` print: what was restored, up to what time revocations are
 //! known, and which later changes cannot be recovered.
 
-use conclave_core::restore::RestoreReport;
 use conclave_core::restore::affected::{AffectedObject, RestoreProblem};
 use conclave_core::restore::command_rules::ReappliedChange;
+use conclave_core::restore::{LedgerGapPolicy, RestoreReport};
 use serde_json::{Map, Value, json};
 
 use super::time;
@@ -19,7 +19,7 @@ pub(super) struct RestoreSummary<'a> {
     pub(super) state_ms: u64,
     /// This host's current wall-clock time.
     pub(super) now_ms: u64,
-    pub(super) disables_keys: bool,
+    pub(super) gap: LedgerGapPolicy,
     /// Notes about the files that were read.
     pub(super) notes: Vec<String>,
 }
@@ -57,7 +57,7 @@ impl RestoreSummary<'_> {
             self.report;
         // The list can be long, so it comes before the summary.
         let mut lines = self.affected();
-        lines.push(self.missing());
+        lines.extend((self.gap != LedgerGapPolicy::NoGap).then(|| self.missing()));
         if !self.report.reapplied.is_empty() {
             lines.push("Later changes reapplied from the revocation ledger:".to_owned());
             let reapplied = self.report.reapplied.iter();
@@ -84,7 +84,9 @@ impl RestoreSummary<'_> {
         let mut lines = Vec::new();
         for group in self.report.affected.chunk_by(|one, other| one.problem == other.problem) {
             // Without a ledger, one sentence says this of all keys.
-            if self.disables_keys && group[0].problem == RestoreProblem::Disabled {
+            if self.gap == LedgerGapPolicy::DisableKeys
+                && group[0].problem == RestoreProblem::Disabled
+            {
                 continue;
             }
             lines.push(format!("{}:", group[0].problem.text()));
@@ -116,6 +118,10 @@ impl RestoreSummary<'_> {
     }
 
     fn knowledge(&self) -> Vec<String> {
+        if self.gap == LedgerGapPolicy::NoGap {
+            return vec!["No acknowledged change was lost.".to_owned()];
+        }
+
         let (all, keys) = (time(self.all_until_ms()), time(self.keys_until_ms()));
         let mut lines = vec![format!(
             "Revocations and protections are known until {all}. If the old cluster ran longer, reapply any later ones."
@@ -125,7 +131,7 @@ impl RestoreSummary<'_> {
                 "A ledger from an earlier release records only disabled and purged keys; those are known until {keys}."
             ));
         }
-        if self.disables_keys {
+        if self.gap == LedgerGapPolicy::DisableKeys {
             let line = "All keys are Disabled, because any of them may have been disabled later. \
              Enable the keys that you still use.";
             lines.push(line.to_owned());

@@ -2,6 +2,7 @@
 //! for the backups that a node writes automatically.
 
 pub mod scheduled;
+pub mod signed_ledger;
 
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;

@@ -62,6 +62,13 @@ pub struct BackupPosition {
     signature: BackupSignature,
 }
 
+impl BackupPosition {
+    /// The index of the last log entry in the backup.
+    pub fn index(&self) -> u64 {
+        self.index
+    }
+}
+
 /// A full backup of the state, to be read in chunks.
 pub struct FullBackup {
     complete: SignedBackup,
@@ -172,7 +179,10 @@ impl BackupManager {
     pub(crate) async fn wait_until_backed_up(&self, index: u64) {
         self.wanted_index.store(index, Ordering::Relaxed);
         let deadline = Instant::now() + INCREMENT_WAIT;
-        let is_behind = || self.written.load().as_ref().is_some_and(|it| it.end.index < index);
+        let is_behind = || {
+            self.written.load().as_ref().is_some_and(|it| it.end.index < index)
+                || self.ctx.offsite_index.lock().is_some_and(|it| (1..index).contains(&it))
+        };
         while is_behind() && self.key_use.seal.is_open() && Instant::now() < deadline {
             sleep(INCREMENT_WAIT / 100).await;
         }

@@ -106,7 +106,10 @@ fn peer_observed_alarms(
         )];
     };
     let mut found = AlarmConditions::new();
-    if report.sealed && answers(reports).any(|(_, other)| !other.sealed) {
+    if report.sealed
+        && report.is_witness.is_none()
+        && answers(reports).any(|(_, other)| !other.sealed)
+    {
         found.push((
             AlarmKind::NodeSealed,
             "the node is sealed while other nodes are serving requests".to_owned(),

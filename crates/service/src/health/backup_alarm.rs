@@ -24,6 +24,9 @@ pub(crate) fn missing(
     if machine.feature_level() < feature_levels::TRACKED_BACKUPS || state.keys(None, 1).is_empty() {
         return None;
     }
+    if answers(reports).any(|(_, it)| uploads(it)) {
+        return None;
+    }
     let age_hours = machine.backup_saved_ms.map(|at_ms| now_ms.saturating_sub(at_ms) / HOUR_MS);
     let saved = match age_hours {
         Some(hours) if hours < RECENT_HOURS => return None,
@@ -46,4 +49,9 @@ pub(crate) fn missing(
 
 fn writes(report: &NodeReport) -> bool {
     !report.sealed && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::BackupFails)
+}
+
+fn uploads(report: &NodeReport) -> bool {
+    report.offsite_index > Some(0)
+        && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::OffsiteBackupFails)
 }

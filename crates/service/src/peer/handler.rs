@@ -40,6 +40,10 @@ impl PeerSealHandler for SealAndAuditHandler {
         Some(self.0.ctx.erasure_pass.report())
     }
 
+    fn offsite_index(&self) -> Option<u64> {
+        *self.0.ctx.offsite_index.lock()
+    }
+
     fn device_check(&self) -> Option<DeviceCheck> {
         self.0.last_device_check()
     }
@@ -66,6 +70,7 @@ impl SealAndAuditHandler {
         if ceremonies.ctx.attached().is_none() {
             return Err(ApiError::no_quorum("this node is starting"));
         }
+        ceremonies.ctx.check_seal_message(member, &ask)?;
         match ask {
             SealPeerRequest::CeremonyKey { ceremony, seal_generation } => {
                 Ok(ceremonies.offer_ceremony_key(ceremony, seal_generation))

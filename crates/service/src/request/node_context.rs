@@ -60,6 +60,8 @@ pub struct NodeContext {
     /// The open `WatchKeys` streams.
     pub watches: Arc<OpenStreams>,
     pub(crate) cache_holders: CacheHolders,
+    /// The log index of this node's off-site backup: 0 before the first upload, and `None` if the node has no bucket.
+    pub offsite_index: parking_lot::Mutex<Option<u64>>,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
@@ -77,6 +79,7 @@ impl NodeContext {
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
         Self {
             erasure_pass: Arc::new(PassTracker::new(clock.clone())),
+            offsite_index: Default::default(),
             watches: Arc::default(),
             cache_holders: CacheHolders::new(clock.wall_ms()),
             config,

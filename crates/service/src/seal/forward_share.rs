@@ -137,7 +137,7 @@ impl CeremonyCoordinator {
 
     /// A member by its member id.
     pub(super) fn member(&self, id: MemberId) -> Option<Member> {
-        self.ctx.replica().members().into_iter().find(|member| member.member == id.0)
+        self.ctx.key_holders().into_iter().find(|member| member.member == id.0)
     }
 }
 

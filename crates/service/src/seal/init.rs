@@ -60,6 +60,7 @@ impl CeremonyCoordinator {
         request: v1::InitRequest,
     ) -> Result<v1::InitAnswer, ApiError> {
         let caller = Caller::Operator { name: self.initializer(call)? };
+        self.ctx.refuse_on_witness()?;
         let plan = self.plan(request)?;
         self.check_cluster_formed().await?;
         self.wait_for_features(&call.deadline).await?;
@@ -192,6 +193,8 @@ impl CeremonyCoordinator {
             admin: self.first_admin(&admin, plan.ttl_ms),
             instance: InstanceId(random_uuid(&*self.entropy)),
             command_key,
+            sites: Some(Box::new(self.ctx.config.initial_sites.clone()))
+                .filter(|it| **it != Default::default()),
         };
         Ok(PreparedInit { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
     }

@@ -11,6 +11,7 @@ mod complete_ceremony;
 mod forward_share;
 mod init;
 mod next_wrapping_key;
+pub mod offline_check;
 mod peer_assisted_unseal;
 mod renewal;
 mod seal_cluster;
@@ -19,6 +20,7 @@ mod share_distribution;
 mod share_proof;
 mod share_validation;
 mod submit_share;
+mod witness;
 mod wrapping_key_handover;
 
 use crate::error::ApiError;
@@ -164,7 +166,7 @@ impl CeremonyCoordinator {
         seal.command_key.is_some() || level() >= feature_levels::PROOFS
     }
 
-    /// Queries every member for whether it is sealed.
+    /// Queries every member but the witnesses for whether it is sealed.
     async fn member_seals(
         &self,
         at_index: Option<u64>,
@@ -179,7 +181,11 @@ impl CeremonyCoordinator {
                 why: String::new(),
             }
         };
-        reports.into_iter().map(seal).collect()
+        reports
+            .into_iter()
+            .filter(|(member, _)| !self.ctx.is_witness(member.node_id))
+            .map(seal)
+            .collect()
     }
 }
 

@@ -65,7 +65,7 @@ impl CeremonyCoordinator {
     async fn request_readmission(&self, key: &HandoverReceiverKeyPair) -> Result<bool, ApiError> {
         let replica = self.ctx.replica();
         let me = replica.member_id();
-        if !replica.members().iter().any(|member| member.member == me.0 && member.voter) {
+        if !self.ctx.key_holders().iter().any(|member| member.member == me.0 && member.voter) {
             return Ok(false);
         }
         let reports = replica.report_all(None, REPORT_TIMEOUT).await;
@@ -141,7 +141,7 @@ impl CeremonyCoordinator {
         }
         let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
-        let members = self.ctx.replica().members();
+        let members = self.ctx.key_holders();
         let member = members.iter().find(|member| member.member == from.member.0 && member.voter);
         let member = member.ok_or_else(|| readmission_refused("the node is not a voter"))?;
         offer.verify(&member.node_key, &context(seal, from.member)).map_err(failed)?;

@@ -47,6 +47,7 @@ impl CeremonyCoordinator {
         text: Zeroizing<String>,
         renewal: Option<CeremonyId>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
+        self.ctx.refuse_on_witness()?;
         if self.is_good(&text) {
             call.peer.standing.mark_authenticated();
             return self.submit(call, &text, renewal).await;
@@ -112,6 +113,8 @@ impl CeremonyCoordinator {
             let turn = self.turn(&call.deadline).await?;
             let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
             let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?.clone();
+            // A new witness knows what it is only after a barrier.
+            self.ctx.refuse_on_witness()?;
             let given = share.take().ok_or_else(over)?;
             check(&seal, Some(&header), &given)?;
             match renewal {

@@ -40,7 +40,9 @@ impl CeremonyCoordinator {
         let me = self.ctx.replica().member_id();
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         let sealed = reports.into_iter().filter(|(member, report)| {
-            member.member != me.0 && !report.as_ref().is_ok_and(|report| !report.sealed)
+            member.member != me.0
+                && !self.ctx.is_witness(member.node_id)
+                && !report.as_ref().is_ok_and(|report| !report.sealed)
         });
         let tasks = sealed.map(|(member, report)| async move {
             if report.is_err() {
@@ -234,7 +236,7 @@ pub(super) fn check_keys(
 }
 
 /// Returns the context and wrapped material of the key version at table key `place`, unless it is erased.
-fn sample(
+pub(super) fn sample(
     records: &dyn RecordsRead,
     seal: &SealRecord,
     place: &[u8],

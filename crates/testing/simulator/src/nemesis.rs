@@ -159,13 +159,8 @@ impl Nemesis {
                 self.pause(down_ms).await;
                 cluster.start(node).await;
             }
-            Fault::LoseDisk { node, down_ms } => {
-                let _turn = self.last_resort.lock().await;
-                cluster.crash(node, dice.roll());
-                cluster.lose_disk(node, &mut dice);
-                self.pause(down_ms).await;
-                cluster.start(node).await;
-            }
+            Fault::LoseDisk { node, down_ms } => self.destroy(&[node], down_ms, &mut dice).await,
+            Fault::LoseSite { nodes, down_ms } => self.destroy(&nodes, down_ms, &mut dice).await,
             Fault::TransferLeader => client.transfer_leader(0).await,
             Fault::Lie { node, for_ms } => {
                 cluster.lies(node, true);
@@ -182,6 +177,17 @@ impl Nemesis {
                 }
             }
         }
+    }
+
+    /// Cuts the power to `nodes`, and starts them with empty disks after `down_ms`.
+    async fn destroy(&self, nodes: &[u32], down_ms: u64, dice: &mut SeededRng) {
+        let _turn = self.last_resort.lock().await;
+        for node in nodes {
+            self.cluster.crash(*node, dice.roll());
+            self.cluster.lose_disk(*node, dice);
+        }
+        self.pause(down_ms).await;
+        self.start(nodes).await;
     }
 
     /// Cuts the power to those of `nodes` that are running, and returns them.

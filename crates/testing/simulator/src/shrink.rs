@@ -193,7 +193,7 @@ fn among(fault: &Fault, kept: &[u32]) -> Option<Fault> {
             *side = renumbered(side, kept);
             (!side.is_empty() && side.len() < kept.len()).then_some(())?;
         }
-        Fault::Crash { nodes, .. } => {
+        Fault::Crash { nodes, .. } | Fault::LoseSite { nodes, .. } => {
             *nodes = renumbered(nodes, kept);
             (!nodes.is_empty()).then_some(())?;
         }

@@ -14,6 +14,10 @@
   {{- fail (printf "extraConfig has the section %s, which the chart writes; remove it" (trim .)) }}
 {{- end }}
 
+{{- if and (.Values.sites).topologyKey (ne .Values.antiAffinity "required") }}
+  {{- fail "sites.topologyKey needs antiAffinity=required, because two nodes could otherwise share a site" }}
+{{- end }}
+
 {{- /* The schema checks the spelling. This checks the range of the usual one, a number with one unit. */}}
 {{- $every := .Values.backups.every | default "" }}
 {{- if and .Values.backups.enabled (regexMatch `^[0-9]+[smhdw]$` $every) }}

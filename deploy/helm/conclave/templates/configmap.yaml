@@ -26,7 +26,7 @@ data:
     initial_members = [
       {{- range $member := until $listed }}
       {{- $host := include "conclave.host" (list $ (add1 $member)) }}
-      { id = {{ index $ids $member }}, peer = "{{ $host }}:7401", api = "{{ $host }}:7400" },
+      { id = {{ index $ids $member }}, peer = "{{ $host }}:7401", api = "{{ $host }}:7400"{{ if ($.Values.sites).topologyKey }}, site = "zone-{{ add1 $member }}"{{ end }} },
       {{- end }}
     ]
     {{- else }}

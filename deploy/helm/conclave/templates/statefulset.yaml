@@ -70,7 +70,7 @@ spec:
       {{- end }}
       affinity:
         podAntiAffinity:
-          {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "conclave.selector" . | fromYaml)) }}
+          {{- $term := dict "topologyKey" ((.Values.sites).topologyKey | default "kubernetes.io/hostname") "labelSelector" (dict "matchLabels" (include "conclave.selector" . | fromYaml)) }}
           {{- if eq .Values.antiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
           {{- else }}

@@ -247,20 +247,25 @@ impl<'a> PinnedClient<'a> {
         Ok(was_answered)
     }
 
-    /// Reads a key, makes it usable, and checks that its oldest sample still decrypts or verifies.
+    /// Reads a key, makes it usable, and checks that a sample of each version still decrypts or verifies.
     pub(super) async fn check_finally(&mut self, key: &SharedKey) -> Result<()> {
         let number = key.number;
         let Ok((seen, _)) = self.send_until_answered(Action::Get(number), key).await? else {
             return Ok(());
         };
-        let Some(&(_, version, _)) = key.samples.first() else { return Ok(()) };
+        let versions: std::collections::BTreeSet<u32> = key.samples.iter().map(|it| it.1).collect();
         let steps = [
             (seen.state == State::PendingDeletion, Action::Cancel(number)),
             (seen.state != State::Enabled, Action::Enable(number)),
-            (seen.off.has(version), Action::Switch(number, version, true)),
-            (true, Action::Decrypt(number, version)),
         ];
-        for (_, action) in steps.into_iter().filter(|(is_needed, _)| *is_needed) {
+        let check = |version| {
+            [
+                (seen.off.has(version), Action::Switch(number, version, true)),
+                (true, Action::Decrypt(number, version)),
+            ]
+        };
+        let steps = steps.into_iter().chain(versions.into_iter().flat_map(check));
+        for (_, action) in steps.filter(|(is_needed, _)| *is_needed) {
             drop(self.send_until_answered(action, key).await?);
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Injects one round of faults, and ends them again.
 
 mod membership;
+pub(super) mod site_loss;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -92,6 +93,7 @@ fn inject(
     let mut nodes = match nemesis {
         Nemesis::Kill | Nemesis::PowerLoss | Nemesis::FullDisk if hits_all => members.clone(),
         Nemesis::Loss => members.clone(),
+        Nemesis::SiteLoss => site_loss::choose(testbed, &members),
         Nemesis::SyncError | Nemesis::Upgrade => vec![members[0]],
         _ => minority.to_vec(),
     };
@@ -156,6 +158,17 @@ fn inject(
         }
         Nemesis::Pause => signal(testbed, &nodes, |node| node.pause())?,
         Nemesis::Kill => kill(testbed, &nodes)?,
+        Nemesis::SiteLoss => {
+            // The links fail first, so that the site has time to acknowledge what the others never get.
+            let others = testbed.cluster.others(&nodes);
+            testbed.network.cut(&[links(&nodes, &others), links(&others, &nodes)].concat())?;
+            sleep_for(Duration::from_millis(if testbed.phase.kind.control.is_some() {
+                2_000
+            } else {
+                dice.random_range(0..1_500)
+            }));
+            site_loss::destroy(testbed, &nodes)?;
+        }
         Nemesis::PowerLoss => {
             // A node must not see its disk fail, as it would not in a real power loss.
             signal(testbed, &nodes, |node| node.pause())?;
@@ -205,6 +218,7 @@ fn end(
             return Ok(testbed.network.end_cut()? > 0);
         }
         Nemesis::Loss => return Ok(testbed.network.end_loss()? > 0),
+        Nemesis::SiteLoss => site_loss::rebuild(testbed, &fault.nodes)?,
         Nemesis::Delay => devices()
             .flat_map(|it| &it.delay)
             .for_each(|delay| delay.lock().latency = Duration::ZERO),

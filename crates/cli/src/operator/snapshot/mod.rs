@@ -1,4 +1,4 @@
-//! `conclave operator snapshot …`, and `recover-quorum`.
+//! `conclave operator snapshot …`.
 
 mod copy;
 mod newest;
@@ -7,6 +7,8 @@ mod schedule;
 
 use std::path::PathBuf;
 
+use super::offsite::{Download, OffsiteArgs};
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
@@ -36,8 +38,8 @@ pub enum SnapshotSubcommand {
     ///
     /// Afterwards, start the node, unseal it with the shares that were valid for the backup, and add the other nodes.
     Restore {
-        /// Backup file, a directory of scheduled backups for its newest file, or `-` for stdin
-        file: PathBuf,
+        #[command(flatten)]
+        backup: BackupFileArg,
         /// Data directory from the node's configuration; must be empty or not exist
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
@@ -49,29 +51,34 @@ pub enum SnapshotSubcommand {
         /// as Disabled. TIME is `2027-03-01`, `2027-03-01 12:00` (UTC) or RFC 3339
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         accept_ledger_as_of: Option<prost_types::Timestamp>,
+        /// For an off-site backup: do not ask whether the time of its state is acceptable
+        #[arg(long)]
+        yes: bool,
     },
 }
 
 /// The backup that a verb is about.
 #[derive(Debug, Args)]
 pub struct BackupFileArg {
-    /// Backup file, a directory of scheduled backups for its newest file, or `-` for stdin
+    /// Backup file, a directory of scheduled backups for its newest file, s3://BUCKET/PREFIX for the newest off-site
+    /// backup, or `-` for stdin
     file: PathBuf,
+    #[command(flatten)]
+    offsite: OffsiteArgs,
 }
 
-/// Arguments of `operator recover-quorum`.
-#[derive(Debug, Args)]
-pub struct RecoverQuorumArgs {
-    /// Data directory of the surviving node, which must be stopped
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
-    /// Revocation ledger (the file `ledger`) of a lost node, used to apply revocations and protections that this node
-    /// missed. Can be repeated. Without a ledger, all keys will be recovered as Disabled
-    #[arg(long = "ledger", value_name = "FILE")]
-    ledgers: Vec<PathBuf>,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
+impl BackupFileArg {
+    /// Returns the backup's file, and the download that holds it if it is from a bucket.
+    async fn open(self, offline: OfflineRunner) -> Result<(PathBuf, Option<Download>), CliError> {
+        match self.file.to_str().filter(|it| it.starts_with("s3://")) {
+            Some(url) => self
+                .offsite
+                .download(url.to_owned(), offline)
+                .await
+                .map(|it| (it.file.clone(), Some(it))),
+            None => Ok((backup_at(self.file, offline).await?, None)),
+        }
+    }
 }
 
 pub(super) async fn run(
@@ -79,37 +86,46 @@ pub(super) async fn run(
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
+    let (file, download);
     let work = match verb {
         SnapshotSubcommand::Save(args) => return save::run(args, globals, offline).await,
         SnapshotSubcommand::Copy(args) => return copy::run(args, offline).await,
         SnapshotSubcommand::Schedule(args) => return schedule::run(args, globals).await,
-        SnapshotSubcommand::Inspect(BackupFileArg { file }) => {
-            OfflineTask::Inspect { file: backup_at(file, offline).await? }
+        SnapshotSubcommand::Inspect(backup) => {
+            (file, download) = backup.open(offline).await?;
+            OfflineTask::Inspect { file }
         }
-        SnapshotSubcommand::Verify(BackupFileArg { file }) => {
-            OfflineTask::Verify { file: backup_at(file, offline).await? }
+        SnapshotSubcommand::Verify(backup) => {
+            (file, download) = backup.open(offline).await?;
+            OfflineTask::Verify { file }
         }
-        SnapshotSubcommand::Restore { file, data_dir, ledgers, accept_ledger_as_of } => {
-            let accepted_s = accept_ledger_as_of.map(|time| time.seconds);
+        SnapshotSubcommand::Restore { backup, data_dir, mut ledgers, accept_ledger_as_of, yes } => {
+            (file, download) = backup.open(offline).await?;
+            if let Some(download) = &download {
+                accept_time(download, yes).await?;
+                ledgers.push(download.ledger.clone());
+            }
             OfflineTask::Restore {
-                file: backup_at(file, offline).await?,
+                file,
                 data_dir,
                 ledgers,
-                accepted_s,
+                accepted_s: accept_ledger_as_of.map(|time| time.seconds),
             }
         }
     };
-    let (json, text) = offline(work).await?;
+    let (mut json, mut text) = offline(work).await?;
+    if let Some(url) = download.as_ref().and_then(|it| it.json["url"].as_str()) {
+        json["backup"]["url"] = url.into();
+        text = format!("Read {url}\n{text}");
+    }
     Ok(CommandOutput::new(json, text))
 }
 
-pub(super) async fn recover_quorum(args: RecoverQuorumArgs, offline: OfflineRunner) -> CliResult {
-    let RecoverQuorumArgs { data_dir, ledgers, yes } = args;
-    let question = ConfirmationPrompt::new(yes, "operator recover-quorum")?;
-    let (_, impact) =
-        offline(OfflineTask::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() })
-            .await?;
-    question.ask(&impact).await?;
-    let (json, text) = offline(OfflineTask::RecoverQuorum { data_dir, ledgers }).await?;
-    Ok(CommandOutput::new(json, text))
+async fn accept_time(download: &Download, yes: bool) -> Result<(), CliError> {
+    let time = download.json["backup"]["made_at"].as_str().unwrap_or_default();
+    crate::io::output::warn(&format!(
+        "the backup has the state of {time}; a bucket cannot show whether newer objects were deleted"
+    ));
+    let question = ConfirmationPrompt::new(yes, "operator snapshot restore")?;
+    question.ask(&format!("Changes after {time} will be lost, and keys that were disabled later will work again. Check that time against the last change that you know of.")).await
 }

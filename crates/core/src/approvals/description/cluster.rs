@@ -38,6 +38,7 @@ impl CommandDescriber<'_> {
             MemberChange::Voter => format!("promote {} to a voter", node(member)),
             MemberChange::Removed => format!("permanently remove {}", node(member)),
             MemberChange::Leader => format!("transfer leadership to {}", node(member)),
+            MemberChange::Learner => format!("demote {} to a learner", node(member)),
         }
     }
 
@@ -52,6 +53,21 @@ impl CommandDescriber<'_> {
             "move cluster time forward by {} h: timers that are due by then will run immediately and may destroy keys",
             ahead_ms / crate::limits::HOUR_MS
         )
+    }
+
+    pub(super) fn change_sites(&self, command: &ChangeSites) -> String {
+        match command {
+            ChangeSites::Site(node, Some(site)) => {
+                format!("record that node {node} stands in the site {site:?}")
+            }
+            ChangeSites::Site(node, None) => format!("remove the site of node {node}"),
+            ChangeSites::Prefer(Some(site)) => format!("prefer a leader in the site {site:?}"),
+            ChangeSites::Prefer(None) => "prefer no site for the leader".to_owned(),
+            ChangeSites::InviteWitness(it) => {
+                format!("create a join token for node {} as a witness", it.node_id)
+            }
+            ChangeSites::Drilled(..) => "record that a site drill has passed".to_owned(),
+        }
     }
 
     pub(super) fn schedule_backups(&self, command: &ScheduleBackups) -> String {

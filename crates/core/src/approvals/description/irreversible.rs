@@ -77,7 +77,7 @@ pub fn irreversible_effects(
             MemberChange::Removed => always(
                 "The node's ID can never be used again. Its use records will be lost, and it can never attest an erasure.",
             ),
-            MemberChange::Voter | MemberChange::Leader => None,
+            MemberChange::Voter | MemberChange::Leader | MemberChange::Learner => None,
         },
         Command::RevokeCertificate(_) => always("A revoked certificate can never be reinstated."),
         Command::AcceptTime(_) => always(
@@ -89,6 +89,8 @@ pub fn irreversible_effects(
              {DATA_OF_SEVERAL_LOST}."
         )),
         Command::ScheduleBackups(command) => effects.schedule_backups(command),
+Command::ChangeSites(ChangeSites::InviteWitness(it)) => Some(format!("node ID {} can never be used for a node that holds keys", it.node_id)),
+Command::ChangeSites(_) => None,
 
         // Another command reverses these, or replaces what they remove.
         Command::CreateKey(_)

@@ -121,6 +121,7 @@ Command::SetCacheAge(command) => words.set_cache_age(command),
             "confirm the restore: destroyed keys and closed instances will be purged when their windows expire".to_owned()
         }
         Command::ScheduleBackups(command) => words.schedule_backups(command),
+Command::ChangeSites(command) => words.change_sites(command),
 
         // No approval policy can cover these: they come from the cluster or from custodians, or need no role.
         Command::InitializeSeal(_)

@@ -10,8 +10,13 @@ impl CommandRules for ChangeMember {
             MemberChange::Voter => "PromoteMember",
             MemberChange::Removed => "RemoveMember",
             MemberChange::Leader => "TransferLeadership",
+            MemberChange::Learner => "DemoteMember",
         };
         CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
+    }
+
+    fn since(&self) -> u32 {
+        if self.to == MemberChange::Learner { crate::feature_levels::SITES } else { 1 }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -28,6 +33,15 @@ impl CommandRules for ChangeMember {
                 members.leaving.push(desired);
             }
             MemberChange::Leader => members.successor = Some(desired.member),
+            MemberChange::Learner => {
+                members.retire_pending_changes(&desired, step.index);
+                let demotions = members.demotions.get_or_insert_default();
+                demotions.retain(|it| {
+                    it.member.node_id != desired.node_id
+                        && !members.removed.contains(&it.member.node_id)
+                });
+                demotions.push(crate::membership::Demotion { member: desired, until: None });
+            }
         }
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.member.node_id })

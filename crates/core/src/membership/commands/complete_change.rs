@@ -10,6 +10,10 @@ impl CommandRules for SettleMember {
         CommandSpec::of_cluster("SettleMember")
     }
 
+    fn since(&self) -> u32 {
+        if self.was_to == Some(MemberChange::Learner) { crate::feature_levels::SITES } else { 1 }
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
         let is_it = |member: &&Member| member.member == self.member;
@@ -24,6 +28,13 @@ impl CommandRules for SettleMember {
                 return Ok(Effect::Leader { member: self.member });
             }
             Some(MemberChange::Removed) => members.leaving.iter().find(is_it),
+            Some(MemberChange::Learner) => {
+                let demoted =
+                    members.pending_demotions().find(is_it).cloned().ok_or(Refusal::NotDue)?;
+                members.retire_pending_changes(&demoted, step.index);
+                step.state.put_members(&members);
+                return Ok(Effect::Member { node_id: demoted.node_id });
+            }
             None | Some(MemberChange::Voter) => {
                 let is_to_vote = self.was_to.is_some();
                 members.coming.iter().filter(|member| member.voter == is_to_vote).find(is_it)

@@ -2,6 +2,7 @@
 
 mod add_member;
 mod change_member;
+mod change_sites;
 mod complete_change;
 mod create_join_token;
 mod redeem_join_token;
@@ -82,6 +83,9 @@ pub enum MemberChange {
     /// Transfer leadership to the member.
     #[n(2)]
     Leader,
+    /// Demote the voter to a learner.
+    #[n(3)]
+    Learner,
 }
 
 /// Revokes a certificate, so that it no longer authenticates any node, principal or operator.
@@ -90,4 +94,21 @@ pub struct RevokeCertificate {
     /// The certificate to revoke.
     #[n(0)]
     pub certificate: RevokedCertificate,
+}
+
+/// Changes the [`super::sites::SiteLayout`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ChangeSites {
+    /// Sets or removes the site of the node with this ID.
+    #[n(0)]
+    Site(#[n(0)] u32, #[n(1)] Option<String>),
+    /// Sets or removes the preferred site.
+    #[n(1)]
+    Prefer(#[n(0)] Option<String>),
+    /// Creates a join token, and makes its node ID that of a witness.
+    #[n(2)]
+    InviteWitness(#[n(0)] InviteMember),
+    /// Records a drill, with the site whose loss it checked and the log index of the backup that it restored.
+    #[n(3)]
+    Drilled(#[n(0)] Option<String>, #[n(1)] Option<u64>),
 }

@@ -19,6 +19,10 @@ impl CommandRules for InitializeSeal {
         CommandSpec::of_custodian("InitializeSeal")
     }
 
+    fn since(&self) -> u32 {
+        if self.sites.is_some() { crate::feature_levels::SITES } else { 1 }
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         if !matches!(who.caller(), Caller::Operator { .. }) {
             return Err(Refusal::WrongCaller);
@@ -63,6 +67,14 @@ impl CommandRules for InitializeSeal {
             retired_login_keys: None,
         });
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
+        if let Some(initial) = &self.sites {
+            let mut members = step.read().members();
+            let layout = members.sites.get_or_insert_default();
+            layout.sites.clone_from(&initial.sites);
+            layout.witnesses.extend(&initial.witnesses);
+            layout.named_at_ms = (!initial.sites.is_empty()).then_some(step.time.unscaled_ms);
+            step.state.put_members(&members);
+        }
         Ok(Effect::SealInitialized { admin_expires_at_ms })
     }
 }

@@ -55,6 +55,9 @@ pub struct InitializeSeal {
     /// The key that signs commands after the first unseal; `None` below feature level 4.
     #[n(8)]
     pub command_key: Option<CommandKey>,
+    /// The sites and witnesses in the node's configuration, if it names any. Witnesses must be known before the first unseal.
+    #[n(9)]
+    pub sites: Option<Box<crate::membership::sites::SiteLayout>>,
 }
 
 /// The first principal and its token.

@@ -87,6 +87,16 @@ impl DataDir {
         }
         let disk = FsDisk::open(path).map_err(|error| ExitError::data_dir(&error))?;
         let lock = DirectoryLock::acquire(path).map_err(|error| ExitError::data_dir(&error))?;
+        if read_small_file(&disk, new_cluster_marker::RESTORE_MARKER_FILE)
+            .is_ok_and(|it| it.as_deref() == Some(new_cluster_marker::RETIRED))
+        {
+            let problem =
+                format!("{}: this member was retired, and never starts again", path.display());
+            return Err(ExitError::refused(
+                problem,
+                "once the promoted cluster works, move the directory away and let the node join that cluster",
+            ));
+        }
         let not_repaired = |error| {
             let problem =
                 format!("{}: cannot quarantine the damaged files: {error}", path.display());
@@ -341,11 +351,29 @@ pub fn read_identity(disk: &dyn Disk) -> std::io::Result<DataDirIdentity> {
 ///
 /// # Errors
 /// As for [`read_identity`].
-pub fn leave_the_cluster(disk: &dyn Disk, entropy: &dyn Entropy) -> std::io::Result<()> {
-    let member_id = random_member_id(entropy);
+pub fn leave_the_cluster(
+    disk: &dyn Disk,
+    entropy: &dyn Entropy,
+    as_node: Option<u32>,
+) -> std::io::Result<()> {
+    let (member_id, before) = (random_member_id(entropy), read_identity(disk)?);
+    if as_node.is_some() {
+        // The host that the directory came from still has the old key.
+        write_small_file_atomically(
+            disk,
+            KEY_FILE,
+            NodeKey::generate(entropy).to_stored().expose(),
+        )?;
+    }
     write(
         disk,
-        &DataDirIdentity { cluster_id: None, joined: None, member_id, ..read_identity(disk)? },
+        &DataDirIdentity {
+            cluster_id: None,
+            joined: None,
+            member_id,
+            node_id: as_node.unwrap_or(before.node_id),
+            ..before
+        },
     )
 }
 

@@ -10,6 +10,10 @@ pub const UNFINISHED: &[u8] = b"unfinished\n";
 
 /// The content of the marker once the directory is complete.
 pub const READY: &[u8] = b"ready\n";
+/// The content of the marker of a retired member. Earlier releases take it for an unfinished restore, and do not start either.
+pub const RETIRED: &[u8] = b"retired\n";
+/// Like [`UNFINISHED`], for a promotion whose retirement records have been checked.
+pub const PROMOTING: &[u8] = b"promoting\n";
 
 /// Returns whether this data directory is marked to start a new cluster.
 ///

@@ -18,6 +18,9 @@ struct ClusterPage {
     health: HealthSummary,
     alarms: Vec<AlarmRow>,
     nodes: Vec<NodeRow>,
+    sites: Vec<v1::SiteStatus>,
+    preferred_site: String,
+    site_drill: Option<HtmlTime>,
     seal: v1::SealStatus,
     custodians: Vec<(u32, Option<HtmlTime>)>,
     /// The backup interval and the time that the newest backup covers; `None` if the user may not see them.
@@ -106,6 +109,7 @@ fn node(node: &v1::NodeStatus, newest: Option<u64>) -> NodeRow {
         },
         is_silent: state == NodeState::Unreachable,
         seal: match node.sealed {
+            _ if node.witness => "witness",
             None => "",
             Some(true) => "sealed",
             Some(false) => "unsealed",
@@ -137,6 +141,9 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     Ok(ConsoleResponse::page(&ClusterPage {
         frame,
         name: cluster.name,
+        sites: cluster.sites,
+        preferred_site: cluster.preferred_site,
+        site_drill: time(cluster.site_drill_at.as_ref()),
         health: HealthSummary::of(&status),
         alarms: AlarmRow::all(&status),
         nodes: status.nodes.iter().map(|it| node(it, newest)).collect(),

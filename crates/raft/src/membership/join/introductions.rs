@@ -104,6 +104,7 @@ impl PeerTracker {
             );
             return None;
         }
+        self.status.note_cluster_of(node_id, answer.cluster_id);
         // Record the peer's member id: peers do not introduce themselves again to a member that restarts during bootstrap.
         let has_members = self.local.membership().ok()?.membership().nodes().next().is_some();
         if !has_members && let Err(error) = self.introduce_first(node_id, answer.member.member) {

@@ -46,7 +46,7 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         | DeadlineKind::NodeCertificate
         | DeadlineKind::CaCertificate
         | DeadlineKind::KeyExpiry => "expires",
-        DeadlineKind::Share => "is due for a drill",
+        DeadlineKind::Share | DeadlineKind::SiteDrill => "is due for a drill",
         DeadlineKind::KeyCertificate => "needs a new certificate",
         DeadlineKind::VersionLimit => "runs out of versions",
         DeadlineKind::UsageLimit => "reaches its usage limit",
@@ -78,6 +78,11 @@ impl<'a> Advisor<'a> {
         may_read_key: &dyn Fn(&KeyRecord) -> bool,
     ) -> Advice {
         let advice = match &deadline.subject {
+            DeadlineSubject::Cluster if deadline.kind == DeadlineKind::SiteDrill => advice(
+                "the recovery from a lost site",
+                "",
+                "conclave operator drill --without-site NAME",
+            ),
             DeadlineSubject::Cluster => advice("the Administrators' access", "", RECOVER),
             DeadlineSubject::Token(id, owner) => match self.state.token(*id) {
                 Some(token) => self.of_token(&token),

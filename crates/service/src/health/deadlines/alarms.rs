@@ -34,6 +34,9 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
         // Each node raises the alarm for its own chain, so that it does not depend on the peers that it would lose.
         DeadlineKind::NodeCertificate | DeadlineKind::CaCertificate => return None,
         DeadlineKind::Share => return Some(of_shares(entries)),
+        DeadlineKind::SiteDrill => {
+            return Some((format!("a site drill has been due since {at}"), NEXT));
+        }
         DeadlineKind::LastAdministrator if is_past => {
             let text = "no Administrator has a valid role and credential any more".to_owned();
             let next =

@@ -30,6 +30,8 @@ const RECORDS_PER_MS: usize = 10;
 const FEW_RECORDS: usize = 500;
 /// The most deadlines that are taken from one member's report.
 const MAX_PER_NODE: usize = 16;
+/// A site drill is due this long after the last one, or else after the first site was named.
+const SITE_DRILL_INTERVAL_MS: u64 = 90 * conclave_core::limits::DAY_MS;
 
 /// An entry of the calendar.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +110,9 @@ impl ClusterHealth {
             let uses = &self.ctx.quota.credential_uses;
             let (mut found, mut records) = access::find(&state, uses, now.rights_ms());
             records += cache.keys.advance(&state, now.at_ms);
-            found.extend(cache.keys.entries().cloned().chain(of_shares(&state)));
+            found.extend(
+                cache.keys.entries().cloned().chain(of_shares(&state)).chain(of_site_drill(&state)),
+            );
             let reuse_ms = if records < FEW_RECORDS { 0 } else { records / RECORDS_PER_MS };
             cache.reused_until_ms = elapsed_ms.saturating_add(reuse_ms as u64);
             cache.latest.of_state = Arc::new(found);
@@ -127,6 +131,13 @@ fn of_shares(state: &State<'_>) -> Vec<CalendarEntry> {
         CalendarEntry::new(DeadlineKind::Share, DeadlineSubject::Share(index), at_ms, Some(at_ms))
     };
     seal.known_held_ms().map(entry).collect()
+}
+
+fn of_site_drill(state: &State<'_>) -> Option<CalendarEntry> {
+    let layout = state.members().sites?;
+    let at_ms = layout.drilled_at_ms.or(layout.named_at_ms.filter(|_| !layout.sites.is_empty()))?
+        + SITE_DRILL_INTERVAL_MS;
+    Some(CalendarEntry::new(DeadlineKind::SiteDrill, DeadlineSubject::Cluster, at_ms, Some(at_ms)))
 }
 
 fn of_nodes(reports: &MemberReports) -> Vec<CalendarEntry> {

@@ -1,6 +1,7 @@
 //! The `Status` RPC: reports the cluster's state as this node sees it, with or without a quorum.
 
 mod seal;
+mod sites;
 
 use super::ClusterHealth;
 use super::member_reports::{
@@ -17,6 +18,7 @@ use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::Alarm;
 use conclave_core::ids::MemberId;
+use conclave_core::membership::sites::SiteLayout;
 use conclave_core::ports::replica::{Member, NodeReport, NodeRole, Unavailable};
 use conclave_core::state::State;
 use conclave_formats::Reason;
@@ -76,8 +78,9 @@ impl ClusterHealth {
     ) -> v1::StatusAnswer {
         // Without a majority of clocks to compare, use this node's clock as the reference.
         let now_ms = majority_clock(reports).unwrap_or_else(|| self.ctx.clock.wall_ms());
-        let nodes =
-            reports.iter().map(|(member, report)| node(member, report.as_ref().ok(), now_ms));
+        let nodes = reports.iter().map(|(member, report)| {
+            node(member, report.as_ref().ok(), point.view.members().layout(), now_ms)
+        });
         let seal = point.view.seal().map(|seal| seal::full(seal, point, reports));
         v1::StatusAnswer {
             cluster: Some(v1::ClusterStatus {
@@ -97,6 +100,7 @@ impl ClusterHealth {
         quorum: bool,
     ) -> v1::ClusterStatus {
         let view = &point.view;
+        let layout = view.members().layout();
         let ids = |voter: bool| {
             reports.iter().filter(move |(member, _)| member.voter == voter).map(|(m, _)| m.node_id)
         };
@@ -113,6 +117,9 @@ impl ClusterHealth {
             term: answers(reports).map(|(_, report)| report.term).max().unwrap_or(0),
             voters: ids(true).collect(),
             learners: ids(false).collect(),
+            sites: sites::render(layout, reports),
+            preferred_site: layout.preferred.clone().unwrap_or_default(),
+            site_drill_at: layout.drilled_at_ms.map(timestamp),
             cluster_time: Some(timestamp(self.ctx.local().now.at_ms)),
             feature_level: State(&*self.ctx.replica().state()).machine().feature_level(),
             alarms: Vec::new(),
@@ -156,7 +163,12 @@ fn short(point: &ViewAndTime, reports: &MemberReports, quorum: bool) -> v1::Stat
     }
 }
 
-fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeStatus {
+fn node(
+    member: &Member,
+    report: Option<&NodeReport>,
+    layout: &SiteLayout,
+    now_ms: u64,
+) -> v1::NodeStatus {
     let state = match report.map(|report| report.role) {
         None => v1::NodeState::Unreachable,
         Some(NodeRole::Leader) => v1::NodeState::Leader,
@@ -171,6 +183,9 @@ fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeSt
         api: member.api.clone(),
         peer: member.peer.clone(),
         voter: member.voter,
+        site: layout.site_of(member.node_id).unwrap_or_default().to_owned(),
+        witness: layout.is_witness(member.node_id),
+        offsite_log_index: report.and_then(|it| it.offsite_index),
         state: state.into(),
         sealed: report.map(|report| report.sealed),
         can_auto_unseal: report.and_then(|report| report.can_auto_unseal),

@@ -23,7 +23,9 @@ pub(super) fn public(
         ceremony: seal.ceremony_at(now_ms).map(|running| ceremony(seal, running, reports)),
         renewal: seal.renewal_at(now_ms).map(renewal),
         recoveries: seal.recoveries_at(now_ms).map(recovery).collect(),
-        sealed_nodes: answers(reports).map(|(_, report)| u32::from(report.sealed)).sum(),
+        sealed_nodes: answers(reports)
+            .map(|(_, report)| u32::from(report.sealed && report.is_witness.is_none()))
+            .sum(),
         auto_unseal: seal.unseal_device().map(render_device),
         auto_unseal_votes: auto_unseal_votes(seal, now_ms),
         ..Default::default()

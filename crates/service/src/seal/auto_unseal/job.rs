@@ -64,6 +64,7 @@ impl AutoUnsealJob<'_> {
     }
 
     fn seal(&self) -> Option<SealRecord> {
+        self.node.ctx.refuse_on_witness().ok()?;
         State(&*self.node.ctx.replica().state()).seal()
     }
 

@@ -58,7 +58,7 @@ impl CeremonyCoordinator {
         allow_failing_nodes: bool,
     ) -> Result<Vec<NodeTrial>, ApiError> {
         let limit = time_for_device(call);
-        let asked = self.ctx.replica().members().into_iter().map(|member| async move {
+        let asked = self.ctx.key_holders().into_iter().map(|member| async move {
             let result = match MemberId(member.member) {
                 own if own == self.ctx.replica().member_id() => {
                     self.try_device(device, limit).await

@@ -58,6 +58,7 @@ impl RealStateMachine {
             admin,
             instance: INSTANCE,
             command_key: None,
+            sites: None,
         };
         let share = RecordShare {
             ceremony: CEREMONY,

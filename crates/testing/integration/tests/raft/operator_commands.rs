@@ -101,6 +101,7 @@ fn init_command() -> Command {
         },
         instance: InstanceId(ADMIN),
         command_key: None,
+        sites: None,
     })
 }
 

@@ -95,6 +95,7 @@ fn init() -> Command {
         },
         instance: InstanceId(Uuid::from_u128(7)),
         command_key: None,
+        sites: None,
     })
 }
 

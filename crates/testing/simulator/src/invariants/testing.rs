@@ -574,6 +574,7 @@ fn init() -> Command {
         },
         instance: INSTANCE,
         command_key: None,
+        sites: None,
     })
 }
 

@@ -160,6 +160,10 @@ impl PlanGenerator {
         let fault = match self.dice.below(3) {
             0 => return None,
             1 => Fault::LoseState { node, down_ms },
+            _ if down_ms % 2 == 0 => Fault::LoseSite {
+                nodes: (1..=self.nodes).filter(|it| it % 3 == node % 3).collect(),
+                down_ms,
+            },
             _ => Fault::LoseDisk { node, down_ms },
         };
         Some(ScheduledFault { at_ms: self.between(window), fault })
@@ -459,8 +463,9 @@ mod tests {
             let faults = twenty.iter().flat_map(|plan| &plan.faults);
             let mut kinds: BTreeSet<&str> = faults.map(|timed| timed.fault.kind()).collect();
             // These kinds are one-off faults and do not come from `FAULTS`.
-            kinds
-                .retain(|kind| !["seal", "clocks_ahead", "lose_state", "lose_disk"].contains(kind));
+            kinds.retain(|kind| {
+                !["seal", "clocks_ahead", "lose_state", "lose_disk", "lose_site"].contains(kind)
+            });
             assert_eq!(kinds.len(), 14, "seeds from {}: {kinds:?}", twenty[0].seed);
         }
     }
@@ -476,8 +481,8 @@ mod tests {
                 }));
             }
         }
-        // Fourteen fault kinds target nodes. The targets are 3 voters and a learner, or 5 voters.
-        assert_eq!(hit.len(), 14 * (3 + 1 + 5), "{hit:?}");
+        // Fifteen fault kinds target nodes. The targets are 3 voters and a learner, or 5 voters.
+        assert_eq!(hit.len(), 15 * (3 + 1 + 5), "{hit:?}");
     }
 
     #[test]

@@ -173,6 +173,13 @@ pub enum Fault {
         /// How long the node stays down before it restarts.
         down_ms: u64,
     },
+    /// All nodes of one of three sites lose power and all their data at once. An operator adds them back.
+    LoseSite {
+        /// The nodes of the site.
+        nodes: Vec<u32>,
+        /// How long they stay down before they restart.
+        down_ms: u64,
+    },
     /// An operator transfers leadership to another node.
     TransferLeader,
     /// A node turns Byzantine: an attacker with its identity sends forged commands and impossible terms.
@@ -234,6 +241,7 @@ impl Fault {
             Fault::Seal => "seal",
             Fault::LoseState { .. } => "lose_state",
             Fault::LoseDisk { .. } => "lose_disk",
+            Fault::LoseSite { .. } => "lose_site",
             Fault::TransferLeader => "transfer_leader",
             Fault::Lie { .. } => "lie",
         }
@@ -242,7 +250,9 @@ impl Fault {
     /// Returns the nodes that the fault targets, or none if it affects the whole cluster.
     pub fn nodes(&self) -> Vec<u32> {
         match self {
-            Fault::Split { side: nodes, .. } | Fault::Crash { nodes, .. } => nodes.clone(),
+            Fault::Split { side: nodes, .. }
+            | Fault::Crash { nodes, .. }
+            | Fault::LoseSite { nodes, .. } => nodes.clone(),
             Fault::OneWay { from: a, to: b, .. } | Fault::Cut { a, b, .. } => vec![*a, *b],
             Fault::Restart { node, .. }
             | Fault::FailSyncs { node, .. }

@@ -59,7 +59,7 @@ impl ScheduledFault {
             | Fault::DiskFull { down_ms, .. }
             | Fault::LoseState { down_ms, .. } => *down_ms,
             // Add the time that the node needs to become a voter again.
-            Fault::LoseDisk { down_ms, .. } => *down_ms + 2_000,
+            Fault::LoseDisk { down_ms, .. } | Fault::LoseSite { down_ms, .. } => *down_ms + 2_000,
             Fault::Seal => 0,
             Fault::WallJump { .. }
             | Fault::Drift { .. }
@@ -85,7 +85,7 @@ impl Fault {
 
     fn stops(&self, node: u32) -> bool {
         match self {
-            Fault::Crash { nodes, .. } => nodes.contains(&node),
+            Fault::Crash { nodes, .. } | Fault::LoseSite { nodes, .. } => nodes.contains(&node),
             Fault::Restart { node: stopped, .. }
             | Fault::FailSyncs { node: stopped, .. }
             | Fault::LoseState { node: stopped, .. }

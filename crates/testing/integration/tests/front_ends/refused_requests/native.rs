@@ -477,6 +477,9 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         EndRenewal => json!({"id": renewal(w).await}),
         InviteMember => json!({"node": 1 + w.below(3)}),
         RevokeCertificate => json!({"sha256": w.material(32), "expiresAt": w.time_in_hours(2_400)}),
+        InviteWitness => json!({"node": 9}),
+        SetSite => json!({"node": 1, "site": w.maybe("east")}),
+        PreferSite | RecordSiteDrill => json!({"site": w.maybe("east")}),
         ScheduleBackups => {
             json!({"schedule": w.maybe(json!({"everyS": DAY_S, "keep": 3, "folder": "/backups"}))})
         }

@@ -286,6 +286,7 @@ pub fn commands() -> Vec<Command> {
             chain: Some(crate::machine::script::certificate_chain("shop")),
         }),
         Command::SetCacheAge(SetCacheAge { key: key_id("orders"), max_age_s: 300 }),
+        Command::ChangeSites(ChangeSites::Site(2, Some("east".into()))),
     ]
 }
 
@@ -457,6 +458,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::SetPublication(_) => 96,
         Command::SetCertificate(_) => 97,
         Command::SetCacheAge(_) => 98,
+        Command::ChangeSites(_) => 99,
     }
 }
 

@@ -407,6 +407,7 @@ pub fn init_of(epoch: u32) -> InitializeSeal {
         },
         instance: home(),
         command_key: None,
+        sites: None,
     }
 }
 

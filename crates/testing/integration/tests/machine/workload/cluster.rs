@@ -39,7 +39,12 @@ impl Workload {
     }
 
     pub(super) fn change_member(&mut self) -> (Caller, Command) {
-        let changes = [MemberChange::Voter, MemberChange::Removed, MemberChange::Leader];
+        let changes = [
+            MemberChange::Voter,
+            MemberChange::Removed,
+            MemberChange::Leader,
+            MemberChange::Learner,
+        ];
         let (member, to) = (self.new_member(), *self.rng.pick(&changes));
         self.by_staff(Command::ChangeMember(ChangeMember { member, to }))
     }
@@ -92,6 +97,18 @@ impl Workload {
     pub(super) fn schedule_backups(&mut self) -> (Caller, Command) {
         let schedule = self.maybe(70, |_| backup_schedule());
         self.by_staff(Command::ScheduleBackups(ScheduleBackups { schedule }))
+    }
+
+    pub(super) fn change_sites(&mut self) -> (Caller, Command) {
+        let (site, node_id) = (self.maybe(80, |_| "east".to_owned()), *self.rng.pick(&[6, 7, 8]));
+        let changes = [
+            ChangeSites::Site(node_id, site.clone()),
+            ChangeSites::Prefer(site.clone()),
+            ChangeSites::InviteWitness(InviteMember { node_id, hash: [9; 32] }),
+            ChangeSites::Drilled(site, None),
+        ];
+        let change = self.rng.pick(&changes).clone();
+        self.by_staff(Command::ChangeSites(change))
     }
 
     pub(super) fn note_backup(&mut self) -> (Caller, Command) {

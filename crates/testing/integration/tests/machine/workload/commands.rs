@@ -113,6 +113,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::SettleTime => (1, Workload::settle_time),
         K::RaiseFeatureLevel => (1, Workload::raise_feature_level),
         K::ScheduleBackups => (1, Workload::schedule_backups),
+        K::ChangeSites => (2, Workload::change_sites),
         K::NoteBackup => (1, Workload::note_backup),
         K::ConfirmRestore => (1, Workload::confirm_restore),
         K::AnchorAudit => (1, Workload::anchor_audit),

@@ -138,7 +138,9 @@ fn can_trigger(mutant: Mutant, plan: &SimulationPlan) -> bool {
     let has = |wanted: fn(&Fault) -> bool| plan.faults.iter().any(|timed| wanted(&timed.fault));
     match mutant {
         Mutant::StateOfAnyAge => has(|fault| matches!(fault, Fault::LoseState { .. })),
-        Mutant::ForgetsItsWord => has(|fault| matches!(fault, Fault::LoseDisk { .. })),
+        Mutant::ForgetsItsWord => {
+            has(|fault| matches!(fault, Fault::LoseDisk { .. } | Fault::LoseSite { .. }))
+        }
         Mutant::AcceptedTwice => has(|fault| matches!(fault, Fault::ClocksAhead { .. })),
         Mutant::OwnClock | Mutant::SilentClocksAgree | Mutant::MiddleClock => {
             has(|fault| matches!(fault, Fault::WallJump { .. }))

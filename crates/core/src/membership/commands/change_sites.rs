@@ -1,0 +1,53 @@
+//! Naming sites, inviting a witness, and recording a site drill.
+
+use super::ChangeSites;
+use crate::machine::prelude::*;
+
+impl CommandRules for ChangeSites {
+    fn about(&self) -> CommandSpec {
+        let name = match self {
+            Self::Site(..) => "SetSite",
+            Self::Prefer(_) => "PreferSite",
+            Self::InviteWitness(_) => "InviteWitness",
+            Self::Drilled(..) => "RecordSiteDrill",
+        };
+        CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        match self {
+            Self::Site(node, site) => {
+                AuditFacts::one("node", node).and_some("site", site.as_deref())
+            }
+            Self::Prefer(site) => AuditFacts::default().and_some("site", site.as_deref()),
+            Self::InviteWitness(invitation) => invitation.facts(),
+            Self::Drilled(site, index) => AuditFacts::default()
+                .and_some("site", site.as_deref())
+                .and_some("backup_log_index", *index),
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        // An invitation needs the same permission, and has no timers.
+        let effect = if let Self::InviteWitness(invitation) = self {
+            invitation.apply(step, who)?
+        } else {
+            Effect::Member { node_id: 0 }
+        };
+        let (mut members, now_ms) = (step.read().members(), step.time.unscaled_ms);
+        let layout = members.sites.get_or_insert_default();
+        match self {
+            Self::Site(node, Some(site)) => {
+                layout.sites.retain(|node, _| !members.removed.contains(node));
+                layout.sites.insert(*node, site.clone());
+                layout.named_at_ms.get_or_insert(now_ms);
+            }
+            Self::Site(node, None) => drop(layout.sites.remove(node)),
+            Self::Prefer(site) => layout.preferred.clone_from(site),
+            Self::InviteWitness(invitation) => layout.witnesses.extend([invitation.node_id]),
+            Self::Drilled(..) => layout.drilled_at_ms = Some(now_ms),
+        }
+        step.state.put_members(&members);
+        Ok(effect)
+    }
+}

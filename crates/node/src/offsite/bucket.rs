@@ -1,0 +1,247 @@
+//! The objects below one prefix of a bucket. Errors are descriptions, and never contain a signed URL.
+
+use crate::outbound::{http_client, with_causes, with_system_roots};
+use conclave_formats::names::escape_hidden_chars;
+use conclave_formats::text::InputText;
+use http::{Request, StatusCode, Uri};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use rustls::{ClientConfig, RootCertStore};
+use rusty_s3::actions::ListObjectsV2;
+use rusty_s3::{Credentials, S3Action, UrlStyle};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long the service may be silent. An upload also gets the time that it takes at [`SLOWEST_BYTES_PER_S`].
+const SILENCE: Duration = Duration::from_secs(20);
+const SLOWEST_BYTES_PER_S: u64 = 256 * 1_024;
+/// The validity of a signature, which allows for the clock difference that S3 does.
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
+/// The largest object is a ledger, with about 150 bytes for each key.
+const MAX_OBJECT_BYTES: usize = 2 << 30;
+/// Bounds a listing whose pages never end.
+const MAX_PAGES: usize = 10_000;
+
+/// How to reach a bucket. See the settings of `[offsite]`.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the settings document the fields")]
+pub struct BucketSettings {
+    pub url: String,
+    pub endpoint: String,
+    pub region: Option<String>,
+    pub credentials_file: PathBuf,
+    pub ca: Option<PathBuf>,
+}
+
+/// A client for the objects below a prefix. All names are relative to that prefix.
+pub struct Bucket {
+    s3: rusty_s3::Bucket,
+    prefix: String,
+    credentials: Credentials,
+    tls: ClientConfig,
+}
+
+impl Bucket {
+    /// Checks the settings and reads their files. Sends nothing.
+    pub fn open(settings: &BucketSettings) -> Result<Self, String> {
+        let path = settings.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
+        let is_plain = |part: &str| {
+            !matches!(part, "" | "." | "..")
+                && part.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
+        };
+        if !path.split('/').all(is_plain) {
+            return Err("the bucket must be s3://BUCKET or s3://BUCKET/PREFIX, with letters, digits, `.`, `_` and `-`".to_owned());
+        }
+        let (name, prefix) = path
+            .split_once('/')
+            .map_or((path, String::new()), |(name, prefix)| (name, format!("{prefix}/")));
+        let (endpoint, region) = (
+            format!("{}/", settings.endpoint.trim_end_matches('/')),
+            settings.region.as_deref().unwrap_or("us-east-1"),
+        );
+        let url = endpoint.parse().ok().filter(|_| is_secure(&endpoint));
+        let s3 = url.and_then(|url| {
+            rusty_s3::Bucket::new(url, UrlStyle::Path, name.to_owned(), region.to_owned()).ok()
+        });
+        let s3 = s3.ok_or("the endpoint must be an https:// URL without a password, or an http:// URL on loopback")?;
+        Ok(Self {
+            s3,
+            prefix,
+            credentials: super::credentials::read(&settings.credentials_file)?,
+            tls: tls(settings.ca.as_deref())?,
+        })
+    }
+
+    /// Returns the `s3://` URL of an object or a folder.
+    pub fn url(&self, name: &str) -> String {
+        format!("s3://{}/{}{name}", self.s3.name(), self.prefix)
+    }
+
+    /// Writes an object. It appears whole or not at all.
+    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), String> {
+        let key = self.key(name);
+        self.send(name, self.s3.put_object(Some(&self.credentials), &key), bytes, &[])
+            .await
+            .map(drop)
+    }
+
+    /// Writes an object unless it exists or another writer is creating it. Returns whether this call has written it.
+    pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, String> {
+        let key = self.key(name);
+        let mut action = self.s3.put_object(Some(&self.credentials), &key);
+        action.headers_mut().insert("if-none-match", "*");
+        Ok(self
+            .send(name, action, bytes, &[StatusCode::PRECONDITION_FAILED, StatusCode::CONFLICT])
+            .await?
+            .is_some())
+    }
+
+    /// Reads an object.
+    pub async fn get(&self, name: &str) -> Result<Vec<u8>, String> {
+        let key = self.key(name);
+        Ok(self
+            .send(name, self.s3.get_object(Some(&self.credentials), &key), Vec::new(), &[])
+            .await?
+            .unwrap_or_default())
+    }
+
+    /// Deletes an object if it exists.
+    pub async fn delete(&self, name: &str) -> Result<(), String> {
+        let key = self.key(name);
+        self.send(
+            name,
+            self.s3.delete_object(Some(&self.credentials), &key),
+            Vec::new(),
+            &[StatusCode::NOT_FOUND],
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Lists the objects whose names begin with `start`.
+    pub async fn list(&self, start: &str) -> Result<Vec<String>, String> {
+        let (mut names, mut action) =
+            (Vec::new(), self.s3.list_objects_v2(Some(&self.credentials)));
+        action.with_prefix(self.key(start));
+        for _ in 0..MAX_PAGES {
+            let body = self.send(start, action.clone(), Vec::new(), &[]).await?.unwrap_or_default();
+            let Ok(page) = ListObjectsV2::parse_response(&String::from_utf8_lossy(&body)) else {
+                break;
+            };
+            names.extend(
+                page.contents
+                    .iter()
+                    .filter_map(|it| Some(it.key.strip_prefix(&self.prefix)?.to_owned())),
+            );
+            match page.next_continuation_token.filter(|it| !it.is_empty()) {
+                Some(token) => action.with_continuation_token(token),
+                None => return Ok(names),
+            }
+        }
+        Err(format!("{}: the endpoint does not respond with an S3 listing", self.url(start)))
+    }
+
+    fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    /// Returns the response's body, or `None` if its status is one of `expected`.
+    async fn send<'a, A: S3Action<'a>>(
+        &self,
+        name: &str,
+        mut action: A,
+        body: Vec<u8>,
+        expected: &[StatusCode],
+    ) -> Result<Option<Vec<u8>>, String> {
+        let mut request = Request::builder()
+            .method(A::METHOD.to_str())
+            .uri(action.sign(SIGNATURE_LIFETIME).as_str());
+        for (name, value) in action.headers_mut().iter() {
+            request = request.header(name, value);
+        }
+        let failed = |why: String| format!("{} {}: {why}", A::METHOD.to_str(), self.url(name));
+        let (status, body) = self
+            .exchange(request, body.into())
+            .await
+            .map_err(|why| failed(format!("the bucket cannot be reached: {why}")))?;
+        match status {
+            _ if status.is_success() => Ok(Some(body)),
+            _ if expected.contains(&status) => Ok(None),
+            _ => Err(failed(refusal(status, &String::from_utf8_lossy(&body)))),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        request: http::request::Builder,
+        body: Bytes,
+    ) -> Result<(StatusCode, Vec<u8>), String> {
+        let time = SILENCE + Duration::from_secs(body.len() as u64 / SLOWEST_BYTES_PER_S);
+        let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
+        let silent = |_| "it does not respond".to_owned();
+        let mut response = timeout(
+            time,
+            http_client::send(request, self.tls.clone(), Arc::new(http_client::dial)),
+        )
+        .await
+        .map_err(silent)??;
+        let mut bytes = Vec::new();
+        while let Some(frame) = timeout(SILENCE, response.frame()).await.map_err(silent)? {
+            bytes.extend_from_slice(
+                &frame.map_err(|error| with_causes(&error))?.into_data().unwrap_or_default(),
+            );
+            if bytes.len() > MAX_OBJECT_BYTES {
+                return Err("the response is too large".to_owned());
+            }
+        }
+        Ok((response.status(), bytes))
+    }
+}
+
+/// Describes a refusal by its code alone, because the rest of the body can repeat the signed request.
+fn refusal(status: StatusCode, body: &str) -> String {
+    let code = body
+        .split_once("<Code>")
+        .map_or("", |(_, rest)| rest.split('<').next().unwrap_or_default());
+    let cause = match (code, status) {
+        ("NoSuchBucket", _) => "the bucket does not exist",
+        ("NoSuchKey", _) => "the object is missing",
+        ("RequestTimeTooSkewed", _) => "the clock of this machine is wrong",
+        ("AuthorizationQueryParametersError", _) | (_, StatusCode::MOVED_PERMANENTLY) => {
+            "the bucket has another region or endpoint"
+        }
+        (_, StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED) => {
+            "the credentials are wrong or lack a permission"
+        }
+        _ => "the request has failed",
+    };
+    format!("{cause} (HTTP {} {:.64})", status.as_u16(), escape_hidden_chars(code))
+}
+
+fn is_secure(endpoint: &str) -> bool {
+    let Ok(url) = endpoint.parse::<Uri>() else { return false };
+    let is_loopback = |host: &str| {
+        host == "localhost"
+            || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback())
+    };
+    !endpoint.contains('@')
+        && (url.scheme_str() == Some("https") || url.host().is_some_and(is_loopback))
+}
+
+fn tls(ca: Option<&Path>) -> Result<ClientConfig, String> {
+    let Some(path) = ca else { return Ok(with_system_roots()?.with_no_client_auth()) };
+    let failed = |why: &dyn std::fmt::Display| format!("the CA file {}: {why}", path.display());
+    let certificates = InputText::read(path)
+        .map_err(|error| failed(&error))?
+        .certificates()
+        .map_err(|error| failed(&error))?;
+    let mut roots = RootCertStore::empty();
+    certificates
+        .into_iter()
+        .try_for_each(|der| roots.add(der.into()))
+        .map_err(|error| failed(&error))?;
+    Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+}
