@@ -33,7 +33,7 @@ groups:
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveSealed
-        expr: conclave_sealed == 1
+        expr: conclave_sealed == 1 unless conclave_witness == 1
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -165,13 +165,18 @@ def test_a_witness_never_gets_a_wrapping_key(stretch):
     changes.check()
     wait("the witness hands over", lambda: leader(cluster) in cluster.nodes_in("b"))
 
-    # Its data can start a new cluster, but only as another node.
-    retire(cluster, witness, *cluster.nodes_in("b"))
-    recover = ["recover-quorum", "--data-dir=data-1", "--ledger=data-1/ledger", "--yes"]
+
+def test_the_data_of_a_witness_is_promoted_only_as_another_node(stretch):
+    cluster, witness = stretch("abw"), 3
+    changes = AcknowledgedChanges(cluster)
+    cluster.use(1)
+    cluster.kill(2)
+    changes.make()
+    cluster.destroy(1)
+    assert retire(cluster, 2, witness) == [2, witness]
     shutil.copytree(cluster.directory / f"data-{witness}", cluster.directory / "data-1")
-    refused(cluster.operator(*recover, check=False), "is a witness")
-    cluster.operator(*recover, "--as-node=1")
-    shutil.copytree(cluster.directory / "new", cluster.directory / "shares", dirs_exist_ok=True)
+    refused(promote(cluster, 1, cluster.nodes_in("b"), RISK), "is a witness")
+    assert promote(cluster, 1, cluster.nodes_in("b"), RISK, "--as-node=1").returncode == 0
     serve_from(cluster, 1)
     changes.check()
     cluster.destroy(witness)

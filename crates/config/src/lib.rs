@@ -23,8 +23,8 @@ use std::path::{Path, PathBuf};
 use conclave_formats::text::InputText;
 
 use conclave_service::limits::{
-    DEFAULT_CACHE_ENTRIES, DEFAULT_ERASURE_INTERVAL_S, DEFAULT_WATCHES_PER_NODE,
-    DEFAULT_WATCHES_PER_PRINCIPAL,
+    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, WATCHES_PER_NODE_DEFAULT,
+    WATCHES_PER_PRINCIPAL_DEFAULT,
 };
 use declare::settings;
 pub use error::ConfigErrors;
@@ -308,18 +308,18 @@ settings! {
         /// requests fail with `RATE_LIMITED`. 0 means no limit.
         pub calls_per_principal: u32 = 0 => CALLS,
         /// The maximum number of streams with which the clients of one principal watch their cached keys at this node.
-        pub watches_per_principal: u32 = DEFAULT_WATCHES_PER_PRINCIPAL => Number(1, 1_000_000),
+        pub watches_per_principal: u32 = WATCHES_PER_PRINCIPAL_DEFAULT => Number(1, 1_000_000),
         /// The maximum number of such streams of all principals together.
-        pub watches_per_node: u32 = DEFAULT_WATCHES_PER_NODE => Number(1, 1_000_000),
+        pub watches_per_node: u32 = WATCHES_PER_NODE_DEFAULT => Number(1, 1_000_000),
     }
 
     /// The `[cache]` configuration section: the sizes of the node's caches. A full cache evicts single entries.
     pub struct CacheConfig {
         /// How many key versions the node keeps unwrapped. A symmetric one takes about 1 KiB.
-        pub keys: usize = DEFAULT_CACHE_ENTRIES => Number(1_024, 100_000_000),
+        pub keys: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000),
         /// How many keys, versions, aliases and public keys the node keeps the records of, each. The records of a key and of
         /// one version take about 1 KiB together.
-        pub records: usize = DEFAULT_CACHE_ENTRIES => Number(1_024, 100_000_000),
+        pub records: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000),
         /// The size of the state file's page cache, in MiB. A larger one saves reads when changes go to many keys.
         pub state_mib: usize = 12 => Number(1, 65_536),
     }

@@ -1458,6 +1458,42 @@ type Answer = crate::v1::ReloadAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/Reload";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Operator/InviteWitness`.
+#[derive(Clone, Copy, Debug)]
+pub struct InviteWitness;
+impl Rpc for InviteWitness {
+type Request = crate::v1::InviteMemberRequest;
+type Answer = crate::v1::InviteMemberAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/InviteWitness";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Operator/SetSite`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetSite;
+impl Rpc for SetSite {
+type Request = crate::v1::SetSiteRequest;
+type Answer = crate::v1::SitesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/SetSite";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Operator/PreferSite`.
+#[derive(Clone, Copy, Debug)]
+pub struct PreferSite;
+impl Rpc for PreferSite {
+type Request = crate::v1::PreferSiteRequest;
+type Answer = crate::v1::SitesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/PreferSite";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Operator/RecordSiteDrill`.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordSiteDrill;
+impl Rpc for RecordSiteDrill {
+type Request = crate::v1::RecordSiteDrillRequest;
+type Answer = crate::v1::SitesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/RecordSiteDrill";
+const EFFECT: Effect = Effect::Change;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! operator_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1488,6 +1524,10 @@ preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAn
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
+invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
+set_site(SetSiteRequest) -> SitesAnswer: SetSite;
+prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
+record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
 #[derive(Clone, Copy, Debug)]
@@ -1807,10 +1847,16 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::KeyRingRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::PreferSiteRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::PrincipalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::PutAccessPolicyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::RecordSiteDrillRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::RegisterResourceRequest {
@@ -1880,6 +1926,9 @@ impl Change for crate::v1::SetPublicationRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::SetQuotaRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::SetSiteRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::SetVersionEnabledRequest {
@@ -2062,6 +2111,10 @@ preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAn
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
+invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
+set_site(SetSiteRequest) -> SitesAnswer: SetSite;
+prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
+record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;

@@ -14212,6 +14212,9 @@ pub struct ChangeMemberRequest {
     /// The change to make.
     #[prost(enumeration = "MemberChange", tag = "3")]
     pub to: i32,
+    /// Make the change even if the loss of a site would then do more harm.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMemberAnswer {
@@ -14575,6 +14578,15 @@ pub struct ClusterStatus {
     /// The clock jump that has paused cluster time. Unset while cluster time follows the clocks of a majority of nodes.
     #[prost(message, optional, tag = "16")]
     pub time_jump: ::core::option::Option<TimeJump>,
+    /// The sites of the members, by name. Empty until a member has a site.
+    #[prost(message, repeated, tag = "17")]
+    pub sites: ::prost::alloc::vec::Vec<SiteStatus>,
+    /// See `PreferSite`. Empty if there is none.
+    #[prost(string, tag = "18")]
+    pub preferred_site: ::prost::alloc::string::String,
+    /// When a site drill last passed.
+    #[prost(message, optional, tag = "19")]
+    pub site_drill_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// A clock jump: the clocks of a majority of nodes are implausibly far ahead of cluster time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14817,6 +14829,77 @@ pub struct NodeStatus {
     /// The warnings of that use.
     #[prost(message, repeated, tag = "18")]
     pub auto_unseal_warnings: ::prost::alloc::vec::Vec<DeviceWarning>,
+    /// The node's site. Empty if it has none.
+    #[prost(string, tag = "19")]
+    pub site: ::prost::alloc::string::String,
+    /// Whether the node is a witness, which is always sealed.
+    #[prost(bool, tag = "20")]
+    pub witness: bool,
+    /// The log index up to which the node has uploaded its off-site backup, or 0 while it is sealed or has uploaded none.
+    /// Unset if the node has no bucket.
+    #[prost(uint64, optional, tag = "21")]
+    pub offsite_log_index: ::core::option::Option<u64>,
+}
+/// What the loss of one site would mean now.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SiteStatus {
+    /// The site's name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The IDs of its members.
+    #[prost(uint32, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<u32>,
+    /// "continues", "needs_promotion" or "loses_data".
+    #[prost(string, tag = "3")]
+    pub if_lost: ::prost::alloc::string::String,
+    /// What to repair, if the loss would destroy data or would do more harm than the layout must. Otherwise empty.
+    #[prost(string, tag = "4")]
+    pub problem: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetSiteRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The node's ID.
+    #[prost(uint32, tag = "2")]
+    pub node: u32,
+    /// The site's name, which follows the rules for a cluster's name. Empty removes the node's site.
+    #[prost(string, tag = "3")]
+    pub site: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreferSiteRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The site's name. Empty removes the preference.
+    #[prost(string, tag = "2")]
+    pub site: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordSiteDrillRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The site whose loss was checked. Empty if none was.
+    #[prost(string, tag = "2")]
+    pub site: ::prost::alloc::string::String,
+    /// The log index of the off-site backup that was restored, or 0 if none was.
+    #[prost(uint64, tag = "3")]
+    pub backup_log_index: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SitesAnswer {
+    /// Log index of the change.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// Whether this is the stored result of an earlier request with the same ID.
+    #[prost(bool, tag = "2")]
+    pub replayed: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -14829,6 +14912,8 @@ pub enum MemberChange {
     Removed = 2,
     /// Transfer leadership to the node.
     Leader = 3,
+    /// Demote a voter to a learner.
+    Learner = 4,
 }
 impl MemberChange {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -14841,6 +14926,7 @@ impl MemberChange {
             Self::Voter => "MEMBER_CHANGE_VOTER",
             Self::Removed => "MEMBER_CHANGE_REMOVED",
             Self::Leader => "MEMBER_CHANGE_LEADER",
+            Self::Learner => "MEMBER_CHANGE_LEARNER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -14850,6 +14936,7 @@ impl MemberChange {
             "MEMBER_CHANGE_VOTER" => Some(Self::Voter),
             "MEMBER_CHANGE_REMOVED" => Some(Self::Removed),
             "MEMBER_CHANGE_LEADER" => Some(Self::Leader),
+            "MEMBER_CHANGE_LEARNER" => Some(Self::Learner),
             _ => None,
         }
     }
@@ -15683,6 +15770,98 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Reload"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like `InviteMember`, for a witness: a member that never receives a wrapping key. Its node ID stays that of a witness
+        /// permanently, and must not belong to another kind of member.
+        pub async fn invite_witness(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InviteMemberRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InviteMemberAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/InviteWitness",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "InviteWitness"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records in which site a member, or a node with a join token, stands.
+        pub async fn set_site(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetSiteRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/SetSite",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "SetSite"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Chooses the site to which leadership moves once a voter there has been healthy for 30 seconds.
+        pub async fn prefer_site(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreferSiteRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/PreferSite",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "PreferSite"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records that a site drill has passed. The cluster cannot check that itself, because nodes cannot read off-site backups.
+        pub async fn record_site_drill(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordSiteDrillRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/RecordSiteDrill",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "RecordSiteDrill"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -15897,6 +16076,30 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::ReloadRequest>,
         ) -> std::result::Result<tonic::Response<super::ReloadAnswer>, tonic::Status>;
+        /// Like `InviteMember`, for a witness: a member that never receives a wrapping key. Its node ID stays that of a witness
+        /// permanently, and must not belong to another kind of member.
+        async fn invite_witness(
+            &self,
+            request: tonic::Request<super::InviteMemberRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InviteMemberAnswer>,
+            tonic::Status,
+        >;
+        /// Records in which site a member, or a node with a join token, stands.
+        async fn set_site(
+            &self,
+            request: tonic::Request<super::SetSiteRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
+        /// Chooses the site to which leadership moves once a voter there has been healthy for 30 seconds.
+        async fn prefer_site(
+            &self,
+            request: tonic::Request<super::PreferSiteRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
+        /// Records that a site drill has passed. The cluster cannot check that itself, because nodes cannot read off-site backups.
+        async fn record_site_drill(
+            &self,
+            request: tonic::Request<super::RecordSiteDrillRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
     }
     /// Calls for operators and custodians, and the cluster's status.
     #[derive(Debug)]
@@ -17162,6 +17365,184 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReloadSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/InviteWitness" => {
+                    #[allow(non_camel_case_types)]
+                    struct InviteWitnessSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::InviteMemberRequest>
+                    for InviteWitnessSvc<T> {
+                        type Response = super::InviteMemberAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InviteMemberRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::invite_witness(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InviteWitnessSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/SetSite" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetSiteSvc<T: Operator>(pub Arc<T>);
+                    impl<T: Operator> tonic::server::UnaryService<super::SetSiteRequest>
+                    for SetSiteSvc<T> {
+                        type Response = super::SitesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetSiteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::set_site(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetSiteSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/PreferSite" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreferSiteSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::PreferSiteRequest>
+                    for PreferSiteSvc<T> {
+                        type Response = super::SitesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreferSiteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::prefer_site(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreferSiteSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/RecordSiteDrill" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordSiteDrillSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::RecordSiteDrillRequest>
+                    for RecordSiteDrillSvc<T> {
+                        type Response = super::SitesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordSiteDrillRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::record_site_drill(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordSiteDrillSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

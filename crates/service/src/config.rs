@@ -1,8 +1,8 @@
 //! The part of a node's configuration that the API services use.
 
 use crate::limits::{
-    DEFAULT_CACHE_ENTRIES, DEFAULT_ERASURE_INTERVAL_S, DEFAULT_WATCHES_PER_NODE,
-    DEFAULT_WATCHES_PER_PRINCIPAL,
+    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, WATCHES_PER_NODE_DEFAULT,
+    WATCHES_PER_PRINCIPAL_DEFAULT,
 };
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::ArcSwap;
@@ -112,12 +112,12 @@ impl ApiConfig {
             calls_per_source: None,
             calls_per_principal: None,
             watch_limits: WatchLimits {
-                per_principal: DEFAULT_WATCHES_PER_PRINCIPAL,
-                per_node: DEFAULT_WATCHES_PER_NODE,
+                per_principal: WATCHES_PER_PRINCIPAL_DEFAULT,
+                per_node: WATCHES_PER_NODE_DEFAULT,
             },
             initial_sites: SiteLayout::default(),
-            cached_keys: DEFAULT_CACHE_ENTRIES,
-            cached_records: DEFAULT_CACHE_ENTRIES,
+            cached_keys: CACHE_ENTRIES_DEFAULT,
+            cached_records: CACHE_ENTRIES_DEFAULT,
         }
     }
 }

@@ -162,7 +162,7 @@ pub(crate) const SHARDS: usize = 64;
 /// Maximum number of keys with reserved uses in one shard.
 pub(crate) const RESERVATIONS_PER_SHARD: usize = 4_096;
 /// The default size of each data-path cache. A cache takes memory only for the entries that it holds.
-pub const DEFAULT_CACHE_ENTRIES: usize = 262_144;
+pub const CACHE_ENTRIES_DEFAULT: usize = 262_144;
 
 /// The interval between the checks of a `WatchKeys` stream. It leaves a client time to notice a silent node and to ask
 /// another within two seconds.
@@ -174,9 +174,9 @@ pub(crate) const WATCH_UNIT_ITEMS: usize = 50;
 /// The same for bytes of associated data, which the node holds in memory.
 pub(crate) const WATCH_UNIT_BYTES: usize = 16 * 1_024;
 /// The default limit on the streams of one principal at one node.
-pub const DEFAULT_WATCHES_PER_PRINCIPAL: u32 = 1_024;
+pub const WATCHES_PER_PRINCIPAL_DEFAULT: u32 = 1_024;
 /// The default limit on the streams at one node.
-pub const DEFAULT_WATCHES_PER_NODE: u32 = 4_096;
+pub const WATCHES_PER_NODE_DEFAULT: u32 = 4_096;
 /// The pairs of key and holder of a cached branch key that a node remembers, in about 15 MB.
 pub(crate) const CACHE_HOLDERS: usize = 100_000;
 /// The holders that an impact report lists.

@@ -171,6 +171,10 @@ class Operator:
         self.diagnose = threads.wrap(service.diagnose)
         self.list_deadlines = threads.wrap(service.list_deadlines)
         self.reload = threads.wrap(service.reload)
+        self.invite_witness = threads.wrap(service.invite_witness)
+        self.set_site = threads.wrap(service.set_site)
+        self.prefer_site = threads.wrap(service.prefer_site)
+        self.record_site_drill = threads.wrap(service.record_site_drill)
 
 
 class Approvals:

@@ -568,9 +568,9 @@ class Operator(Service):
         """Creates a single-use join token with which a new node joins the cluster. The node does not become a voter automatically."""
         return self._call("Operator/InviteMember", Effect.CHANGE, v1.InviteMemberRequest(request_id=request_id, node=node), v1.InviteMemberAnswer)
 
-    def change_member(self, *, request_id: str = "", node: int = 0, to: v1.MemberChange = v1.MemberChange.default()) -> v1.ChangeMemberAnswer:
+    def change_member(self, *, request_id: str = "", node: int = 0, to: v1.MemberChange = v1.MemberChange.default(), force: bool = False) -> v1.ChangeMemberAnswer:
         """Promotes a node to voter, transfers leadership to it, or removes it permanently. The leader applies the change. The call returns when the change is complete or the call's deadline is reached."""
-        return self._call("Operator/ChangeMember", Effect.CHANGE, v1.ChangeMemberRequest(request_id=request_id, node=node, to=to), v1.ChangeMemberAnswer)
+        return self._call("Operator/ChangeMember", Effect.CHANGE, v1.ChangeMemberRequest(request_id=request_id, node=node, to=to, force=force), v1.ChangeMemberAnswer)
 
     def find_members(self) -> v1.FindMembersAnswer:
         """Returns the members' addresses to a joining node. Requires a node certificate."""
@@ -615,6 +615,22 @@ class Operator(Service):
     def reload(self) -> v1.ReloadAnswer:
         """Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device."""
         return self._call("Operator/Reload", Effect.NONE, v1.ReloadRequest(), v1.ReloadAnswer)
+
+    def invite_witness(self, *, request_id: str = "", node: int = 0) -> v1.InviteMemberAnswer:
+        """Like `InviteMember`, for a witness: a member that never receives a wrapping key. Its node ID stays that of a witness permanently, and must not belong to another kind of member."""
+        return self._call("Operator/InviteWitness", Effect.CHANGE, v1.InviteMemberRequest(request_id=request_id, node=node), v1.InviteMemberAnswer)
+
+    def set_site(self, *, request_id: str = "", node: int = 0, site: str = "") -> v1.SitesAnswer:
+        """Records in which site a member, or a node with a join token, stands."""
+        return self._call("Operator/SetSite", Effect.CHANGE, v1.SetSiteRequest(request_id=request_id, node=node, site=site), v1.SitesAnswer)
+
+    def prefer_site(self, *, request_id: str = "", site: str = "") -> v1.SitesAnswer:
+        """Chooses the site to which leadership moves once a voter there has been healthy for 30 seconds."""
+        return self._call("Operator/PreferSite", Effect.CHANGE, v1.PreferSiteRequest(request_id=request_id, site=site), v1.SitesAnswer)
+
+    def record_site_drill(self, *, request_id: str = "", site: str = "", backup_log_index: int = 0) -> v1.SitesAnswer:
+        """Records that a site drill has passed. The cluster cannot check that itself, because nodes cannot read off-site backups."""
+        return self._call("Operator/RecordSiteDrill", Effect.CHANGE, v1.RecordSiteDrillRequest(request_id=request_id, site=site, backup_log_index=backup_log_index), v1.SitesAnswer)
 
 
 class Approvals(Service):

@@ -100,6 +100,8 @@ class MemberChange(OpenEnum):
     """Remove the node from the cluster permanently."""
     LEADER = "MEMBER_CHANGE_LEADER"
     """Transfer leadership to the node."""
+    LEARNER = "MEMBER_CHANGE_LEARNER"
+    """Demote a voter to a learner."""
 
 
 class FindingLevel(OpenEnum):
@@ -3281,6 +3283,8 @@ class ChangeMemberRequest:
     """The node ID. For a leadership transfer, 0 selects the most up-to-date voter."""
     to: MemberChange = MemberChange.default()
     """The change to make."""
+    force: bool = False
+    """Make the change even if the loss of a site would then do more harm."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3579,6 +3583,12 @@ class ClusterStatus:
     """Before the cluster first forms: IDs of the nodes that do not respond. The cluster forms when all its initial nodes are running."""
     time_jump: TimeJump | None = None
     """The clock jump that has paused cluster time. Unset while cluster time follows the clocks of a majority of nodes."""
+    sites: list[SiteStatus] = dataclasses.field(default_factory=list)
+    """The sites of the members, by name. Empty until a member has a site."""
+    preferred_site: str = ""
+    """See `PreferSite`. Empty if there is none."""
+    site_drill_at: datetime.datetime | None = None
+    """When a site drill last passed."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3767,6 +3777,62 @@ class NodeStatus:
     """When the node last used its auto-unseal device. If that failed, the node has the alarm `auto_unseal_fails`."""
     auto_unseal_warnings: list[DeviceWarning] = dataclasses.field(default_factory=list)
     """The warnings of that use."""
+    site: str = ""
+    """The node's site. Empty if it has none."""
+    witness: bool = False
+    """Whether the node is a witness, which is always sealed."""
+    offsite_log_index: int | None = None
+    """The log index up to which the node has uploaded its off-site backup, or 0 while it is sealed or has uploaded none. Unset if the node has no bucket."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SiteStatus:
+    """What the loss of one site would mean now."""
+
+    name: str = ""
+    """The site's name."""
+    nodes: list[int] = dataclasses.field(default_factory=list)
+    """The IDs of its members."""
+    if_lost: str = ""
+    """\"continues\", \"needs_promotion\" or \"loses_data\"."""
+    problem: str = ""
+    """What to repair, if the loss would destroy data or would do more harm than the layout must. Otherwise empty."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetSiteRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    node: int = 0
+    """The node's ID."""
+    site: str = ""
+    """The site's name, which follows the rules for a cluster's name. Empty removes the node's site."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PreferSiteRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    site: str = ""
+    """The site's name. Empty removes the preference."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RecordSiteDrillRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    site: str = ""
+    """The site whose loss was checked. Empty if none was."""
+    backup_log_index: int = 0
+    """The log index of the off-site backup that was restored, or 0 if none was."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SitesAnswer:
+    log_index: int = 0
+    """Log index of the change."""
+    replayed: bool = False
+    """Whether this is the stored result of an earlier request with the same ID."""
 
 
 @dataclasses.dataclass(kw_only=True)

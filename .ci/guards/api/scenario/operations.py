@@ -169,7 +169,10 @@ def membership(s: Session, nodes: list[Node]) -> Node:
     s.ok(f"operator members list {OPERATOR}")
     s.ok(f"operator members transfer-leader {OPERATOR}")
     s.ok(f"operator members add 4 --token-out join.token {OPERATOR}")
+    s.ok(f"operator members demote 3 {OPERATOR}")
     s.ok(f"operator members promote 3 {OPERATOR}")
+    s.ok(f"operator members site 1 north {OPERATOR}")
+    s.ok(f"operator members prefer '' {OPERATOR}")
     s.ok("operator accept-time --yes")
     s.ok("operator confirm-restore --yes")
     leader = pick(s.ok("status"), "cluster.leader")
@@ -193,6 +196,7 @@ def restore(s: Session, node: Node) -> None:
     time = pick(s.ok("operator snapshot inspect backup"), "backup.made_at")
     restore = "operator snapshot restore backup --data-dir restored"
     s.ok(restore + " --ledger {data}/ledger --accept-ledger-as-of {time}", data=data, time=time)
+    s.ok("operator retire --data-dir {data} --yes", data=data)
     s.ok("operator recover-quorum --data-dir {data} --yes", data=data)
 
 

@@ -117,6 +117,10 @@ impl MembershipHandler {
         let mut after = before.clone();
         apply(&mut after, member, to);
         let layout = desired.layout();
+        if to == MemberChange::Leader && layout.is_witness(node) {
+            return Err(ApiError::field("node", format!("node {node} is a witness"))
+                .with_next("name a node that holds keys"));
+        }
         let holds_keys = |members: &[Member]| {
             members.iter().any(|it| it.voter && !layout.is_witness(it.node_id))
         };

@@ -23,7 +23,7 @@ pub struct RecoverQuorumArgs {
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "ledgers")]
     retired: Vec<PathBuf>,
     /// The cluster's off-site bucket, in which to claim the promotion so that the other site cannot promote itself too
-    #[arg(long, value_name = "URL", requires = "retired")]
+    #[arg(long, value_name = "URL")]
     bucket: Option<String>,
     #[command(flatten)]
     storage: StorageArgs,
@@ -85,7 +85,7 @@ pub(super) async fn retire(
     offline: OfflineRunner,
 ) -> CliResult {
     let question = ConfirmationPrompt::new(yes, "operator retire")?;
-    question.ask(&format!("The node in {} will never start in its present cluster again. Its data stays, for a promotion.", data_dir.display())).await?;
+    question.ask(&format!("The node in {} will never start in its present cluster again. Its data stays, for a promotion, which needs half of the voters.", data_dir.display())).await?;
     let (json, text) = offline(OfflineTask::Retire { data_dir }).await?;
     Ok(CommandOutput::new(json, text))
 }

@@ -91,7 +91,9 @@ pub(super) async fn run(
     };
     let is_recorded = match client.record_site_drill(request).await {
         Err(error) if error.reason == Reason::PermissionDenied => false,
-        recorded => recorded.map(|_| true)?,
+        recorded => recorded
+            .map(|_| true)
+            .inspect_err(|_| output::warn("the drill has passed, but is not recorded yet"))?,
     };
     text += if is_recorded {
         "The drill has passed, and is recorded."
@@ -131,7 +133,7 @@ fn checked_upload(cluster: &v1::ClusterStatus, uploaded: Option<u64>) -> Result<
     }
     uploaded
         .filter(|index| *index > 0)
-        .ok_or_else(|| failed("no node has uploaded an off-site backup since its start".to_owned()))
+        .ok_or_else(|| failed("no unsealed node has uploaded an off-site backup".to_owned()))
 }
 
 async fn restore(

@@ -245,6 +245,7 @@ pub(super) mod tests {
                     text: "the node is sealed".to_owned(),
                     next: "unseal it".to_owned(),
                 }],
+                ..Default::default()
             }),
             seal: Some(v1::SealStatus {
                 epoch: 1,

@@ -26,7 +26,7 @@ impl CommandKey {
 }
 
 /// Verifies a signature. Caches the last valid one, since consecutive proposals often share a batch signature.
-pub(crate) fn is_signed(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
+pub fn is_signed(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     thread_local! {
         static LAST: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     }

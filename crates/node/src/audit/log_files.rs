@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use crate::process::idle_memory::releasing_when_idle;
 use conclave_core::audit::journal::DataPlaneLog;
 use conclave_service::ports::AuditLogHandles;
 use conclave_storage::audit::journal::REFUSED;
@@ -96,5 +97,7 @@ fn sync(
             () = journals.keep_synced() => {}
         }
     };
-    thread::Builder::new().name("audit-sync".to_owned()).spawn(move || runtime.block_on(work))
+    thread::Builder::new()
+        .name("audit-sync".to_owned())
+        .spawn(move || runtime.block_on(releasing_when_idle(work)))
 }

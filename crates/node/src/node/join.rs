@@ -33,6 +33,8 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
                     id: it.id,
                     peer: it.peer,
                     api: it.api,
+                    site: None,
+                    witness: false,
                 };
                 return Ok(found.members.into_iter().map(member).collect());
             }

@@ -6,6 +6,7 @@ use conclave_formats::text::InputText;
 use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
+use md5::{Digest, Md5};
 use rustls::{ClientConfig, RootCertStore};
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Credentials, S3Action, UrlStyle};
@@ -82,21 +83,27 @@ impl Bucket {
 
     /// Writes an object. It appears whole or not at all.
     pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), String> {
-        let key = self.key(name);
-        self.send(name, self.s3.put_object(Some(&self.credentials), &key), bytes, &[])
-            .await
-            .map(drop)
+        self.write(name, bytes, false).await.map(drop)
     }
 
-    /// Writes an object unless it exists or another writer is creating it. Returns whether this call has written it.
+    /// Writes an object unless it exists. Returns whether this call has written it.
     pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, String> {
+        self.write(name, bytes, true).await
+    }
+
+    async fn write(&self, name: &str, bytes: Vec<u8>, must_be_new: bool) -> Result<bool, String> {
+        // The signature does not cover the body, and a bucket with Object Lock requires a checksum.
+        let hash = move || (data_encoding::BASE64.encode(&Md5::digest(&bytes)), bytes);
+        let (checksum, bytes) =
+            tokio::task::spawn_blocking(hash).await.map_err(|error| error.to_string())?;
         let key = self.key(name);
         let mut action = self.s3.put_object(Some(&self.credentials), &key);
-        action.headers_mut().insert("if-none-match", "*");
-        Ok(self
-            .send(name, action, bytes, &[StatusCode::PRECONDITION_FAILED, StatusCode::CONFLICT])
-            .await?
-            .is_some())
+        action.headers_mut().insert("content-md5", checksum);
+        if must_be_new {
+            action.headers_mut().insert("if-none-match", "*");
+        }
+        let exists = must_be_new.then_some(StatusCode::PRECONDITION_FAILED);
+        Ok(self.send(name, action, bytes, exists.as_slice()).await?.is_some())
     }
 
     /// Reads an object.
@@ -210,6 +217,10 @@ fn refusal(status: StatusCode, body: &str) -> String {
         ("NoSuchBucket", _) => "the bucket does not exist",
         ("NoSuchKey", _) => "the object is missing",
         ("RequestTimeTooSkewed", _) => "the clock of this machine is wrong",
+        ("AccessDenied", _) if body.contains("has expired") || body.contains("yet valid") => {
+            "the clock of this machine is wrong"
+        }
+        (_, StatusCode::CONFLICT) => "another request is writing the object, so try again",
         ("AuthorizationQueryParametersError", _) | (_, StatusCode::MOVED_PERMANENTLY) => {
             "the bucket has another region or endpoint"
         }

@@ -4,3 +4,6 @@ pub mod bucket;
 pub mod catalog;
 mod credentials;
 pub(crate) mod uploader;
+
+pub use conclave_service::backup::signed_ledger;
+pub use conclave_service::seal::offline_check;

@@ -56,6 +56,13 @@ impl OffsiteSettings {
             (Some(url), Some(endpoint), Some(credentials_file), Some(recipient)) => {
                 share_encryption::check_recipient(&recipient)
                     .map_err(|error| invalid(format!("recipient: {error}")))?;
+                if recipient
+                    .to_ascii_lowercase()
+                    .rsplit_once('1')
+                    .is_some_and(|(kind, _)| kind.contains("1tag"))
+                {
+                    return Err(invalid("recipient: a restore cannot use a key in hardware; use one from age-keygen".to_owned()));
+                }
                 let bucket = BucketSettings { url, endpoint, region, credentials_file, ca };
                 Ok(Some(Self {
                     bucket,
@@ -125,7 +132,12 @@ impl<'a> OffsiteUploader<'a> {
         let (ctx, mut delay) = (&self.services.0.ctx, POLL_INTERVAL);
         loop {
             sleep(delay).await;
-            let Some(now_ms) = self.ready_at_ms().await else { continue };
+            let Some(now_ms) = self.ready_at_ms().await else {
+                if self.services.is_sealed() {
+                    *ctx.offsite_index.lock() = Some(0);
+                }
+                continue;
+            };
             match self.update(&mut *self.current.lock().await, now_ms).await {
                 Ok(()) => {
                     alarms.clear(AlarmKind::OffsiteBackupFails);
@@ -361,12 +373,15 @@ impl<'a> OffsiteUploader<'a> {
     async fn try_erase(&self, mode: ErasedBackups) -> Result<OtherFilesReport, String> {
         let (mut current, bucket, own) =
             (self.current.lock().await, self.bucket().await?, self.id_at(0));
-        let members = self.services.0.ctx.replica().members();
-        // Each member accounts for its own backups, and for those that have no member.
+        let reports = self.services.0.ctx.replica().report_all(None, POLL_INTERVAL).await;
+        // Each member that uploads accounts for its own backups, and for those of nodes that no longer do.
+        let uploaders: Vec<u32> = reports
+            .iter()
+            .filter(|(_, report)| !report.as_ref().is_ok_and(|it| it.offsite_index.is_none()))
+            .map(|(it, _)| it.node_id)
+            .collect();
         let is_ours = |id: BackupId| {
-            id.cluster != own.cluster
-                || id.node == own.node
-                || members.iter().all(|it| it.node_id != id.node)
+            id.cluster != own.cluster || id.node == own.node || !uploaders.contains(&id.node)
         };
         let (mut erased, mut new) = (Vec::new(), None);
         if mode == ErasedBackups::Replace

@@ -72,7 +72,7 @@ mod tests {
     fn a_change_of_one_voter_passes_through_joint_consensus() {
         let (three, four): (&[u64], &[u64]) = (&[1, 2, 3], &[1, 2, 3, 4]);
         let to = |current: &Membership, voters: &[u64]| {
-            steps(current, ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()))
+            steps(current, ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()), false)
                 .unwrap()
         };
         let (with_learner, promoted) = (membership(&[three], four), membership(&[four], four));
@@ -83,6 +83,9 @@ mod tests {
         // A new leader finishes the change, and a learner is removed in one step.
         let single = [removed];
         assert_eq!(to(&leaving, three), single);
-        assert_eq!(steps(&with_learner, ChangeMembers::RemoveNodes([4].into())).unwrap(), single);
+        assert_eq!(
+            steps(&with_learner, ChangeMembers::RemoveNodes([4].into()), false).unwrap(),
+            single
+        );
     }
 }

@@ -202,9 +202,9 @@ mod tests {
         // A path that must be quoted.
         let folder = DevClusterFolder::open(&parent.path().join("it's a \"folder\"")).unwrap();
         let layout = DevPortLayout::settle(&folder, Some(3), Some(0)).await.unwrap();
-        assert_eq!(prepare(&folder, &layout, None).unwrap(), 1);
-        assert_eq!(prepare(&folder, &layout, Some(60)).unwrap(), 60);
-        assert_eq!(prepare(&folder, &layout, None).unwrap(), 60, "it stays");
+        assert_eq!(prepare(&folder, &layout, None, &[]).unwrap(), 1);
+        assert_eq!(prepare(&folder, &layout, Some(60), &[]).unwrap(), 60);
+        assert_eq!(prepare(&folder, &layout, None, &[]).unwrap(), 60, "it stays");
         for place in &layout.nodes {
             let config = Config::load(&folder.config(place.id)).unwrap();
             NodeTls::load(&config, &SystemClock).unwrap_or_else(|errors| panic!("{errors}"));
@@ -222,11 +222,11 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let folder = DevClusterFolder::open(&parent.path().join("dev")).unwrap();
         let layout = DevPortLayout::settle(&folder, Some(1), Some(0)).await.unwrap();
-        prepare(&folder, &layout, None).unwrap();
+        prepare(&folder, &layout, None, &[]).unwrap();
         let read = |name: &str| std::fs::read(folder.pki().join(name)).unwrap();
         let (ca, node) = (read("ca.pem"), read("node-1.pem"));
         std::fs::remove_file(folder.pki().join("node-1.key")).unwrap();
-        prepare(&folder, &layout, None).unwrap();
+        prepare(&folder, &layout, None, &[]).unwrap();
         assert_eq!(read("ca.pem"), ca);
         assert_ne!(read("node-1.pem"), node);
         let config = Config::load(&folder.config(1)).unwrap();

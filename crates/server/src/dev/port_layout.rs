@@ -100,6 +100,8 @@ impl DevPortLayout {
             id: place.id,
             peer: place.peer(),
             api: place.api(),
+            site: None,
+            witness: false,
         };
         self.nodes.iter().map(member).collect()
     }
@@ -307,7 +309,7 @@ mod tests {
     async fn the_layout_of_a_folder_stays() {
         let (_parent, folder) = folder();
         let first = DevPortLayout::settle(&folder, Some(3), Some(0)).await.unwrap();
-        certs_and_configs::prepare(&folder, &first, None).unwrap();
+        certs_and_configs::prepare(&folder, &first, None, &[]).unwrap();
         for (nodes, base) in [(None, None), (Some(3), Some(0)), (None, Some(first.nodes[0].port))] {
             assert_eq!(DevPortLayout::settle(&folder, nodes, base).await.unwrap(), first);
         }

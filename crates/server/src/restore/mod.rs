@@ -106,6 +106,12 @@ async fn build(
     if unknown == LedgerGapPolicy::Unchanged {
         notes.extend(outdated(&backup.header, &read));
     }
+    let members = conclave_core::state::State(&files.read()).members();
+    notes.extend(members.layout().witnesses.iter().map(|id| {
+        format!(
+            "node {id} is a witness and cannot be unsealed, so start this directory as another node"
+        )
+    }));
     let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
     mark_ready(disk)?;

@@ -11,8 +11,8 @@ use conclave_node::offsite::bucket::{Bucket, BucketSettings};
 use conclave_node::offsite::catalog::{
     self, BackupId, CLUSTERS, ListedBackup, ObjectKind, PROMOTIONS,
 };
-use conclave_service::backup::signed_ledger;
-use conclave_service::seal::offline_check;
+use conclave_node::offsite::offline_check;
+use conclave_node::offsite::signed_ledger;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -119,18 +119,22 @@ fn split_url(url: &str) -> (&str, String) {
     })
 }
 
-/// Returns the first of `backups`. Clusters that a promotion has replaced count only if there is no other.
+/// Returns the first of `backups`. Clusters that a promotion has replaced count only if none is younger.
 async fn newest<'a>(
     bucket: &Bucket,
     mut backups: Vec<&'a ListedBackup>,
     warnings: &mut Vec<String>,
 ) -> Result<Option<&'a ListedBackup>, Error> {
     let promoted = bucket.list(PROMOTIONS).await.map_err(bucket_error)?;
-    let is_current =
-        |it: &&ListedBackup| !promoted.contains(&format!("{PROMOTIONS}{}", it.id.cluster));
-    if backups.iter().any(is_current) {
-        backups.retain(is_current);
-    } else if !backups.is_empty() {
+    let is_promoted =
+        |it: &ListedBackup| promoted.contains(&format!("{PROMOTIONS}{}", it.id.cluster));
+    let by_age: BTreeSet<_> = backups.iter().map(|it| (it.id.begun_ms, it.id.cluster)).collect();
+    let mut begun = BTreeSet::new();
+    let youngest = by_age
+        .into_iter()
+        .fold(None, |last, (_, it)| if begun.insert(it) { Some(it) } else { last });
+    backups.retain(|it| !is_promoted(it) || Some(it.id.cluster) == youngest);
+    if backups.iter().any(|it| is_promoted(it)) {
         warnings.push(
             "this cluster was replaced in a promotion, and the backup has nothing of its successor"
                 .to_owned(),

@@ -62,7 +62,11 @@ pub(super) fn check_records(
 }
 
 /// Claims the one promotion of the old cluster. The member that holds the claim can repeat this.
-pub(super) async fn claim(access: &BucketAccess, own: &DataDirIdentity) -> Result<(), Error> {
+pub(super) async fn claim(
+    access: &BucketAccess,
+    own: &DataDirIdentity,
+    as_node: Option<u32>,
+) -> Result<(), Error> {
     let (bucket, cluster) = (open_bucket(access, &access.url)?, own.cluster_id.unwrap_or_default());
     // Two sites that name different prefixes would both succeed.
     if bucket.list(&format!("{CLUSTERS}{cluster}/")).await.map_err(bucket_error)?.is_empty() {
@@ -74,11 +78,15 @@ pub(super) async fn claim(access: &BucketAccess, own: &DataDirIdentity) -> Resul
     }
     let (name, claim) = (
         format!("{PROMOTIONS}{cluster}"),
-        format!("node {}, member {:016x}", own.node_id, own.member_id),
+        format!("node {}, member {:016x}", as_node.unwrap_or(own.node_id), own.member_id),
     );
     let create =
         async || bucket.create(&name, claim.clone().into_bytes()).await.map_err(bucket_error);
-    if create().await? && create().await? {
+    // A service that ignores the condition would overwrite an earlier claim.
+    if bucket.list(&name).await.map_err(bucket_error)?.is_empty()
+        && create().await?
+        && create().await?
+    {
         return Err(Error::new(
             Reason::InvalidArgument,
             "the storage service ignores If-None-Match, so it cannot prevent a second promotion",

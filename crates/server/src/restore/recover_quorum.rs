@@ -15,7 +15,7 @@ use conclave_core::state::State;
 use conclave_node::data_dir;
 use conclave_node::data_dir::DataDirIdentity;
 use conclave_node::data_dir::new_cluster_marker::{
-    PROMOTING, READY, RESTORE_MARKER_FILE, UNFINISHED,
+    PROMOTING, READY, RESTORE_MARKER_FILE, RETIRED, UNFINISHED,
 };
 use conclave_node::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_storage::{FsDisk, read_small_file};
@@ -82,7 +82,13 @@ impl Survey {
                 format!("a recovery has already run in {}", asked.data_dir.display()),
                 "start the node; if it refuses, run the command without --retired",
             );
+        } else if asked.as_node.is_some() && mark.as_deref() != Some(RETIRED) {
+            return refused(
+                "the original of this directory could still vote".to_owned(),
+                "run conclave operator retire on the original, and copy it again",
+            );
         } else {
+            super::retirement::refuse_damaged(&asked.data_dir)?;
             promotion::check_records(&asked.retired, &identity, (term, index), &voter_sets)?;
             LedgerGapPolicy::NoGap
         };
@@ -146,7 +152,7 @@ pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
     let mut json = survey.json();
     let Survey { identity, newest_ms, ledgers, gap, is_resumed, notes, .. } = survey;
     if let Some(bucket) = asked.bucket.as_ref().filter(|_| !is_resumed) {
-        promotion::claim(bucket, &identity).await?;
+        promotion::claim(bucket, &identity, asked.as_node).await?;
     }
     let failed = |error: io::Error| unusable(&asked.data_dir.display(), &error);
     write_mark(&disk, if gap == LedgerGapPolicy::NoGap { PROMOTING } else { UNFINISHED })?;

@@ -74,6 +74,7 @@ pub(crate) async fn retire(path: &Path) -> OfflineResult {
             "retire only members of the old cluster",
         ));
     };
+    refuse_damaged(path)?;
     let (term, log_index, _) =
         open_existing(&disk)?.newest().await.map_err(|error| failed(&error))?;
     let stored = Zeroizing::new(
@@ -92,4 +93,17 @@ pub(crate) async fn retire(path: &Path) -> OfflineResult {
     };
     record.signature = HEXLOWER.encode(&key.sign(DOMAIN, &record.message()));
     Ok((json!(record), format!("{:#}\n", json!(record))))
+}
+
+/// Refuses a member that has found its own data damaged, because its log may lack entries that it has acknowledged.
+pub(super) fn refuse_damaged(path: &Path) -> Result<(), Error> {
+    if !path.join(conclave_storage::erasure::REPAIR_MARKER_FILE).exists() {
+        return Ok(());
+    }
+    let message = format!("{} awaits a repair, so its log proves nothing", path.display());
+    Err(Error::new(
+        Reason::LocalFile,
+        message,
+        "count this node as lost, and move its directory away",
+    ))
 }

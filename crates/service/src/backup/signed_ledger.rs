@@ -3,9 +3,9 @@
 
 use super::BackupManager;
 use crate::error::ApiError;
-use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use conclave_core::keys::use_purpose::sha256;
 use conclave_core::restore::ledger::LedgerWriter;
+use conclave_core::seal::command_signing_key::is_signed;
 use std::convert::Infallible;
 use uuid::Uuid;
 
@@ -42,10 +42,7 @@ impl BackupManager {
 /// Returns the text of a ledger if this command key has signed it.
 pub fn verified<'a>(signed: &'a [u8], command_key: &[u8; 32]) -> Option<&'a [u8]> {
     let (text, signature) = signed.split_last_chunk::<64>()?;
-    UnparsedPublicKey::new(&ED25519, command_key)
-        .verify(&message(text), signature)
-        .ok()
-        .map(|()| text)
+    is_signed(command_key, &message(text), signature).then_some(text)
 }
 
 fn message(text: &[u8]) -> Vec<u8> {

@@ -24,7 +24,8 @@ pub(crate) fn missing(
     if machine.feature_level() < feature_levels::TRACKED_BACKUPS || state.keys(None, 1).is_empty() {
         return None;
     }
-    if answers(reports).any(|(_, it)| uploads(it)) {
+    let are_all_sealed = answers(reports).all(|(_, it)| it.sealed);
+    if answers(reports).any(|(_, it)| uploads(it) || are_all_sealed && it.offsite_index.is_some()) {
         return None;
     }
     let age_hours = machine.backup_saved_ms.map(|at_ms| now_ms.saturating_sub(at_ms) / HOUR_MS);

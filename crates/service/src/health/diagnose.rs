@@ -65,6 +65,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::NodeRemoved
         | AlarmKind::NodeSealed
         | AlarmKind::OldData
+        | AlarmKind::OtherHistory
         | AlarmKind::TimeHeld => v1::FindingLevel::Error,
         AlarmKind::AdministratorExpires
         | AlarmKind::ApproversExpire
@@ -83,6 +84,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::KeyExpires
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
+        | AlarmKind::OffsiteBackupFails
         | AlarmKind::PeerSuspect
         | AlarmKind::PolicyUnsatisfiable
         | AlarmKind::Recovery
@@ -90,6 +92,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::RestoreUnconfirmed
         | AlarmKind::ShareUnproven
         | AlarmKind::SinkStuck
+        | AlarmKind::SiteDrillOverdue
         | AlarmKind::UsesRunOut
         | AlarmKind::VersionsRunOut => v1::FindingLevel::Warning,
     }

@@ -56,6 +56,11 @@ impl ScrapeGauges {
         self.labelled("ready", help, vec![(why.into_iter().collect(), is_ready.into())]);
         self.show("sealed", "1 if this node is sealed, and otherwise 0", me.sealed);
         self.show(
+            "witness",
+            "1 if this node is a witness, which is always sealed, and otherwise 0",
+            me.is_witness.is_some(),
+        );
+        self.show(
             "leader",
             "1 if this node is the Raft leader, and otherwise 0",
             me.role == NodeRole::Leader,

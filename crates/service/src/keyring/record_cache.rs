@@ -120,7 +120,7 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::DEFAULT_CACHE_ENTRIES;
+    use crate::limits::CACHE_ENTRIES_DEFAULT;
     use uuid::Uuid;
 
     const A: KeyId = KeyId(Uuid::from_u128(1));
@@ -131,7 +131,7 @@ mod tests {
     fn what_was_read_before_an_invalidation_is_not_kept() {
         // (index at which the record was read, index of the invalidation, whether the record is cached)
         for (as_of, invalidated, kept) in [(5, 4, true), (5, 5, true), (5, 6, false)] {
-            let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
+            let table = RecordCache::new(CACHE_ENTRIES_DEFAULT);
             table.invalidate(&A, invalidated);
             assert_eq!(table.insert(&A, Arc::new(()), as_of), kept, "{as_of} {invalidated}");
             assert_eq!(table.get(&A).is_some(), kept);
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn an_invalidation_removes_one_record_and_guards_its_shard() {
-        let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
+        let table = RecordCache::new(CACHE_ENTRIES_DEFAULT);
         assert!(table.insert(&A, Arc::new('a'), 1));
         assert!(table.insert(&B, Arc::new('b'), 1));
         table.invalidate(&A, 2);
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_empties_everything() {
-        let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
+        let table = RecordCache::new(CACHE_ENTRIES_DEFAULT);
         table.insert(&A, Arc::new(()), 1);
         table.clear(9);
         assert_eq!(table.get(&A), None);
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn the_mutant_that_inserts_late_keeps_what_was_invalidated() {
         conclave_core::mutants::with(conclave_core::mutants::Mutant::InsertAfterEvict, || {
-            let table = RecordCache::new(DEFAULT_CACHE_ENTRIES);
+            let table = RecordCache::new(CACHE_ENTRIES_DEFAULT);
             table.insert(&A, Arc::new('a'), 1);
             table.invalidate(&A, 2);
             assert_eq!(table.get(&A).as_deref(), Some(&'a'));
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn all_versions_of_a_key_fit() {
         let (table, versions) = (
-            RecordCache::new(DEFAULT_CACHE_ENTRIES),
+            RecordCache::new(CACHE_ENTRIES_DEFAULT),
             1..=conclave_core::limits::MAX_VERSIONS_PER_KEY,
         );
         for version in versions.clone() {

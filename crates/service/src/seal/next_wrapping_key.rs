@@ -84,7 +84,9 @@ impl CeremonyCoordinator {
     pub(super) async fn ready(&self) -> NextKeyReadiness {
         let mut others: Vec<_> = self.ask_others(&SealPeerRequest::LacksNextKey).collect().await;
         others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
-        let voters = self.ctx.replica().members().iter().filter(|it| it.voter).count();
+        // With a witness, one site would be a majority, and its loss would leave no node with the key.
+        others.retain(|(member, _)| !self.ctx.is_witness(member.node_id));
+        let voters = self.ctx.key_holders().iter().filter(|it| it.voter).count();
         match others.iter().filter(|(member, _)| member.voter).count() {
             _ if others.is_empty() => NextKeyReadiness::All,
             missing if 2 * missing < voters => NextKeyReadiness::Majority,

@@ -6,7 +6,7 @@ use super::wrapping_key_handover::sample;
 use conclave_core::state::State;
 use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_crypto::hierarchy::wrap;
-use conclave_crypto::seal::shamir::Share;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use std::collections::BTreeMap;
 use std::ops::Bound;

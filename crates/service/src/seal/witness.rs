@@ -48,7 +48,10 @@ impl NodeContext {
     }
 
     fn refuse_witness(&self, node_id: u32) -> Result<(), ApiError> {
-        if !self.is_witness(node_id) {
+        // A node that was meant to be a witness takes no keys, even if it was invited as an ordinary member.
+        let is_meant =
+            node_id == self.config.node_id && self.config.initial_sites.is_witness(node_id);
+        if !self.is_witness(node_id) && !is_meant {
             return Ok(());
         }
         let message = format!("node {node_id} is a witness, which never takes shares or keys");

@@ -68,6 +68,7 @@ async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
             request_id: request_id(),
             node,
             to: to.into(),
+            force: false,
         })
     };
     cluster.nodes[1].set_up(false);

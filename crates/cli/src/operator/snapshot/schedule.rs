@@ -86,7 +86,11 @@ async fn deletions(
             previews.insert(preview.node, preview);
         }
     }
-    let unknown = members.iter().map(|node| node.id).filter(|id| !previews.contains_key(id));
+    let unknown = members
+        .iter()
+        .filter(|node| !node.witness)
+        .map(|node| node.id)
+        .filter(|id| !previews.contains_key(id));
     let keeps_fewer = current.is_some_and(|current| new.keep < current.keep);
     let unknown: Vec<_> = unknown.filter(|_| keeps_fewer).map(|id| id.to_string()).collect();
     let deleting: Vec<_> = previews.into_values().filter(|preview| preview.deleted > 0).collect();

@@ -60,6 +60,7 @@ impl CeremonyCoordinator {
 
     /// Checks the device, and waits for the result as long as the call allows. Returns `None` if auto-unseal is disabled.
     pub async fn check_device(&self, call: &CallContext) -> Option<CheckOutcome> {
+        self.ctx.refuse_on_witness().ok()?;
         self.enabled_device()?;
         let (request, checks) = (self.request_device_check(), &self.auto_unseal.checks);
         if checks.requested.receiver_count() == 0 {

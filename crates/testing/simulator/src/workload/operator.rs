@@ -49,6 +49,7 @@ impl WorkloadClient {
             request_id: self.request_id(),
             node,
             to: v1::MemberChange::Leader.into(),
+            force: false,
         };
         let asked = self.any_other(0);
         drop(self.workload.operator.change_member(asked, request).await);

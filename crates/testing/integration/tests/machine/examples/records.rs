@@ -553,6 +553,8 @@ pub fn members_record() -> MembersRecord {
             ReadmissionHistory { start: 7, key: [0x48; 32], at_ms: vec![START_MS] },
         )]),
         lately: Some(vec![PastMembershipChange { member: member(4), leaves: false, until: 300 }]),
+        sites: None,
+        demotions: None,
     }
 }
 

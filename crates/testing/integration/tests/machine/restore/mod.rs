@@ -402,7 +402,6 @@ fn revocations_and_protections_hold() {
     }
     let certificate = RevokedCertificate { sha256: [3; 32], over_ms: START_MS + 9 * DAY };
     lost.by("olga").send(Command::RevokeCertificate(RevokeCertificate { certificate })).unwrap();
-    lost.member("olga", Role::Operator);
     let witness = ChangeSites::InviteWitness(InviteMember { node_id: 5, hash: [5; 32] });
     lost.by("olga").send(Command::ChangeSites(witness)).unwrap();
     lost.admin().send(set_policy(Scope::Cluster, dual_delete())).unwrap();
