@@ -20,11 +20,13 @@ class Bucket:
         identity = {"name": "kms", "credentials": [{"accessKey": "dummy", "secretKey": SECRET}], "actions": ["Admin"]}
         (site.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
         (site.directory / "weed").mkdir()
-        cert, key = site.issue(99, site.host)
+        cert, key = (it.relative_to(site.directory) for it in site.issue(99, site.host))
         options = f"""-dir=weed -ip={site.host} -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32
-            -volume.minFreeSpace=10MiB -master.peers=none -filer.localSocket=filer.sock -s3 -s3.localSocket=s3.sock
+            -volume.minFreeSpace=10MiB -master.peers=none -s3
             -s3.config=s3.json -s3.port.iceberg=0 -s3.cert.file={cert} -s3.key.file={key}"""
-        self.process = site.spawn("weed", "weed", "-logtostderr", "server", *options.split())
+        # Its sockets have fixed names in /tmp.
+        script = 'mount --bind . /tmp && cd /tmp && exec weed -logtostderr server "$@"'
+        self.process = site.spawn("weed", "unshare", "--mount", "sh", "-c", script, "sh", *options.split())
         session = boto3.Session("dummy", SECRET, region_name="us-east-1")
         config = botocore.config.Config(
             proxies={}, retries={"total_max_attempts": 1}, request_checksum_calculation="when_required"
@@ -110,7 +112,7 @@ class AcknowledgedChanges:
 
     def make(self):
         self.site.run("principal", "disable", "gone")
-        self.site.run("key", "disable", "disabled")
+        self.site.run("key", "disable", "disabled", "--yes")
         self.site.run("--instance=brief", "key", "delete", "purged", "--yes")
         self.site.run("key", "rotate", "orders")
         self.readable.append(self.encrypt("orders"))

@@ -155,13 +155,22 @@ def test_messages_go_everywhere_also_after_a_rotation_and_a_restore(site):
         "--token-file", site.principal("olga", "cluster", "Operator"), "operator", "snapshot", "save", "--out", "a"
     )
     stop(site.nodes[1])
-    assert "drain timed out" not in (site.directory / "node-1.log").read_text()
     shutil.rmtree(site.directory / "data-1")
     site.run("operator", "snapshot", "restore", "a", "--data-dir", "data-1", "--ledger", "a.ledger")
     site.start()
     site.unseal()
     check(drivers(site))
     assert both[0]("decrypt", both[1]()) == both[1]("decrypt", both[0]()) == TEXT
+
+
+def test_an_open_stream_does_not_delay_a_shutdown(site):
+    site.cluster()
+    allow(site)
+    # The Rust driver would, because its runtime stands still between requests and cannot close its other connection.
+    branch_key(Driver(site, "python")())
+    wait_for_a_check(site)
+    stop(site.nodes[1])
+    assert "drain timed out" not in (site.directory / "node-1.log").read_text()
 
 
 def test_every_kind_of_revocation_reaches_the_clients(site):
@@ -172,7 +181,7 @@ def test_every_kind_of_revocation_reaches_the_clients(site):
         "disable": ("key disable {0} --yes", "KEY_STATE", "KEY_STATE"),
         "delete": ("key delete {0} --yes", "KEY_STATE", "KEY_STATE"),
         "unbind": ("role unbind Reader --principal {0} --scope key:{0}", "PERMISSION_DENIED", "PERMISSION_DENIED"),
-        "principal": ("principal disable {0} --yes", "UNAUTHENTICATED", "UNAUTHENTICATED"),
+        "principal": ("principal disable {0}", "UNAUTHENTICATED", "UNAUTHENTICATED"),
         "off": ("key policy {0} --max-cache-age off", "KEY_KIND", TEXT),
         "limit": ("key policy {0} --max-uses 1000", "KEY_KIND", TEXT),
         "approval": ("policy set key:{0} --operations Decrypt --approvers 2 --yes", "KEY_KIND", "APPROVAL_REQUIRED"),
@@ -206,7 +215,7 @@ def test_a_cached_key_serves_only_its_own_credential_context_and_action(site):
     assert [it["principal"] for it in holders(site)] == ["shop"]
     assert "CACHED BY" in site.run("key", "impact", "orders").stdout
     token.write_text(site.principal("guest", "key:orders", "Viewer").read_text())
-    site.run("principal", "disable", "shop", "--yes")
+    site.run("principal", "disable", "shop")
     for driver in both:
         # The refused call makes the client read the other token.
         assert [driver("remote"), driver(aad=own)] == ["PERMISSION_DENIED"] * 2

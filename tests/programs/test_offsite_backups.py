@@ -70,10 +70,8 @@ def test_damage_is_named_and_the_intact_backup_restores(site, bucket):
 
 
 def receipt(site, changes):
-    return wait(
-        "a receipt",
-        lambda: site.json("--instance=brief", "key", "erasure", changes.purged_id, check=False).get("receipts"),
-    )[0]
+    auditor = ["--instance=brief", "--token-file", site.principal("audrey", "cluster", "Auditor")]
+    return wait("a receipt", lambda: site.json(*auditor, "key", "erasure", changes.purged_id)["receipts"])[0]
 
 
 def test_a_failing_bucket_raises_an_alarm_fails_the_drill_and_delays_nothing(site, bucket):

@@ -79,9 +79,9 @@ def serve_from(cluster, node):
 
 def check_drill(cluster):
     cluster.bucket.wait_current()
-    before = cluster.json("key", "list")
+    before = cluster.json("key", "list")["keys"]
     assert "unwrap its 3 key versions" in cluster.bucket.drill("--without-site=a", *SHARES).stdout
-    assert cluster.json("key", "list") == before and cluster.status()["cluster"]["site_drill_at"]
+    assert cluster.json("key", "list")["keys"] == before and cluster.status()["cluster"]["site_drill_at"]
     assert "site_drill" in cluster.operator("upcoming", "--within=100d", "-o", "json", check=False).stdout
 
 

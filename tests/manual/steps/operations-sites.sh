@@ -48,7 +48,7 @@ install-with-bucket() {
 }
 
 status-has() {
-    { conclave status -o json || true; } | jq -en "input | $1"
+    { conclave status -o json || true; } | jq -cen "input | debug | $1"
 }
 
 # Node 4 misses the last change, so that node 3 has the newest log.
@@ -65,6 +65,5 @@ wait-learners() {
 }
 
 check-failback() {
-    unseal
     wait-for status-has '[.cluster.sites[].if_lost] == ["needs_promotion", "needs_promotion"] and all(.nodes[]; .offsite_log_index > 0)'
 }

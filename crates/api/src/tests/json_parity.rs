@@ -90,13 +90,27 @@ async fn by_json(
     message: &DynamicMessage,
 ) -> Result<DynamicMessage, ComparableError> {
     let body = serde_json::to_vec(message).unwrap();
-    let (parts, body) = side.ask(&path_of(method), "application/json", body).await.into_parts();
-    assert_eq!(parts.headers["content-type"], "application/json");
-    if parts.status == StatusCode::OK {
-        let mut json = serde_json::Deserializer::from_slice(&body);
+    let is_stream = method.is_server_streaming();
+    let (kind, body) = match is_stream {
+        true => (
+            "application/connect+json",
+            [&[0][..], &u32::try_from(body.len()).unwrap().to_be_bytes(), &body].concat(),
+        ),
+        false => ("application/json", body),
+    };
+    let (parts, body) = side.ask(&path_of(method), kind, body).await.into_parts();
+    assert_eq!(parts.headers["content-type"], kind);
+    let (is_done, body) = if is_stream {
+        (body[0] == 0, &body[5..])
+    } else {
+        (parts.status == StatusCode::OK, &body[..])
+    };
+    if is_done {
+        let mut json = serde_json::Deserializer::from_slice(body);
         return Ok(method.output().deserialize(&mut json).unwrap());
     }
-    let refused: serde_json::Value = serde_json::from_slice(&body).unwrap();
+    let refused: serde_json::Value = serde_json::from_slice(body).unwrap();
+    let refused = if is_stream { &refused["error"] } else { &refused };
     let code = refused["code"].as_str().unwrap().replace('_', "");
     let detail = |it: &serde_json::Value| {
         let value = BASE64_NOPAD.decode(it["value"].as_str().unwrap().as_bytes()).unwrap();

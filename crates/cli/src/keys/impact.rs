@@ -65,6 +65,7 @@ mod tests {
                 "last_at": "2026-11-21T10:00:00Z"}],
             "usage_gaps": [],
             "data_keys": 3,
+            "cache_holders": [], "cache_holders_incomplete": [],
             "blocked_by": ["retention"],
             "destroys_at": "2026-11-24T10:00:00Z",
             "purge_at": "2027-02-22T10:00:00Z",

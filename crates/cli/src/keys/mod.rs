@@ -76,6 +76,7 @@ pub enum KeySubcommand {
     /// Create a new primary version of one or many keys; older versions still decrypt and verify
     Rotate(bulk::RotateArgs),
     /// Enable one or many disabled keys
+    #[command(override_usage = "conclave key enable [OPTIONS] [KEY]")]
     Enable(bulk::EnableArgs),
     /// Disable one or many keys, so that no node uses them
     Disable(bulk::KeySelection),

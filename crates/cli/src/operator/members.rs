@@ -183,8 +183,9 @@ async fn invite(
     let (file, expiry) = (path.display().to_string(), time_json(answer.expires_at));
     let member = json!({"id": node, "token_file": file, "token_expires_at": expiry});
     let json = change_json!(answer, "member": member);
+    let kind = if is_witness { "the witness, node" } else { "node" };
     let text = format!(
-        "Wrote a single-use join token for node {node} to {} (expires {}).\nSet cluster.join and \
+        "Wrote a single-use join token for {kind} {node} to {} (expires {}).\nSet cluster.join and \
          cluster.join_token_file in the configuration of node {node}, then start the node.",
         path.display(),
         time_or_empty(answer.expires_at),

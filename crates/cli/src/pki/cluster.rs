@@ -93,7 +93,14 @@ fn check(args: &ClusterArgs, hosts: &[String]) -> Result<(), CliError> {
     {
         return Err(CliError::usage(
             "--witness must be one of several hosts",
-            "list the witness among the hosts too",
+            "give its host name, and list that among the hosts too",
+        ));
+    }
+    let has_majority =
+        |site: &&String| 2 * args.sites.iter().filter(|it| it == site).count() > hosts.len();
+    if let Some(site) = args.sites.iter().find(has_majority) {
+        crate::io::output::warn(&format!(
+            "the site {site} has a majority of the voters, so its loss would lose data; see: conclave manual operations/sites"
         ));
     }
     if fs::read_dir(&args.dir).is_ok_and(|mut entries| entries.next().is_some()) {

@@ -69,6 +69,7 @@ fn help_names_what_exists_and_nothing_else() {
             "members",
             "snapshot",
             "recover-quorum",
+            "retire",
             "diagnose",
             "upcoming",
             "reload",

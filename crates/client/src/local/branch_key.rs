@@ -5,7 +5,8 @@ use conclave_formats::ciphertext::local::{
     BODY_OFFSET, BRANCH_KEY_LEN, LocalMessage, MessageKeys, SALT_LEN, WRAPPED_KEY_LEN,
 };
 
-use crate::{Error, Reason};
+use crate::error::Error;
+use crate::error_reason::Reason;
 
 pub(super) struct BranchKey {
     keys: MessageKeys,

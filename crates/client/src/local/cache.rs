@@ -9,8 +9,9 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Mutex;
 
 use super::branch_key::BranchKey;
+use crate::error::Error;
+use crate::error_reason::Reason;
 use crate::transport::credentials::{CredentialStore, Credentials};
-use crate::{Error, Reason};
 
 const MAX_KEYS: usize = 10_000;
 /// All uses must fit into one `WatchKeys` request.

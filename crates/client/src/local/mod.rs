@@ -10,7 +10,9 @@ use conclave_formats::ciphertext::local::{LocalMessage, MAX_PLAINTEXT_LEN};
 use conclave_proto::{rpc, v1};
 use zeroize::Zeroizing;
 
-use crate::{Client, Error, Reason};
+use crate::client::Client;
+use crate::error::Error;
+use crate::error_reason::Reason;
 use branch_key::{BranchKey, invalid_message};
 use cache::{FetchedKey, now_ms};
 

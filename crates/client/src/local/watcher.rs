@@ -18,13 +18,14 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Status, Streaming};
 
 use super::cache::{BranchKeyCache, WatchedUse, now_ms};
+use crate::client::Client;
 use crate::client::ClientState;
+use crate::error_reason::Reason;
 use crate::transport::attempt::{AttemptOutcome, classify};
 use crate::transport::connection::TLS_FAILURE;
 use crate::transport::credentials::Credentials;
 use crate::transport::node::NodeEndpoint;
 use crate::transport::retry::is_node_specific;
-use crate::{Client, Reason};
 
 /// A node that has missed two checks is given up.
 const SILENCE: Duration = Duration::from_millis(1_100);

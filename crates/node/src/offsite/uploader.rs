@@ -86,7 +86,7 @@ impl OffsiteSettings {
 fn invalid(problem: String) -> ExitError {
     ExitError::usage(
         format!("offsite: {problem}"),
-        "correct the section [offsite] of the configuration",
+        "correct the section [offsite] of the configuration, or the file that it names",
     )
 }
 

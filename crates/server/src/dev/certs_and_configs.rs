@@ -30,7 +30,7 @@ pub fn prepare(
     if ![0, layout.nodes.len()].contains(&sites.len()) {
         return Err(ExitError::usage(
             format!("--sites has {} names for {} nodes", sites.len(), layout.nodes.len()),
-            "name one site for each node, or pass --nodes",
+            "name one site for each of up to 7 nodes, and omit --nodes",
         ));
     }
     refuse_format_1(folder, layout)?;

@@ -42,7 +42,7 @@ pub struct DevArgs {
     /// Number of nodes: 1, 3, 5 or 7 [default: 3, or the existing cluster's size]
     #[arg(long, value_name = "N", value_parser = node_count)]
     nodes: Option<u32>,
-    /// For a new cluster: the site of each node, such as a,a,b,b,c
+    /// For a new cluster: the site of each of up to 7 nodes, such as a,a,b,b
     #[arg(long, value_name = "NAME[,…]", value_delimiter = ',', value_parser = conclave_cli::pki::parse_site)]
     sites: Vec<String>,
     /// First port, P. Node i uses P+10(i-1) for its API and the next two for peers and health probes; 0 picks free
@@ -66,7 +66,7 @@ pub async fn run(args: DevArgs, build: Build) -> Result<u8, ExitError> {
     let mut stop = StopSignals::new()?;
     let folder = DevClusterFolder::open(&args.dir)?;
     let layout = tokio::select! {
-        settled = DevPortLayout::settle(&folder, args.nodes, args.base_port) => settled?,
+        settled = DevPortLayout::settle(&folder, args.nodes.or((1..=7).find(|it| *it as usize == args.sites.len())), args.base_port) => settled?,
         () = stop.asked() => return Ok(exit::DONE),
     };
     let mut nodes = DevNodeProcesses::default();

@@ -55,7 +55,7 @@ pub(super) fn check_records(
                 node_list(left),
                 voters.len()
             );
-            return Err(refused(message, "retire more of them; if they are lost, run the command without --retired, which may lose changes".to_owned()));
+            return Err(refused(message, "retire every surviving voter, and pass all their records; if too few survive, run the command without --retired, which may lose changes".to_owned()));
         }
     }
     Ok(())

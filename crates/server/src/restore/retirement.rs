@@ -59,7 +59,15 @@ impl RetirementRecord {
 /// Bars the member from starting, and only then signs its record. Repeating this returns the same record.
 pub(crate) async fn retire(path: &Path) -> OfflineResult {
     let failed = |error: &dyn std::fmt::Display| unusable(&path.display(), error);
-    let (disk, _lock) = lock_existing(path)?;
+    let (disk, _lock) =
+        lock_existing(path).map_err(|error| match error.message.contains("in use") {
+            true => Error::new(
+                error.reason,
+                format!("{} is in use", path.display()),
+                "stop the node first",
+            ),
+            false => error,
+        })?;
     let identity = data_dir::read_identity(&*disk).map_err(|error| failed(&error))?;
     let mark = read_small_file(&*disk, RESTORE_MARKER_FILE).map_err(|error| failed(&error))?;
     let Some(cluster_id) = identity.cluster_id.filter(|_| mark.is_none_or(|it| it == RETIRED))

@@ -1,5 +1,6 @@
 //! Remembers, in memory, who may still hold a branch key that this node has issued or confirmed.
 
+use super::holder_table::{Confirmation, Holder, HolderReport};
 use crate::audit::search::ask_others_within;
 use crate::keys::render::name_of;
 use crate::limits::{CACHE_HOLDERS, CACHE_HOLDERS_LISTED, REPORT_TIMEOUT};
@@ -10,60 +11,11 @@ use crate::time::timestamp;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::model::KeyRecord;
 use conclave_proto::v1;
-use minicbor::{Decode, Encode};
-use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 /// The interval at which expired holders are removed.
 const SWEEP_INTERVAL_MS: u64 = 10_000;
-
-type Holder = (PrincipalId, Option<IpAddr>);
-
-#[derive(Clone, Copy, Debug, Default, Encode, Decode)]
-struct Confirmation {
-    #[n(0)]
-    at_ms: u64,
-    #[n(1)]
-    expires_at_ms: u64,
-}
-
-impl Confirmation {
-    fn extend(&mut self, other: Self) {
-        self.at_ms = self.at_ms.max(other.at_ms);
-        self.expires_at_ms = self.expires_at_ms.max(other.expires_at_ms);
-    }
-}
-
-/// What one node knows about the holders of one key.
-#[derive(Debug, Encode, Decode)]
-pub struct HolderReport {
-    #[n(0)]
-    holders: Vec<(Holder, Confirmation)>,
-    /// The time from which the report lacks no confirmation.
-    #[n(1)]
-    complete_since_ms: u64,
-}
-
-/// The holders of all keys. Times are those of the node's wall clock.
-pub struct CacheHolders(Mutex<HolderTable>);
-
-struct HolderTable {
-    holders: BTreeMap<(KeyId, Holder), Confirmation>,
-    complete_since_ms: u64,
-    swept_at_ms: u64,
-}
-
-impl CacheHolders {
-    pub(crate) fn new(now_ms: u64) -> Self {
-        Self(Mutex::new(HolderTable {
-            holders: BTreeMap::new(),
-            complete_since_ms: now_ms,
-            swept_at_ms: now_ms,
-        }))
-    }
-}
 
 impl NodeContext {
     /// Notes that the caller may use a branch key of `key` for `age_s` seconds from now.

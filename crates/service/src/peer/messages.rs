@@ -1,7 +1,7 @@
 //! Messages between nodes for seal ceremonies and audit queries. The channel is mutually authenticated, and secrets are
 //! additionally encrypted to an ephemeral key.
 
-use crate::client_caches::holders::HolderReport;
+use crate::client_caches::holder_table::HolderReport;
 use crate::error::ApiError;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult,

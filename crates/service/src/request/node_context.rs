@@ -10,7 +10,7 @@ use super::read_point::ViewAndTime;
 use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::access::login_contents::{LoginProof, OpenedLogin};
-use crate::client_caches::holders::CacheHolders;
+use crate::client_caches::holder_table::CacheHolders;
 use crate::client_caches::streams::OpenStreams;
 use crate::config::ApiConfig;
 use crate::erasure::progress::PassTracker;

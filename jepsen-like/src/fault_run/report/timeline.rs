@@ -18,9 +18,9 @@ const BARS: u64 = 300;
 /// The latency axis spans these powers of ten, in milliseconds.
 const DECADES: [f64; 2] = [-0.3, 3.3];
 /// One colour for each [`Nemesis`].
-const FAULT_COLOURS: [&str; 13] = [
+const FAULT_COLOURS: [&str; 14] = [
     "#117733", "#999933", "#332288", "#6699cc", "#88ccee", "#44aa99", "#aa4499", "#ddcc77",
-    "#661100", "#cc6677", "#888888", "#ee7733", "#000000",
+    "#661100", "#cc6677", "#888888", "#ee7733", "#000000", "#cc3311",
 ];
 const CALL_COLOURS: [(&str, &str); 3] =
     [("answered", "#4c9f70"), ("unavailable", "#c4c4c4"), ("unknown", "#d1495b")];

@@ -225,7 +225,7 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
         refusals.push(refusal(&admin.sign(request).await.unwrap_err()));
     }
     insta::assert_snapshot!(refusals.join("\n").replace(&admin.look("aes-256-gcm").await.unwrap().id, "ID"), @r#"
-    KEY_KIND key_id=ID problem=Algorithm | the key has an algorithm that does not support this operation | use a key whose algorithm supports the operation; see this key's algorithm: `GetKey`
+    KEY_KIND algorithm=aes-256-gcm key_id=ID problem=Algorithm | the key has the algorithm aes-256-gcm, which does not support Sign | use a key whose algorithm supports the operation; see this key's algorithm: `GetKey`
     INVALID_ARGUMENT field=digest | digest: ed25519 takes the whole message, not a digest | correct the field digest and retry
     INVALID_ARGUMENT field=digest | digest: was written in hex, but JSON has bytes in base64 | correct the field digest and retry
     INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 32 | correct `digest`, or name its `hash`

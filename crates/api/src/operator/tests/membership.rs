@@ -90,7 +90,7 @@ async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
     node: without node 1, a majority of the voters would not be reachable | start node 2 first
     node: without node 3, a majority of the voters would not be reachable | start node 2 first
     node: node 2 is not responding | start the node first
-    to: must be VOTER, REMOVED or LEADER | correct the field to and retry
+    to: must be VOTER, LEARNER, REMOVED or LEADER | correct the field to and retry
     ");
 }
 

@@ -45,6 +45,7 @@ const NAMES: &[(&str, Parser, &str, &[&str])] = &[
         &["Bob_X", "bob x"],
     ),
     ("Cluster, and likewise an audit sink", names::cluster_name, "prod-eu", &["prod.eu"]),
+    ("Site", names::site_name, "eu-west-1a", &["North"]),
     ("Label or annotation", |name| names::label(name, ""), "example.org/team", &["cost center"]),
     ("Email address", names::mail, "ann@example.org", &["ann", "ann@example..org"]),
     (

@@ -127,8 +127,9 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 11] = [
     // Only crypto handles shares.
     ("sharks", &["crypto"]),
     ("age", &["crypto"]),
-    // Only one file in `node` reads OS entropy; all other code receives it as an argument.
-    ("getrandom", &["node"]),
+    // Only one file in `node` reads OS entropy; all other code receives it as an argument. The SDK takes its salts
+    // straight from the OS, so that a fork repeats none.
+    ("getrandom", &["client", "node"]),
     ("rand", &["harness"]),
     // Only the microbenchmarks use criterion.
     ("criterion", &["microbench"]),

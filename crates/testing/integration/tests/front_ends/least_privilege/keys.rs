@@ -78,6 +78,7 @@ impl World {
             Agreement => Algorithm::EcdhP256,
             Encapsulation => Algorithm::MlKem768,
             Secret => Algorithm::Secret,
+            Cacheable => Algorithm::Aes256GcmSiv,
             _ => Algorithm::Aes256Gcm,
         };
         let alias = self.new_name();

@@ -84,6 +84,19 @@ impl Prober {
         let mut request = fields("*");
         request.retain(|name, _| call.input().get_field_by_json_name(name).is_some());
         request.extend(fields(call.name()));
+        if call.is_server_streaming() {
+            let json = Value::Object(request).to_string();
+            let body = [&[0][..], &(json.len() as u32).to_be_bytes(), json.as_bytes()].concat();
+            let head = http::Request::post(super::route(call))
+                .header("content-type", "application/connect+json");
+            let reply = self.node.send(caller, head, str::from_utf8(&body).unwrap()).await;
+            let first: Value = serde_json::Deserializer::from_slice(&reply.0.body()[5..])
+                .into_iter()
+                .next()
+                .unwrap()
+                .unwrap();
+            return first["error"]["details"][0]["debug"].clone();
+        }
         let response = post(&self.node, caller, &super::route(call), &Value::Object(request)).await;
         match response.get("results") {
             Some(results) => results[0]["refused"].clone(),
