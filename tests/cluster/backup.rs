@@ -120,7 +120,10 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     cluster.node(3).start()?;
     joins(&mut cluster, &olga, 2, 1)?;
     ensure(cluster.voters(&olga)? == [1, 2], || "an old member is back".to_owned())?;
-    cluster.node(3).kill9()?;
+    // It stops once a majority of its peers is in the other cluster.
+    cluster.node(3).gone(Duration::from_secs(60))?;
+    let log = cluster.node(3).tail();
+    ensure(log.contains("OTHER_CLUSTER"), || log.clone())?;
     fs::remove_dir_all(data(&mut cluster, 3))?;
     joins(&mut cluster, &olga, 3, 2)?;
     cluster.digests_agree(&[1, 2, 3]).map(drop)

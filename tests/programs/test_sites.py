@@ -223,14 +223,25 @@ def test_a_promotion_loses_nothing_and_the_old_cluster_stays_dead(stretch):
     refused(promote(cluster, newer, [older], *claim), "already promoted, by node 3")
 
     cluster.destroy(1, 2, 4)
+    cluster.join(1, 2, 4)
     for node in 1, 4, 2:
-        cluster.join(node)
         cluster.operator("members", "promote", node, "--force")
     cluster.unseal_all()
     expect_losses(cluster, a="needs_promotion", b="needs_promotion")
     cluster.use(1)
     changes.check()
     check_restore_from_bucket(cluster, changes)
+
+
+def test_new_nodes_that_join_together_do_not_block_each_other(stretch):
+    cluster = stretch("abbbb")
+    cluster.at(1, "key", "list")
+    cluster.destroy(2, 3, 4, 5)
+    cluster.kill(1)
+    cluster.operator("recover-quorum", "--data-dir=data-1", "--yes")
+    serve_from(cluster, 1)
+    cluster.join(2, 3, 4, 5)
+    assert not cluster.alarm("peer_suspect")
 
 
 def test_of_two_simultaneous_promotions_one_succeeds(stretch):

@@ -10,6 +10,7 @@ import fcntl
 import os
 import select
 import shutil
+import signal
 import struct
 import subprocess
 import threading
@@ -123,12 +124,16 @@ class StretchedCluster(Site):
         for node in nodes:
             shutil.rmtree(self.directory / f"data-{node}")
 
-    def join(self, node, *options):
-        """Starts a node with an empty data directory and a join token, and waits until it is a learner."""
-        self.operator("members", "add", node, "--token-out", f"join-{node}.token", *options)
-        self.edit(node, "[cluster]\n", f'[cluster]\njoin_token_file = "join-{node}.token"\n')
-        self.start(node)
+    def join(self, *nodes):
+        """Lets nodes with empty data directories join at the same moment, and waits until they have the state."""
+        for node in nodes:
+            self.operator("members", "add", node, "--token-out", f"join-{node}.token")
+            self.edit(node, "[cluster]\n", f'[cluster]\njoin_token_file = "join-{node}.token"\n')
+        leader = self.nodes[self.status()["cluster"]["leader"]]
+        leader.send_signal(signal.SIGSTOP)
+        self.start(*nodes)
+        leader.send_signal(signal.SIGCONT)
         wait(
-            f"node {node} has joined",
-            lambda: (node, "learner") in [(it["id"], it["state"]) for it in self.status()["nodes"]],
+            "the nodes have the state",
+            lambda: set(nodes) <= {it["id"] for it in self.status()["nodes"] if it["applied_index"]},
         )

@@ -60,6 +60,9 @@ impl PeerValidator {
         // Without a membership, `voters` comes from the configuration and wrongly includes this new member.
         let has_membership =
             self.local.membership().is_ok_and(|it| it.membership().nodes().next().is_some());
+        // Other new members are no voters either. If they counted as lacking the entry, nodes that join together would
+        // keep each other from ever getting a state.
+        reports.retain(|it| has_membership || it.last_log_index.max(it.commit_index) > 0);
         let is_voter = has_membership && voters.iter().any(|member| member.member == own);
         let lacks_itself = is_voter && self.local.log.last_index() < Some(index);
         let lacking = reports.iter().filter(lacks).count() + usize::from(lacks_itself);
