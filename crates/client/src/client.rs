@@ -12,8 +12,8 @@ use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::BranchKeyCache;
 use crate::transport::attempt::AttemptSender;
+use crate::transport::load::Spreader;
 use crate::transport::node::NodeEndpoint;
-use crate::transport::spreading::Spreader;
 
 /// A client of one cluster. Clones share connections. The connections are driven by tasks of the
 /// tokio runtime in which they were first used.

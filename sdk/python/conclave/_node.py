@@ -69,7 +69,10 @@ class Node:
         self, method: str, body: bytes, headers: dict[str, str], open_timeout: float, timeout: float
     ) -> Generator[dict[str, Any], None, None]:
         """Yields the messages of a streaming call, which has a connection of its own."""
-        connection, headers = self._connect(open_timeout, next(self._streams)), headers | {"content-type": "application/connect+json"}
+        connection, headers = (
+            self._connect(open_timeout, next(self._streams)),
+            headers | {"content-type": "application/connect+json"},
+        )
         try:
             channel = connection.sock
             connection.request("POST", f"/conclave.v1.{method}", ENVELOPE.pack(0, len(body)) + body, headers)

@@ -85,7 +85,10 @@ fn help_names_what_exists_and_nothing_else() {
         ["save", "inspect", "verify", "copy", "schedule", "restore"]
     );
     let members = operator.find_subcommand("members");
-    assert_eq!(names(members.unwrap()), ["list", "add", "promote", "remove", "transfer-leader"]);
+    assert_eq!(
+        names(members.unwrap()),
+        ["list", "add", "promote", "demote", "site", "prefer", "remove", "transfer-leader"]
+    );
     assert_eq!(
         noun("instance"),
         ["create", "list", "show", "policy", "quota", "close", "reopen", "delete", "floor"]

@@ -10,7 +10,7 @@ use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 
 use super::connection::{self, Connection};
-use super::spreading::Latencies;
+use super::load::Latencies;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use std::time::Duration;

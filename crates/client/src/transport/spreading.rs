@@ -4,50 +4,24 @@
 //! background find out which nodes are ready and how long they take. A health check passes a read barrier, so its time
 //! includes the node's distance from the leader.
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
 use super::encoded_call::EncodedCall;
+use super::load::Spreader;
 use super::rerouting::PROBE_TIMEOUT;
 use crate::client::{Client, ClientState};
 
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
-/// A node's latency is the least of this many health checks, since load only ever adds time.
-const LATENCY_SAMPLES: usize = 16;
 /// A node is near if it takes at most 1.25 times as long as the nearest, plus this.
 const NEAR_MARGIN: Duration = Duration::from_millis(10);
 /// A node gives each connection to one worker thread, and by default has at most this many.
 const MAX_CONNECTIONS: usize = 4;
 /// A further connection to a node is opened for each so many concurrent calls.
 const CALLS_PER_CONNECTION: usize = 4;
-
-#[derive(Default)]
-pub(crate) struct Spreader {
-    in_flight: AtomicUsize,
-    /// The highest `in_flight` since the last survey.
-    peak: AtomicUsize,
-    turn: AtomicUsize,
-    surveyed_at: Mutex<Option<Instant>>,
-}
-
-/// The latencies of a node's last health checks. It is empty while the node is not known to be ready.
-#[derive(Default)]
-pub(super) struct Latencies(VecDeque<Duration>);
-
-impl Latencies {
-    pub(super) fn add(&mut self, latency: Duration) {
-        self.0.truncate(LATENCY_SAMPLES - 1);
-        self.0.push_front(latency);
-    }
-
-    pub(super) fn least(&self) -> Option<Duration> {
-        self.0.iter().min().copied()
-    }
-}
 
 /// Counts a call as in flight until it is dropped.
 pub(super) struct SpreadCall<'a> {
