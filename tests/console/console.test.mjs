@@ -569,6 +569,18 @@ test("whoever goes back and sends a form again is told that nothing has changed"
     }
 });
 
+test("the cluster page says what the loss of each site would mean", async () => {
+    person("site-operator", [["Operator", "cluster"]]);
+    for (const [node, site] of [["1", "north"], ["2", "north"], ["3", "south"]]) {
+        cli("--token-file", tokenFile("site-operator"), "operator", "members", "site", node, site);
+    }
+    const page = await visitor();
+    await signIn(page, admin);
+    await page.goto(`${here}/console/cluster`);
+    const text = await page.getByRole("region", { name: "Sites" }).innerText();
+    assert.match(text, /north\s+1, 2\s+The cluster loses data.*south\s+3\s+The service continues/s);
+});
+
 test("every kind of page can be read by everybody, in light, in the dark and on a phone", async () => {
     const description = scripts.join(" ");
     cli("key", "create", "hostile", "--description", description, "--label", `team=${scripts[1]}`);
