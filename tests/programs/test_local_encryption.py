@@ -16,6 +16,8 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -191,11 +193,24 @@ def test_every_kind_of_revocation_reaches_the_clients(site):
     def check(key, command, *expected):
         site.run("key", "create", key)
         allow(site, key)
-        both = drivers(site, site.principal(key, f"key:{key}", "Reader"))
-        messages = [it(key=key) for it in both]
-        assert [it("decrypt", messages[0], key=key) for it in both] == [TEXT] * 2
+        token = site.principal(key, f"key:{key}", "Reader")
+        calls = [partial(it, key=key) for it in drivers(site, token)]
+        messages = [call() for call in calls]
+        calls += [partial(it, "decrypt", messages[0], key=key) for it in drivers(site, token)]
+        assert [call() for call in calls[2:]] == [TEXT] * 2
         site.run(*command.format(key).split())
-        soon(key, lambda: all((it(key=key), it("decrypt", messages[0], key=key)) == expected for it in both))
+        began = time.monotonic()
+
+        def delay(call, result):
+            # The start of the call counts, because a call that meets a sealed cluster retries before it fails.
+            while (elapsed := time.monotonic() - began) <= WITHDRAWAL_S and call() != result:
+                time.sleep(0.02)
+            return elapsed
+
+        with ThreadPoolExecutor(len(calls)) as pool:
+            longest = max(pool.map(delay, calls, [result for result in expected for _ in DRIVERS]))
+        print(f"{key}: {longest:.2f} s")
+        assert longest <= WITHDRAWAL_S, key
 
     for name, case in cases.items():
         check(name, *case)

@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use crate::process::idle_memory::releasing_when_idle;
 use conclave_core::audit::journal::DataPlaneLog;
 use conclave_service::ports::AuditLogHandles;
 use conclave_storage::audit::journal::REFUSED;
@@ -97,7 +96,5 @@ fn sync(
             () = journals.keep_synced() => {}
         }
     };
-    thread::Builder::new()
-        .name("audit-sync".to_owned())
-        .spawn(move || runtime.block_on(releasing_when_idle(work)))
+    thread::Builder::new().name("audit-sync".to_owned()).spawn(move || runtime.block_on(work))
 }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crate::process::idle_memory::releasing_when_idle;
 use conclave_core::ports::replica::BoxFuture;
 use conclave_service::node::Services;
 use conclave_service::ports::{
@@ -53,9 +52,7 @@ impl NotifierThread {
                 () = services.run_notifier() => {}
             }
         };
-        thread::Builder::new()
-            .name("notices".to_owned())
-            .spawn(move || runtime.block_on(releasing_when_idle(work)))?;
+        thread::Builder::new().name("notices".to_owned()).spawn(move || runtime.block_on(work))?;
         Ok(Self { _running: running })
     }
 }

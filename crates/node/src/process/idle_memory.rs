@@ -17,8 +17,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_CPU: Duration = Duration::from_millis(25);
 /// The CPU time between two releases, so that a node that stays idle rarely repeats them.
 const CPU_BETWEEN_RELEASES: Duration = Duration::from_millis(200);
-/// The CPU time between two releases of the program's pages, which the next requests have to map again.
-const CPU_BETWEEN_PROGRAM_RELEASES: Duration = Duration::from_secs(2);
 
 /// Runs `work`, and meanwhile releases this thread's free memory after each busy period of the process.
 pub async fn releasing_when_idle<T>(work: impl Future<Output = T>) -> T {
@@ -32,7 +30,6 @@ pub async fn releasing_when_idle<T>(work: impl Future<Output = T>) -> T {
             let now = cpu_time();
             if now < before + IDLE_CPU && now > released_at + CPU_BETWEEN_RELEASES {
                 allocator::release_free_memory();
-                release_program_pages_if_due(now);
                 released_at = now;
             }
         }
@@ -41,16 +38,6 @@ pub async fn releasing_when_idle<T>(work: impl Future<Output = T>) -> T {
         biased;
         result = work => result,
         never = releases => never,
-    }
-}
-
-fn release_program_pages_if_due(cpu_time: Duration) {
-    static RELEASED_AT: parking_lot::Mutex<Duration> = parking_lot::Mutex::new(Duration::ZERO);
-    if let Some(mut at) =
-        RELEASED_AT.try_lock().filter(|at| cpu_time > **at + CPU_BETWEEN_PROGRAM_RELEASES)
-    {
-        *at = cpu_time;
-        allocator::release_program_pages();
     }
 }
 

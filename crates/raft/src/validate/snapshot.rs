@@ -7,7 +7,7 @@ use crate::adapter::types::io_error;
 use crate::apply::ReceivedSnapshot;
 use conclave_core::codec::{self, Encodable};
 use conclave_core::mutants::Mutant;
-use conclave_core::ports::replica::{Member, NodeReport};
+use conclave_core::ports::replica::{Member, NodeReport, NodeRole};
 use conclave_storage::MetaKey;
 use futures::future::join_all;
 use minicbor::{Decode, Encode};
@@ -62,7 +62,10 @@ impl PeerValidator {
             self.local.membership().is_ok_and(|it| it.membership().nodes().next().is_some());
         // Other new members are no voters either. If they counted as lacking the entry, nodes that join together would
         // keep each other from ever getting a state.
-        reports.retain(|it| has_membership || it.last_log_index.max(it.commit_index) > 0);
+        let is_new = |it: &NodeReport| {
+            it.role == NodeRole::Learner || it.last_log_index.max(it.commit_index) == 0
+        };
+        reports.retain(|it| has_membership || differs(it) || !is_new(it));
         let is_voter = has_membership && voters.iter().any(|member| member.member == own);
         let lacks_itself = is_voter && self.local.log.last_index() < Some(index);
         let lacking = reports.iter().filter(lacks).count() + usize::from(lacks_itself);
