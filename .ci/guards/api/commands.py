@@ -99,10 +99,11 @@ def requirements(text: str) -> Iterator[str]:
             yield from (word, f"{word} or an alternative")
         elif word == "<COMMAND>":
             yield "a subcommand"
-        elif word.startswith("<") and "--" in word:
+        elif word.startswith("<--"):
             # Only the first alternative names the choice, so that more can be added.
             yield f"{word[1:].split('|')[0]} or an alternative"
         elif word.startswith("<"):
+            # This includes an argument that has flags as alternatives, since the argument alone still suffices.
             position += 1
             yield f"argument {position}"
 

@@ -78,6 +78,9 @@ def lifecycle(s: Session) -> None:
     s.fails("INVALID_ARGUMENT", "key show")
     s.fails("POLICY_INVALID", "instance policy shop --restore-window 90d --auto-purge 1d")
     key = pick(s.ok("key create doomed --instance shop"), "key.id")
+    if s.offers("erasure list"):
+        # A receipt names a kept backup only if one was written before the purge.
+        s.wait_for("key.backup", "key show doomed --instance shop")
     s.ok("key delete doomed --yes --instance shop")
     s.ok("key purge {key} --yes --token-file purger.token", key=key)
     erasures(s, key)
