@@ -166,6 +166,13 @@ rules! { |client, world|
         client.rewrap(encrypted.ciphertext, Vec::new(), None).await
     };
     ExportKey => client.export_key("orders");
+    ExportObject => client.export_object(v1::ExportObjectRequest { key: "orders".into() });
+    EncryptWithObject => client.encrypt_with_object(v1::ObjectCipherRequest {
+        mode: v1::CipherMode::Gcm.into(), ..of_orders!(ObjectCipherRequest)
+    });
+    DecryptWithObject => client.decrypt_with_object(v1::ObjectCipherRequest {
+        mode: v1::CipherMode::Gcm.into(), iv: vec![0; 12], ..of_orders!(ObjectCipherRequest)
+    });
     GenerateDataKey => client.generate_data_key("orders", 32, Vec::new());
     Random => client.random(8);
     GenerateBranchKey => async { client.local("orders").encrypt(b"text").await };
@@ -278,6 +285,13 @@ rules! { |client, world|
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
     SetPublication => client.set_publication(of_orders!(SetPublicationRequest));
     SetCacheAge => client.set_cache_age(of_orders!(SetCacheAgeRequest));
+    CreateObject => client.create_object(v1::CreateObjectRequest {
+        ring: "till".into(), source: Some(v1::create_object_request::Source::RandomBytes(32)), ..Default::default()
+    });
+    UpdateObject => client.update_object(v1::UpdateObjectRequest {
+        change: Some(v1::update_object_request::Change::Activate(true)), ..of_orders!(UpdateObjectRequest)
+    });
+    LocateObjects => client.locate_objects(v1::LocateObjectsRequest { ring: "till".into(), ..Default::default() });
     SetCertificate => client.set_certificate(of_orders!(SetCertificateRequest));
     GetJwks => client.get_jwks("orders");
     DescribeKeyPair => client.describe_key_pair(of_orders!(DescribeKeyPairRequest));

@@ -569,6 +569,21 @@ test("whoever goes back and sends a form again is told that nothing has changed"
     }
 });
 
+test("a KMIP object shows its attributes as text, and the policy form warns of its client", async () => {
+    const name = "<b>disk</b> 1";
+    cli("instance", "create", "arrays");
+    const { id } = cli("--instance", "arrays", "kmip", "create", name, "--ring", "default").key;
+    const page = await visitor();
+    await signIn(page, admin);
+    await page.goto(`${here}/console/keys?instance=arrays`);
+    await page.getByText(`KMIP object ${name}`).waitFor();
+    await page.goto(`${here}/console/keys/${id}`);
+    await page.getByText(`Name = ${name}`).waitFor();
+    await page.goto(`${here}/console/policies`);
+    await press(page, "instance:arrays");
+    await page.getByText("their machines will not start").waitFor();
+});
+
 test("the cluster page says what the loss of each site would mean", async () => {
     person("site-operator", [["Operator", "cluster"]]);
     for (const [node, site] of [["1", "north"], ["2", "north"], ["3", "south"]]) {

@@ -95,7 +95,8 @@ fn every_constant_is_on_the_page_or_internal() {
         .concat();
     let words: Vec<_> = table.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     let (mut missing, mut seen) = (Vec::new(), 0);
-    let protocols = ["protocols/transit", "protocols/aws-kms", "protocols/key-protect"];
+    let protocols =
+        ["protocols/transit", "protocols/aws-kms", "protocols/key-protect", "protocols/kmip"];
     for name in ["formats", "core", "service", "node"].into_iter().chain(protocols) {
         let source =
             fs::read_to_string(in_repository(&format!("crates/{name}/src/limits.rs"))).unwrap();
@@ -127,7 +128,7 @@ fn probe(titles: &[&str]) -> Result<()> {
 
 #[test]
 fn input_just_above_a_limit_is_refused() -> Result<()> {
-    probe(&["Requests", "Names and texts", "Other APIs", "Files", "Rates"])
+    probe(&["Requests", "Names and texts", "Other APIs", "KMIP", "Files", "Rates"])
 }
 
 #[test]

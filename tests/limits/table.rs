@@ -3,6 +3,7 @@
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::limits as state;
 use conclave_formats::limits::*;
+use conclave_kmip::limits as kmip;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_service::limits as service;
 use data_encoding::BASE64;
@@ -50,6 +51,7 @@ const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests.rs");
 const CERTIFICATE_TESTS: Probe = In("crates/api/src/keys/tests/certificates.rs");
 const JWKS_TESTS: Probe = In("crates/api/src/tests/public_jwks.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
+const KMIP_TESTS: Probe = In("tests/programs/test_kmip_limits.py");
 
 pub const SECTIONS: &[Section] = &[
     Section {
@@ -406,6 +408,26 @@ pub const SECTIONS: &[Section] = &[
     },
     super::objects::SECTION,
     super::other_apis::SECTION,
+    Section {
+        title: "KMIP",
+        text: "A KMIP client gets Invalid Message, Invalid Field or Response Too Large. An object can be as large as a stored secret.",
+        limits: &[
+            size("Size of a request", kmip::MAX_REQUEST_BYTES, KMIP_TESTS),
+            count("Fields in a request", kmip::MAX_FIELDS, KMIP_TESTS),
+            count("Levels of nesting", kmip::MAX_DEPTH, KMIP_TESTS),
+            count("Operations in a batch", kmip::MAX_BATCH_ITEMS, KMIP_TESTS),
+            size("Results in a response", kmip::MAX_RESPONSE_BYTES, KMIP_TESTS),
+            count("Results of one Locate", kmip::MAX_LOCATED, In("tests/programs/kmip_cost.py")),
+            count("Attribute values per object", state::ATTRIBUTES_PER_OBJECT, KMIP_TESTS),
+            size("Names and values of an object's attributes", state::ATTRIBUTE_BYTES, KMIP_TESTS),
+            size("Message of a revocation", state::REVOCATION_MESSAGE_BYTES, KMIP_TESTS),
+            count(
+                "Warnings about KMIP clients in a node's log, per minute",
+                server::KMIP_WARNINGS_PER_MINUTE as usize,
+                NoRefusal,
+            ),
+        ],
+    },
     Section {
         title: "Files",
         text: "",

@@ -164,6 +164,19 @@ class Site:
         self.start()
         self.unseal_all()
 
+    def replace_root_and_wrapping_keys(self):
+        """Rotates the wrapping key, and rekeys. The new shares take the place of the old ones."""
+        shares = [f"--share-file=shares/share-{it}.txt" for it in (1, 2, 3)]
+        self.run("operator", "rotate-wrapping-key", "start")
+        self.run("operator", "rotate-wrapping-key", "share", *shares[:2])
+        self.run("operator", "rotate-wrapping-key", "status", "--wait")
+        self.run("operator", "rekey", "start", "--yes")
+        self.run("operator", "rekey", "share", *shares[:2], "--shares-dir", "new-shares")
+        (self.directory / "shares").rename(self.directory / "old-shares")
+        (self.directory / "new-shares").rename(self.directory / "shares")
+        self.run("operator", "rekey", "prove", *shares)
+        self.run("operator", "rekey", "status", "--wait")
+
     def development_cluster(self, *options):
         """Starts `conclave dev`, which must stop cleanly after the test, and returns its directory."""
         directory, log = self.directory / "dev", self.directory / "dev.log"

@@ -46,6 +46,14 @@ def test_no_node_can_start_a_cluster_without_the_others(helm):
             assert (listed, "join" in config["cluster"]) == ((ids[:9], False) if pod <= 9 else ([], True))
 
 
+@pytest.mark.parametrize("enabled", [False, True])
+def test_the_kmip_port_is_open_only_on_request(helm, enabled):
+    found = by_kind(helm({"kmip": {"enabled": enabled}, "networkPolicy": {"enabled": True}}))
+    node = found["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]
+    for part in node["env"], node["ports"], found["Service"], found["NetworkPolicy"]:
+        assert ("kmip" in json.dumps(part).lower()) == enabled, part
+
+
 def test_the_ordinary_values_reach_the_pods(helm):
     proxy, volume = {"name": "HTTPS_PROXY", "value": "http://proxy:3128"}, {"name": "siem", "emptyDir": {}}
     mount, sidecar = {"name": "siem", "mountPath": "/siem"}, {"name": "agent", "image": "agent"}

@@ -20,7 +20,8 @@ mod instances;
 mod keys;
 mod operator;
 mod public_jwks;
-pub mod routes;
+pub mod reflection;
+mod routes;
 
 #[cfg(any(test, debug_assertions, feature = "testing"))]
 pub mod testing;

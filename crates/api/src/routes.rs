@@ -13,9 +13,9 @@ use crate::keys::KeysService;
 use crate::middleware::{AuthRequirement, GrpcMiddleware};
 use crate::operator::OperatorService;
 use crate::operator::membership::MembershipHandler;
+use crate::reflection::Reflection;
 use conclave_core::audit::journal::DataPlaneLog;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::PUBLIC_DESCRIPTORS;
 use conclave_proto::dispatch::Server;
 use conclave_service::access::logins::LoginIssuer;
 use conclave_service::audit::journal_writer::DataPlaneLogWriter;
@@ -48,11 +48,6 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let operator = Server::new(handlers.operator(), MAX_UNAUTHENTICATED_MESSAGE);
     let health = HealthServer::new(HealthService(node.watch.clone()))
         .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(PUBLIC_DESCRIPTORS)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .build_v1()
-        .expect("the descriptors were made by this build");
     let mut routes = Routes::new(GrpcMiddleware::new(keys, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(crypto, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(watch, ctx(), &rounds, open))
@@ -64,7 +59,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
         .add_service(GrpcMiddleware::new(operator, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(health, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(
-            reflection,
+            Reflection,
             ctx(),
             &rounds,
             AuthRequirement::Authenticated,

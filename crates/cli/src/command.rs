@@ -45,6 +45,9 @@ pub enum CliCommand {
     /// Create, list and revoke access keys for the AWS KMS API
     #[command(subcommand)]
     AccessKey(access_key::AccessKeySubcommand),
+    /// Enroll KMIP clients, such as databases, hypervisors and storage systems
+    #[command(subcommand)]
+    Kmip(crate::kmip::KmipSubcommand),
     /// Grant roles to principals and groups, and check what they may do
     #[command(subcommand)]
     Role(role::RoleSubcommand),

@@ -29,7 +29,7 @@ const INSTANCE_GROUPS: [&str; 15] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 73] = [
+const CLI_EQUIVALENTS: [(&str, &str); 74] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -70,6 +70,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 73] = [
     ("SetPublication", "conclave key policy KEY --publish-ahead off"),
     ("SetSite", "conclave operator members site NODE NAME"),
     ("SetCacheAge", "conclave key policy KEY --max-cache-age 5m"),
+    ("UpdateObject", "conclave kmip reinstate KEY"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("SetVersionLimit", "conclave key policy KEY --max-versions N"),

@@ -20,6 +20,7 @@ pub mod help;
 mod instances;
 mod io;
 mod keys;
+pub mod kmip;
 pub mod manual;
 pub mod pki;
 

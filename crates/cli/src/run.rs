@@ -123,6 +123,7 @@ pub(crate) async fn dispatch(
         CliCommand::Token(verb) => token::run(verb, globals).await,
         CliCommand::AccessKey(verb) => access_key::run(verb, globals).await,
         CliCommand::Role(verb) => role::run(verb, globals).await,
+        CliCommand::Kmip(verb) => crate::kmip::run(verb, globals).await,
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
         CliCommand::Pki(verb) => pki::run(verb).await,

@@ -129,6 +129,7 @@ fn listeners(config: &Config) -> Vec<ConfigError> {
         ("local.listen", &config.local.listen),
     ];
     all.extend(config.metrics.listen.iter().map(|address| ("metrics.listen", address)));
+    all.extend(config.kmip.listen.iter().map(|address| ("kmip.listen", address)));
     let mut errors = Vec::new();
     for (at, (field, address)) in all.iter().enumerate() {
         if let Some((other, _)) = all[..at].iter().find(|(_, taken)| taken == address) {

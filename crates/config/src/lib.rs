@@ -53,6 +53,8 @@ settings! {
         pub local: HealthListenerConfig,
         /// The listener for Prometheus on another host.
         pub metrics: MetricsListenerConfig,
+        /// The listener for KMIP clients.
+        pub kmip: KmipListenerConfig,
         /// The node's TLS certificate, private key and trusted CA.
         pub tls: TlsFilesConfig,
         /// The web console.
@@ -177,6 +179,20 @@ settings! {
         /// Whether a client of `metrics.listen` must present a principal's or an operator's certificate. Metrics show
         /// the names of instances, the alarms and which nodes are sealed.
         pub require_client_cert: bool = true => Flag,
+    }
+
+    /// The `[kmip]` configuration section: the listener for KMIP clients.
+    pub struct KmipListenerConfig {
+        /// Where the node serves KMIP, by convention on port 5696. If unset, it does not.
+        pub listen: Option<String> = None => Listen,
+        /// The file with the certificate chain that this listener presents, from any CA. If unset, that is `tls.cert`.
+        pub cert: Option<PathBuf> = None => Path,
+        /// The file with the private key of `kmip.cert`. Other users must not be able to read it.
+        pub key: Option<PathBuf> = None => Path,
+        /// How many KMIP connections may stay open. Any further one is closed after its first response.
+        pub max_connections: usize = 1_024 => Number(1, 4_096),
+        /// How long a connection may stay open without a request.
+        pub idle_s: u64 = 3_600 => Number(1, 604_800),
     }
 
     /// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
@@ -321,7 +337,7 @@ settings! {
         /// one version take about 1 KiB together.
         pub records: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000),
         /// The size of the state file's page cache, in MiB. A larger one saves reads when changes go to many keys.
-        pub state_mib: usize = 12 => Number(1, 65_536),
+        pub state_mib: usize = conclave_storage::limits::STATE_CACHE_BYTES >> 20 => Number(1, 65_536),
     }
 
     /// The `[audit]` configuration section: audit log retention, durability and sinks.

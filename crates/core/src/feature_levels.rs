@@ -170,3 +170,6 @@ pub const CLIENT_CACHES: u32 = 14;
 
 /// From this level on there are sites, witnesses, demotions and off-site backups, with their alarms.
 pub const SITES: u32 = 14;
+
+/// From this level on, a key can be an object, and a principal can have pinned certificates.
+pub const OBJECTS: u32 = 14;

@@ -282,3 +282,12 @@ pub const SYNC_COOLDOWN_MS: u64 = HOUR_MS;
 
 /// The longest time, in seconds, for which a client without contact to the cluster may use a cached branch key.
 pub const MAX_CACHE_AGE_S: u32 = 86_400;
+
+/// Attribute values of one object. Each has an entry in an index. Storage systems set about 20.
+pub const ATTRIBUTES_PER_OBJECT: usize = 64;
+
+/// Bytes of the names and values of one object's attributes.
+pub const ATTRIBUTE_BYTES: usize = 16 * 1024;
+
+/// Bytes of the message that explains a revocation.
+pub const REVOCATION_MESSAGE_BYTES: usize = 1_024;

@@ -112,3 +112,12 @@ pub const IGNORED_CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_secs(6
 /// How long a connection whose certificate is not trusted may stay open without presenting another credential. The
 /// certificate may have become valid meanwhile, which only a new connection finds out.
 pub const IGNORED_CERTIFICATE_GRACE: Duration = Duration::from_secs(10);
+
+/// How many warnings about KMIP clients a node logs in a minute. Anyone who reaches the port can cause them.
+pub const KMIP_WARNINGS_PER_MINUTE: u32 = 120;
+
+/// How long a closing KMIP connection discards input. Unread input would reset it, and the client would lose the response.
+pub const KMIP_LINGER: Duration = Duration::from_secs(1);
+
+/// How long a new KMIP connection waits for the node to be ready. It covers an election, and ends before the handshake's timeout.
+pub const KMIP_READY_TIMEOUT: Duration = Duration::from_secs(8);

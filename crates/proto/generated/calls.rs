@@ -753,6 +753,33 @@ type Answer = crate::v1::ListErasuresAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/ListErasures";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Keys/CreateObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct CreateObject;
+impl Rpc for CreateObject {
+type Request = crate::v1::CreateObjectRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/CreateObject";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Keys/UpdateObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct UpdateObject;
+impl Rpc for UpdateObject {
+type Request = crate::v1::UpdateObjectRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/UpdateObject";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Keys/LocateObjects`.
+#[derive(Clone, Copy, Debug)]
+pub struct LocateObjects;
+impl Rpc for LocateObjects {
+type Request = crate::v1::LocateObjectsRequest;
+type Answer = crate::v1::LocateObjectsAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/LocateObjects";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! keys_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -796,6 +823,9 @@ get_usage(GetKeyRequest) -> UsageAnswer: GetUsage;
 get_impact(GetKeyRequest) -> ImpactAnswer: GetImpact;
 get_erasure(GetErasureRequest) -> ErasureAnswer: GetErasure;
 list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
+create_object(CreateObjectRequest) -> KeyAnswer: CreateObject;
+update_object(UpdateObjectRequest) -> KeyAnswer: UpdateObject;
+locate_objects(LocateObjectsRequest) -> LocateObjectsAnswer: LocateObjects;
 } }; }
 /// `conclave.v1.Instances/CreateInstance`.
 #[derive(Clone, Copy, Debug)]
@@ -1185,6 +1215,33 @@ type Answer = crate::v1::BranchKeyAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/DecryptBranchKey";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/ExportObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct ExportObject;
+impl Rpc for ExportObject {
+type Request = crate::v1::ExportObjectRequest;
+type Answer = crate::v1::ExportObjectAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/ExportObject";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/EncryptWithObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct EncryptWithObject;
+impl Rpc for EncryptWithObject {
+type Request = crate::v1::ObjectCipherRequest;
+type Answer = crate::v1::ObjectCipherAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/EncryptWithObject";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/DecryptWithObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct DecryptWithObject;
+impl Rpc for DecryptWithObject {
+type Request = crate::v1::ObjectCipherRequest;
+type Answer = crate::v1::ObjectCipherAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/DecryptWithObject";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1214,6 +1271,9 @@ create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
 batch_rewrap(BatchRewrapRequest) -> BatchRewrapAnswer: BatchRewrap;
 generate_branch_key(GenerateBranchKeyRequest) -> BranchKeyAnswer: GenerateBranchKey;
 decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
+export_object(ExportObjectRequest) -> ExportObjectAnswer: ExportObject;
+encrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: EncryptWithObject;
+decrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: DecryptWithObject;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -1802,6 +1862,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::CreateLimitedTokenRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::CreateObjectRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::CreatePrincipalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1958,6 +2021,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::UpdateKeyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::UpdateObjectRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::UpdatePrincipalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2043,6 +2109,9 @@ get_usage(GetKeyRequest) -> UsageAnswer: GetUsage;
 get_impact(GetKeyRequest) -> ImpactAnswer: GetImpact;
 get_erasure(GetErasureRequest) -> ErasureAnswer: GetErasure;
 list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
+create_object(CreateObjectRequest) -> KeyAnswer: CreateObject;
+update_object(UpdateObjectRequest) -> KeyAnswer: UpdateObject;
+locate_objects(LocateObjectsRequest) -> LocateObjectsAnswer: LocateObjects;
 create_instance(CreateInstanceRequest) -> InstanceAnswer: CreateInstance;
 get_instance(GetInstanceRequest) -> InstanceAnswer: GetInstance;
 list_instances(ListInstancesRequest) -> ListInstancesAnswer: ListInstances;
@@ -2084,6 +2153,9 @@ create_csr(CreateCsrRequest) -> CsrAnswer: CreateCsr;
 batch_rewrap(BatchRewrapRequest) -> BatchRewrapAnswer: BatchRewrap;
 generate_branch_key(GenerateBranchKeyRequest) -> BranchKeyAnswer: GenerateBranchKey;
 decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
+export_object(ExportObjectRequest) -> ExportObjectAnswer: ExportObject;
+encrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: EncryptWithObject;
+decrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: DecryptWithObject;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;

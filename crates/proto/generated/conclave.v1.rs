@@ -22,6 +22,9 @@ pub struct Principal {
     /// At most one for each instance, sorted by instance.
     #[prost(message, repeated, tag = "7")]
     pub home_rings: ::prost::alloc::vec::Vec<HomeRing>,
+    /// The instance in which the principal got its first home ring, while it has one there. Its KMIP objects go there.
+    #[prost(string, tag = "8")]
+    pub home_instance: ::prost::alloc::string::String,
 }
 /// The key ring of a principal's new keys in one instance, unless a request names another.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -120,7 +123,7 @@ pub struct AddCredentialRequest {
     /// Name or ID of the principal.
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
-    #[prost(oneof = "add_credential_request::Credential", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "add_credential_request::Credential", tags = "3, 4, 5, 6, 7")]
     pub credential: ::core::option::Option<add_credential_request::Credential>,
 }
 /// Nested message and enum types in `AddCredentialRequest`.
@@ -142,6 +145,10 @@ pub mod add_credential_request {
         /// stores `jwt_subject` as one literal subject.
         #[prost(string, tag = "6")]
         JwtSubjectPattern(::prost::alloc::string::String),
+        /// The SHA-256 fingerprint of one client certificate from any issuer. Only the KMIP listener accepts such a pinned
+        /// certificate.
+        #[prost(bytes, tag = "7")]
+        CertSha256(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -502,6 +509,9 @@ pub struct CallerAnswer {
     /// The feature level of the cluster. `LogIn` requires level 14.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
+    /// The ID of the instance that `Principal.home_instance` names.
+    #[prost(string, tag = "6")]
+    pub home_instance_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPermissionsRequest {
@@ -4332,6 +4342,9 @@ pub struct Key {
     /// See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it.
     #[prost(uint32, tag = "34")]
     pub max_cache_age_s: u32,
+    /// Set if the key is an object.
+    #[prost(message, optional, tag = "35")]
+    pub object: ::core::option::Option<StoredObject>,
     /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
     #[prost(btree_map = "string, message", tag = "50")]
     pub alias_dates: ::prost::alloc::collections::BTreeMap<
@@ -5726,6 +5739,213 @@ pub struct CacheHolder {
     #[prost(message, optional, tag = "4")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
+/// A secret whose bytes never change, with its attributes and its status.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredObject {
+    /// The key ID (UUID).
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The attributes, in the order in which they were added.
+    #[prost(message, repeated, tag = "2")]
+    pub attributes: ::prost::alloc::vec::Vec<ObjectAttribute>,
+    /// The status, which is independent of the key's state.
+    #[prost(enumeration = "ObjectStatus", tag = "3")]
+    pub status: i32,
+    /// The key's state.
+    #[prost(enumeration = "KeyState", tag = "4")]
+    pub state: i32,
+    /// Whether the key was deleted and has not been enabled since.
+    #[prost(bool, tag = "5")]
+    pub hidden: bool,
+    /// When the object was created.
+    #[prost(message, optional, tag = "6")]
+    pub created_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// When the object last changed.
+    #[prost(message, optional, tag = "7")]
+    pub updated_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// When the object became or will become active.
+    #[prost(message, optional, tag = "8")]
+    pub active_from: ::core::option::Option<::prost_types::Timestamp>,
+    /// When the object was revoked.
+    #[prost(message, optional, tag = "9")]
+    pub revoked_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Why the object was revoked.
+    #[prost(message, optional, tag = "10")]
+    pub revocation: ::core::option::Option<ObjectRevocation>,
+    /// The first text of the attribute `Name`, for display. It need not be unique.
+    #[prost(string, tag = "11")]
+    pub name: ::prost::alloc::string::String,
+}
+/// One value of an attribute. Attributes are stored unencrypted. An object has at most 64 values, with 16 KiB in all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectAttribute {
+    /// The name, which can be any text.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Distinguishes the values of one name.
+    #[prost(uint32, tag = "2")]
+    pub index: u32,
+    /// A number with which the client refines the value's type. Searches ignore it.
+    #[prost(uint32, tag = "8")]
+    pub format: u32,
+    /// Whether the attribute can never change. Only a new object can get such an attribute.
+    #[prost(bool, tag = "9")]
+    pub fixed: bool,
+    /// In a response, the value as text for people.
+    #[prost(string, tag = "10")]
+    pub display: ::prost::alloc::string::String,
+    /// The value.
+    #[prost(oneof = "object_attribute::Value", tags = "3, 4, 5, 6, 7")]
+    pub value: ::core::option::Option<object_attribute::Value>,
+}
+/// Nested message and enum types in `ObjectAttribute`.
+pub mod object_attribute {
+    /// The value.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Value {
+        /// A text.
+        #[prost(string, tag = "3")]
+        Text(::prost::alloc::string::String),
+        /// A number.
+        #[prost(int64, tag = "4")]
+        Integer(i64),
+        /// True or false.
+        #[prost(bool, tag = "5")]
+        Boolean(bool),
+        /// A time, in seconds since the Unix epoch.
+        #[prost(int64, tag = "6")]
+        TimeS(i64),
+        /// Anything else.
+        #[prost(bytes, tag = "7")]
+        Data(::prost::alloc::vec::Vec<u8>),
+    }
+}
+/// Why an object is revoked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectRevocation {
+    /// The client's code for the reason.
+    #[prost(uint32, tag = "1")]
+    pub code: u32,
+    /// An explanation of at most 1024 bytes.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// Set if others may know the bytes, to the time since when.
+    #[prost(message, optional, tag = "3")]
+    pub compromised_at: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateObjectRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Name or ID of the key ring. The default is the caller's home ring.
+    #[prost(string, tag = "2")]
+    pub ring: ::prost::alloc::string::String,
+    /// The attributes.
+    #[prost(message, repeated, tag = "7")]
+    pub attributes: ::prost::alloc::vec::Vec<ObjectAttribute>,
+    /// Whether `Crypto.EncryptWithObject` may use the bytes, of which there must be 16, 24 or 32.
+    #[prost(bool, tag = "8")]
+    pub encrypts: bool,
+    /// Whether `Crypto.DecryptWithObject` may use the bytes, of which there must be 16, 24 or 32.
+    #[prost(bool, tag = "9")]
+    pub decrypts: bool,
+    /// Forbids every export, permanently. It requires `decrypts`.
+    #[prost(bool, tag = "10")]
+    pub not_exportable: bool,
+    /// When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation.
+    #[prost(message, optional, tag = "11")]
+    pub active_from: ::core::option::Option<::prost_types::Timestamp>,
+    /// Where the bytes come from.
+    #[prost(oneof = "create_object_request::Source", tags = "3, 4, 5, 6")]
+    pub source: ::core::option::Option<create_object_request::Source>,
+}
+/// Nested message and enum types in `CreateObjectRequest`.
+pub mod create_object_request {
+    /// Where the bytes come from.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Source {
+        /// The bytes themselves, at most 7500.
+        #[prost(bytes, tag = "3")]
+        Material(::prost::alloc::vec::Vec<u8>),
+        /// Generates this many random bytes, from 16 to 128.
+        #[prost(uint32, tag = "4")]
+        RandomBytes(u32),
+        /// Generates an RSA private key in PKCS #8, with 2048, 3072 or 4096 bits.
+        #[prost(uint32, tag = "5")]
+        RsaBits(u32),
+        /// The ID of an enabled object with a generated RSA private key, in the same key ring. The new object gets its public
+        /// key in PKCS #1.
+        #[prost(string, tag = "6")]
+        PublicKeyOf(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateObjectRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// The change.
+    #[prost(oneof = "update_object_request::Change", tags = "3, 4, 5, 6, 7, 8, 9")]
+    pub change: ::core::option::Option<update_object_request::Change>,
+}
+/// Nested message and enum types in `UpdateObjectRequest`.
+pub mod update_object_request {
+    /// The change.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Change {
+        /// Adds a value whose name and index are free.
+        #[prost(message, tag = "3")]
+        AddAttribute(super::ObjectAttribute),
+        /// Replaces the value with this name and index.
+        #[prost(message, tag = "4")]
+        ModifyAttribute(super::ObjectAttribute),
+        /// Removes the value with this name and index.
+        #[prost(message, tag = "5")]
+        DeleteAttribute(super::ObjectAttribute),
+        /// Activates an object that is neither active nor revoked. It must be true.
+        #[prost(bool, tag = "6")]
+        Activate(bool),
+        /// Like `activate`, at this time.
+        #[prost(message, tag = "7")]
+        ActivateAt(::prost_types::Timestamp),
+        /// Revokes the object. A second revocation has an effect only if it is the first to report a compromise.
+        #[prost(message, tag = "8")]
+        Revoke(super::ObjectRevocation),
+        /// Undoes the revocation, if there is one. It must be true.
+        #[prost(bool, tag = "9")]
+        Reinstate(bool),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LocateObjectsRequest {
+    /// Name or ID of the key ring, on which the caller needs `ListKeys`. The default is the caller's home ring.
+    #[prost(string, tag = "1")]
+    pub ring: ::prost::alloc::string::String,
+    /// The names and values that an object must all have.
+    #[prost(message, repeated, tag = "2")]
+    pub attributes: ::prost::alloc::vec::Vec<ObjectAttribute>,
+    /// The page size, at most 1000. The default is 100.
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+    /// The `next_cursor` of the previous page.
+    #[prost(string, tag = "4")]
+    pub cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LocateObjectsAnswer {
+    /// The objects. A page can be short or empty although more follow.
+    #[prost(message, repeated, tag = "1")]
+    pub objects: ::prost::alloc::vec::Vec<StoredObject>,
+    /// The cursor of the next page; empty on the last one.
+    #[prost(string, tag = "2")]
+    pub next_cursor: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum KeyState {
@@ -5900,6 +6120,47 @@ impl KeyOrder {
             "KEY_ORDER_OLDEST_FIRST" => Some(Self::OldestFirst),
             "KEY_ORDER_NEWEST_FIRST" => Some(Self::NewestFirst),
             "KEY_ORDER_ALIAS" => Some(Self::Alias),
+            _ => None,
+        }
+    }
+}
+/// Only an active object encrypts. The status has no effect on exports and decryptions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ObjectStatus {
+    /// Never returned.
+    Unspecified = 0,
+    /// Not active yet.
+    PreActive = 1,
+    /// In use.
+    Active = 2,
+    /// Revoked.
+    Revoked = 3,
+    /// Revoked because others may know its bytes.
+    Compromised = 4,
+}
+impl ObjectStatus {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OBJECT_STATUS_UNSPECIFIED",
+            Self::PreActive => "OBJECT_STATUS_PRE_ACTIVE",
+            Self::Active => "OBJECT_STATUS_ACTIVE",
+            Self::Revoked => "OBJECT_STATUS_REVOKED",
+            Self::Compromised => "OBJECT_STATUS_COMPROMISED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OBJECT_STATUS_UNSPECIFIED" => Some(Self::Unspecified),
+            "OBJECT_STATUS_PRE_ACTIVE" => Some(Self::PreActive),
+            "OBJECT_STATUS_ACTIVE" => Some(Self::Active),
+            "OBJECT_STATUS_REVOKED" => Some(Self::Revoked),
+            "OBJECT_STATUS_COMPROMISED" => Some(Self::Compromised),
             _ => None,
         }
     }
@@ -6909,6 +7170,77 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "ListErasures"));
             self.inner.unary(req, path, codec).await
         }
+        /// Creates an object: a secret whose bytes never change, and which has attributes and a status. KMIP clients store their
+        /// keys as objects.
+        pub async fn create_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/CreateObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "CreateObject"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs
+        /// `EnableKey`, and the other changes need `UpdateKey`.
+        pub async fn update_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/UpdateObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "UpdateObject"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Finds the objects of one key ring by their attributes, newest first. Hidden objects are left out.
+        pub async fn locate_objects(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LocateObjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LocateObjectsAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/LocateObjects",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "LocateObjects"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7162,6 +7494,26 @@ pub mod keys_server {
             request: tonic::Request<super::ListErasuresRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListErasuresAnswer>,
+            tonic::Status,
+        >;
+        /// Creates an object: a secret whose bytes never change, and which has attributes and a status. KMIP clients store their
+        /// keys as objects.
+        async fn create_object(
+            &self,
+            request: tonic::Request<super::CreateObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs
+        /// `EnableKey`, and the other changes need `UpdateKey`.
+        async fn update_object(
+            &self,
+            request: tonic::Request<super::UpdateObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Finds the objects of one key ring by their attributes, newest first. Hidden objects are left out.
+        async fn locate_objects(
+            &self,
+            request: tonic::Request<super::LocateObjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LocateObjectsAnswer>,
             tonic::Status,
         >;
     }
@@ -8978,6 +9330,137 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListErasuresSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/CreateObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateObjectSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::CreateObjectRequest>
+                    for CreateObjectSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateObjectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::create_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/UpdateObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateObjectSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::UpdateObjectRequest>
+                    for UpdateObjectSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateObjectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::update_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/LocateObjects" => {
+                    #[allow(non_camel_case_types)]
+                    struct LocateObjectsSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::LocateObjectsRequest>
+                    for LocateObjectsSvc<T> {
+                        type Response = super::LocateObjectsAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LocateObjectsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::locate_objects(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LocateObjectsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11568,6 +12051,51 @@ pub struct BranchKeyAnswer {
     #[prost(uint64, tag = "6")]
     pub seal_generation: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportObjectRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportObjectAnswer {
+    /// The object's bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub material: ::prost::alloc::vec::Vec<u8>,
+    /// The fixed attributes, which describe the bytes. Numbers are in decimal.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub fixed_attributes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectCipherRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The mode.
+    #[prost(enumeration = "CipherMode", tag = "2")]
+    pub mode: i32,
+    /// A plaintext of at most 64 KiB, or its ciphertext.
+    #[prost(bytes = "vec", tag = "3")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+    /// The IV. If an encryption has none, the node generates it. Never encrypt twice with the same IV.
+    #[prost(bytes = "vec", tag = "4")]
+    pub iv: ::prost::alloc::vec::Vec<u8>,
+    /// For GCM, data that is authenticated but not encrypted. It meets no context condition of a role binding.
+    #[prost(bytes = "vec", tag = "5")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectCipherAnswer {
+    /// The ciphertext or the plaintext.
+    #[prost(bytes = "vec", tag = "1")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+    /// The IV.
+    #[prost(bytes = "vec", tag = "2")]
+    pub iv: ::prost::alloc::vec::Vec<u8>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum TransitOperation {
@@ -11628,6 +12156,43 @@ impl TransitOperation {
             "TRANSIT_OPERATION_VERIFY_HMAC" => Some(Self::VerifyHmac),
             "TRANSIT_OPERATION_PUBLIC_KEY" => Some(Self::PublicKey),
             "TRANSIT_OPERATION_EXPORT" => Some(Self::Export),
+            _ => None,
+        }
+    }
+}
+/// A mode of AES.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CipherMode {
+    /// Invalid.
+    Unspecified = 0,
+    /// GCM with an IV of 12 bytes. The ciphertext ends with a tag of 16 bytes.
+    Gcm = 1,
+    /// CBC with an IV of 16 bytes and PKCS #7 padding. It does not detect a changed ciphertext.
+    CbcPkcs7 = 2,
+    /// CBC for whole blocks, without padding.
+    Cbc = 3,
+}
+impl CipherMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CIPHER_MODE_UNSPECIFIED",
+            Self::Gcm => "CIPHER_MODE_GCM",
+            Self::CbcPkcs7 => "CIPHER_MODE_CBC_PKCS7",
+            Self::Cbc => "CIPHER_MODE_CBC",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CIPHER_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "CIPHER_MODE_GCM" => Some(Self::Gcm),
+            "CIPHER_MODE_CBC_PKCS7" => Some(Self::CbcPkcs7),
+            "CIPHER_MODE_CBC" => Some(Self::Cbc),
             _ => None,
         }
     }
@@ -12338,6 +12903,83 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptBranchKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the bytes of an object, and fails with `KEY_KIND` for any other key. The call is authorized, approved and
+        /// audited as `ExportKey`.
+        pub async fn export_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportObjectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportObjectAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/ExportObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "ExportObject"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Encrypts with an active object in plain AES-GCM or AES-CBC. The call is authorized, approved and audited as `Encrypt`.
+        /// A caller that chooses the IV could also decrypt, so it needs `Decrypt` too, and no approval policy may cover that.
+        pub async fn encrypt_with_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ObjectCipherRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObjectCipherAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/EncryptWithObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "EncryptWithObject"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reverses `EncryptWithObject`. The call is authorized, approved and audited as `Decrypt`.
+        pub async fn decrypt_with_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ObjectCipherRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObjectCipherAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/DecryptWithObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptWithObject"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12516,6 +13158,32 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::DecryptRequest>,
         ) -> std::result::Result<tonic::Response<super::BranchKeyAnswer>, tonic::Status>;
+        /// Returns the bytes of an object, and fails with `KEY_KIND` for any other key. The call is authorized, approved and
+        /// audited as `ExportKey`.
+        async fn export_object(
+            &self,
+            request: tonic::Request<super::ExportObjectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportObjectAnswer>,
+            tonic::Status,
+        >;
+        /// Encrypts with an active object in plain AES-GCM or AES-CBC. The call is authorized, approved and audited as `Encrypt`.
+        /// A caller that chooses the IV could also decrypt, so it needs `Decrypt` too, and no approval policy may cover that.
+        async fn encrypt_with_object(
+            &self,
+            request: tonic::Request<super::ObjectCipherRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObjectCipherAnswer>,
+            tonic::Status,
+        >;
+        /// Reverses `EncryptWithObject`. The call is authorized, approved and audited as `Decrypt`.
+        async fn decrypt_with_object(
+            &self,
+            request: tonic::Request<super::ObjectCipherRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObjectCipherAnswer>,
+            tonic::Status,
+        >;
     }
     /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
@@ -13739,6 +14407,141 @@ pub mod crypto_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Crypto/ExportObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportObjectSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::ExportObjectRequest>
+                    for ExportObjectSvc<T> {
+                        type Response = super::ExportObjectAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportObjectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::export_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/EncryptWithObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct EncryptWithObjectSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::ObjectCipherRequest>
+                    for EncryptWithObjectSvc<T> {
+                        type Response = super::ObjectCipherAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ObjectCipherRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::encrypt_with_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EncryptWithObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/DecryptWithObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecryptWithObjectSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::ObjectCipherRequest>
+                    for DecryptWithObjectSvc<T> {
+                        type Response = super::ObjectCipherAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ObjectCipherRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::decrypt_with_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecryptWithObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -14450,7 +15253,8 @@ pub struct Deadline {
     #[prost(message, optional, tag = "1")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
     /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
-    /// "node_certificate", "ca_certificate", "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
+    /// "node_certificate", "ca_certificate", "kmip_certificate",
+    /// "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
     /// "audit_space" and "key_certificate". Later releases may add kinds.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
@@ -17768,6 +18572,12 @@ pub struct ApprovalPolicyAnswer {
     /// `existing_keys`, the cluster is still applying the policy to these keys.
     #[prost(uint64, optional, tag = "4")]
     pub uncovered_keys: ::core::option::Option<u64>,
+    /// Whether KMIP clients keep objects in the scope.
+    #[prost(bool, tag = "5")]
+    pub has_objects: bool,
+    /// Set if the policy makes those clients wait for approval when they fetch their keys.
+    #[prost(string, tag = "6")]
+    pub warning: ::prost::alloc::string::String,
 }
 /// An approval request, open or closed.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -17,7 +17,7 @@ pub const LOG_IN_MEMORY: usize = 4_000;
 
 /// Page cache size of the state file; half of it holds dirty pages during a sync. Kept small because the memory is
 /// never released and allocator overhead nearly doubles it, while a miss only costs a read from the OS cache.
-pub const STATE_CACHE_BYTES: usize = 12 * 1024 * 1024;
+pub const STATE_CACHE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Maximum unsynced bytes in the state file or a snapshot before the writer syncs them. This is a few milliseconds of
 /// disk time, which bounds the delay for a concurrent sync of the Raft log.

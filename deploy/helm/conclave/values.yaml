@@ -83,6 +83,10 @@ metrics:
     enabled: false
     labels: {}
 
+kmip:
+  # Serve KMIP on the port 5696 of each pod and of the Service.
+  enabled: false
+
 service:
   type: ClusterIP
   annotations: {}
@@ -90,7 +94,7 @@ service:
 # Admits only nodes to the peer port. Outgoing connections are not restricted.
 networkPolicy:
   enabled: false
-  # Who else may reach the API port, as in the `from` of a NetworkPolicy. Default: anyone.
+  # Who else may reach the API and KMIP ports, as in the `from` of a NetworkPolicy. Default: anyone.
   apiFrom: []
   # Who may reach the metrics port. Default: anyone.
   metricsFrom: []

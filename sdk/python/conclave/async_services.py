@@ -91,6 +91,9 @@ class Keys:
         self.get_impact = threads.wrap(service.get_impact)
         self.get_erasure = threads.wrap(service.get_erasure)
         self.list_erasures = threads.wrap(service.list_erasures)
+        self.create_object = threads.wrap(service.create_object)
+        self.update_object = threads.wrap(service.update_object)
+        self.locate_objects = threads.wrap(service.locate_objects)
 
 
 class Instances:
@@ -140,6 +143,9 @@ class Crypto:
         self.batch_rewrap = threads.wrap(service.batch_rewrap)
         self.generate_branch_key = threads.wrap(service.generate_branch_key)
         self.decrypt_branch_key = threads.wrap(service.decrypt_branch_key)
+        self.export_object = threads.wrap(service.export_object)
+        self.encrypt_with_object = threads.wrap(service.encrypt_with_object)
+        self.decrypt_with_object = threads.wrap(service.decrypt_with_object)
 
 
 class Operator:

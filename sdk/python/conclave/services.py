@@ -48,9 +48,9 @@ class Access(Service):
         """Returns a principal's home ring in the call's instance. The caller needs the action `ListAccess` on that ring."""
         return self._call("Access/GetHomeRing", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.HomeRingAnswer)
 
-    def add_credential(self, *, request_id: str = "", principal: str = "", cert_san: str | None = None, jwt_subject: str | None = None, signing_key: builtins.bytes | None = None, jwt_subject_pattern: str | None = None) -> v1.PrincipalAnswer:
+    def add_credential(self, *, request_id: str = "", principal: str = "", cert_san: str | None = None, jwt_subject: str | None = None, signing_key: builtins.bytes | None = None, jwt_subject_pattern: str | None = None, cert_sha256: builtins.bytes | None = None) -> v1.PrincipalAnswer:
         """Adds a credential to a principal."""
-        return self._call("Access/AddCredential", Effect.CHANGE, v1.AddCredentialRequest(request_id=request_id, principal=principal, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, jwt_subject_pattern=jwt_subject_pattern), v1.PrincipalAnswer)
+        return self._call("Access/AddCredential", Effect.CHANGE, v1.AddCredentialRequest(request_id=request_id, principal=principal, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, jwt_subject_pattern=jwt_subject_pattern, cert_sha256=cert_sha256), v1.PrincipalAnswer)
 
     def revoke_credential(self, *, request_id: str = "", id: str = "") -> v1.PrincipalAnswer:
         """Revokes a credential immediately, including on open connections."""
@@ -332,6 +332,18 @@ class Keys(Service):
         """Lists those of the cluster's latest 10000 erasures that the caller may see, newest first."""
         return self._call("Keys/ListErasures", Effect.NONE, v1.ListErasuresRequest(limit=limit, cursor=cursor), v1.ListErasuresAnswer)
 
+    def create_object(self, *, request_id: str = "", ring: str = "", material: builtins.bytes | None = None, random_bytes: int | None = None, rsa_bits: int | None = None, public_key_of: str | None = None, attributes: list[v1.ObjectAttribute] | None = None, encrypts: bool = False, decrypts: bool = False, not_exportable: bool = False, active_from: datetime.datetime | None = None) -> v1.KeyAnswer:
+        """Creates an object: a secret whose bytes never change, and which has attributes and a status. KMIP clients store their keys as objects."""
+        return self._call("Keys/CreateObject", Effect.CHANGE, v1.CreateObjectRequest(request_id=request_id, ring=ring, material=material, random_bytes=random_bytes, rsa_bits=rsa_bits, public_key_of=public_key_of, attributes=attributes or [], encrypts=encrypts, decrypts=decrypts, not_exportable=not_exportable, active_from=active_from), v1.KeyAnswer)
+
+    def update_object(self, *, request_id: str = "", key: str = "", add_attribute: v1.ObjectAttribute | None = None, modify_attribute: v1.ObjectAttribute | None = None, delete_attribute: v1.ObjectAttribute | None = None, activate: bool | None = None, activate_at: datetime.datetime | None = None, revoke: v1.ObjectRevocation | None = None, reinstate: bool | None = None) -> v1.KeyAnswer:
+        """Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs `EnableKey`, and the other changes need `UpdateKey`."""
+        return self._call("Keys/UpdateObject", Effect.CHANGE, v1.UpdateObjectRequest(request_id=request_id, key=key, add_attribute=add_attribute, modify_attribute=modify_attribute, delete_attribute=delete_attribute, activate=activate, activate_at=activate_at, revoke=revoke, reinstate=reinstate), v1.KeyAnswer)
+
+    def locate_objects(self, *, ring: str = "", attributes: list[v1.ObjectAttribute] | None = None, limit: int = 0, cursor: str = "") -> v1.LocateObjectsAnswer:
+        """Finds the objects of one key ring by their attributes, newest first. Hidden objects are left out."""
+        return self._call("Keys/LocateObjects", Effect.NONE, v1.LocateObjectsRequest(ring=ring, attributes=attributes or [], limit=limit, cursor=cursor), v1.LocateObjectsAnswer)
+
 
 class Instances(Service):
     """Manages instances (tenants) and their key rings. An `instance` field is an ID (UUID) or a name. The metadata `x-conclave-instance` (ID or name; default: `default`) selects the instance in which key rings are resolved."""
@@ -503,6 +515,18 @@ class Crypto(Service):
     def decrypt_branch_key(self, *, ciphertext: builtins.bytes = b"", associated_data: builtins.bytes = b"", key: str = "", context: builtins.bytes = b"") -> v1.BranchKeyAnswer:
         """Decrypts the wrapped branch key of a message, even if the key no longer allows caching. The call is authorized, approved and audited as `Decrypt`."""
         return self._call("Crypto/DecryptBranchKey", Effect.NONE, v1.DecryptRequest(ciphertext=ciphertext, associated_data=associated_data, key=key, context=context), v1.BranchKeyAnswer)
+
+    def export_object(self, *, key: str = "") -> v1.ExportObjectAnswer:
+        """Returns the bytes of an object, and fails with `KEY_KIND` for any other key. The call is authorized, approved and audited as `ExportKey`."""
+        return self._call("Crypto/ExportObject", Effect.NONE, v1.ExportObjectRequest(key=key), v1.ExportObjectAnswer)
+
+    def encrypt_with_object(self, *, key: str = "", mode: v1.CipherMode = v1.CipherMode.default(), data: builtins.bytes = b"", iv: builtins.bytes = b"", associated_data: builtins.bytes = b"") -> v1.ObjectCipherAnswer:
+        """Encrypts with an active object in plain AES-GCM or AES-CBC. The call is authorized, approved and audited as `Encrypt`. A caller that chooses the IV could also decrypt, so it needs `Decrypt` too, and no approval policy may cover that."""
+        return self._call("Crypto/EncryptWithObject", Effect.NONE, v1.ObjectCipherRequest(key=key, mode=mode, data=data, iv=iv, associated_data=associated_data), v1.ObjectCipherAnswer)
+
+    def decrypt_with_object(self, *, key: str = "", mode: v1.CipherMode = v1.CipherMode.default(), data: builtins.bytes = b"", iv: builtins.bytes = b"", associated_data: builtins.bytes = b"") -> v1.ObjectCipherAnswer:
+        """Reverses `EncryptWithObject`. The call is authorized, approved and audited as `Decrypt`."""
+        return self._call("Crypto/DecryptWithObject", Effect.NONE, v1.ObjectCipherRequest(key=key, mode=mode, data=data, iv=iv, associated_data=associated_data), v1.ObjectCipherAnswer)
 
 
 class Operator(Service):

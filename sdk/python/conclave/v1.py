@@ -66,6 +66,21 @@ class KeyOrder(OpenEnum):
     """By alias, upper case first, followed by the keys without one. Requires a role on the whole instance."""
 
 
+class ObjectStatus(OpenEnum):
+    """Only an active object encrypts. The status has no effect on exports and decryptions."""
+
+    UNSPECIFIED = "OBJECT_STATUS_UNSPECIFIED"
+    """Never returned."""
+    PRE_ACTIVE = "OBJECT_STATUS_PRE_ACTIVE"
+    """Not active yet."""
+    ACTIVE = "OBJECT_STATUS_ACTIVE"
+    """In use."""
+    REVOKED = "OBJECT_STATUS_REVOKED"
+    """Revoked."""
+    COMPROMISED = "OBJECT_STATUS_COMPROMISED"
+    """Revoked because others may know its bytes."""
+
+
 class TransitOperation(OpenEnum):
     UNSPECIFIED = "TRANSIT_OPERATION_UNSPECIFIED"
     """Not valid in requests."""
@@ -89,6 +104,19 @@ class TransitOperation(OpenEnum):
     """`GetPublicKey`."""
     EXPORT = "TRANSIT_OPERATION_EXPORT"
     """`ExportKey`."""
+
+
+class CipherMode(OpenEnum):
+    """A mode of AES."""
+
+    UNSPECIFIED = "CIPHER_MODE_UNSPECIFIED"
+    """Invalid."""
+    GCM = "CIPHER_MODE_GCM"
+    """GCM with an IV of 12 bytes. The ciphertext ends with a tag of 16 bytes."""
+    CBC_PKCS7 = "CIPHER_MODE_CBC_PKCS7"
+    """CBC with an IV of 16 bytes and PKCS #7 padding. It does not detect a changed ciphertext."""
+    CBC = "CIPHER_MODE_CBC"
+    """CBC for whole blocks, without padding."""
 
 
 class MemberChange(OpenEnum):
@@ -155,6 +183,8 @@ class Principal:
     """The address for notifications. Empty if there is none."""
     home_rings: list[HomeRing] = dataclasses.field(default_factory=list)
     """At most one for each instance, sorted by instance."""
+    home_instance: str = ""
+    """The instance in which the principal got its first home ring, while it has one there. Its KMIP objects go there."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -239,6 +269,8 @@ class AddCredentialRequest:
     """A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate."""
     jwt_subject_pattern: str | None = None
     """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal. A node of an earlier release refuses this field, whereas it stores `jwt_subject` as one literal subject."""
+    cert_sha256: builtins.bytes | None = dataclasses.field(default=None, repr=False)
+    """The SHA-256 fingerprint of one client certificate from any issuer. Only the KMIP listener accepts such a pinned certificate."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -521,6 +553,8 @@ class CallerAnswer:
     """When the token or the JWT expires. A session ends no later than the credential that started it."""
     feature_level: int = 0
     """The feature level of the cluster. `LogIn` requires level 14."""
+    home_instance_id: str = ""
+    """The ID of the instance that `Principal.home_instance` names."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -999,6 +1033,8 @@ class Key:
     """The version that signs by default. It is lower than `primary_version` only while a new version is published ahead. It is 0 from earlier releases."""
     max_cache_age_s: int = 0
     """See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it."""
+    object: StoredObject | None = None
+    """Set if the key is an object."""
     alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
     """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
 
@@ -2037,6 +2073,140 @@ class CacheHolder:
 
 
 @dataclasses.dataclass(kw_only=True)
+class StoredObject:
+    """A secret whose bytes never change, with its attributes and its status."""
+
+    key_id: str = ""
+    """The key ID (UUID)."""
+    attributes: list[ObjectAttribute] = dataclasses.field(default_factory=list)
+    """The attributes, in the order in which they were added."""
+    status: ObjectStatus = ObjectStatus.default()
+    """The status, which is independent of the key's state."""
+    state: KeyState = KeyState.default()
+    """The key's state."""
+    hidden: bool = False
+    """Whether the key was deleted and has not been enabled since."""
+    created_at: datetime.datetime | None = None
+    """When the object was created."""
+    updated_at: datetime.datetime | None = None
+    """When the object last changed."""
+    active_from: datetime.datetime | None = None
+    """When the object became or will become active."""
+    revoked_at: datetime.datetime | None = None
+    """When the object was revoked."""
+    revocation: ObjectRevocation | None = None
+    """Why the object was revoked."""
+    name: str = ""
+    """The first text of the attribute `Name`, for display. It need not be unique."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectAttribute:
+    """One value of an attribute. Attributes are stored unencrypted. An object has at most 64 values, with 16 KiB in all."""
+
+    name: str = ""
+    """The name, which can be any text."""
+    index: int = 0
+    """Distinguishes the values of one name."""
+    text: str | None = None
+    """A text."""
+    integer: int | None = None
+    """A number."""
+    boolean: bool | None = None
+    """True or false."""
+    time_s: int | None = None
+    """A time, in seconds since the Unix epoch."""
+    data: builtins.bytes | None = dataclasses.field(default=None, repr=False)
+    """Anything else."""
+    format: int = 0
+    """A number with which the client refines the value's type. Searches ignore it."""
+    fixed: bool = False
+    """Whether the attribute can never change. Only a new object can get such an attribute."""
+    display: str = ""
+    """In a response, the value as text for people."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectRevocation:
+    """Why an object is revoked."""
+
+    code: int = 0
+    """The client's code for the reason."""
+    message: str = ""
+    """An explanation of at most 1024 bytes."""
+    compromised_at: datetime.datetime | None = None
+    """Set if others may know the bytes, to the time since when."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateObjectRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    ring: str = ""
+    """Name or ID of the key ring. The default is the caller's home ring."""
+    material: builtins.bytes | None = dataclasses.field(default=None, repr=False)
+    """The bytes themselves, at most 7500."""
+    random_bytes: int | None = None
+    """Generates this many random bytes, from 16 to 128."""
+    rsa_bits: int | None = None
+    """Generates an RSA private key in PKCS #8, with 2048, 3072 or 4096 bits."""
+    public_key_of: str | None = None
+    """The ID of an enabled object with a generated RSA private key, in the same key ring. The new object gets its public key in PKCS #1."""
+    attributes: list[ObjectAttribute] = dataclasses.field(default_factory=list)
+    """The attributes."""
+    encrypts: bool = False
+    """Whether `Crypto.EncryptWithObject` may use the bytes, of which there must be 16, 24 or 32."""
+    decrypts: bool = False
+    """Whether `Crypto.DecryptWithObject` may use the bytes, of which there must be 16, 24 or 32."""
+    not_exportable: bool = False
+    """Forbids every export, permanently. It requires `decrypts`."""
+    active_from: datetime.datetime | None = None
+    """When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class UpdateObjectRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    add_attribute: ObjectAttribute | None = None
+    """Adds a value whose name and index are free."""
+    modify_attribute: ObjectAttribute | None = None
+    """Replaces the value with this name and index."""
+    delete_attribute: ObjectAttribute | None = None
+    """Removes the value with this name and index."""
+    activate: bool | None = None
+    """Activates an object that is neither active nor revoked. It must be true."""
+    activate_at: datetime.datetime | None = None
+    """Like `activate`, at this time."""
+    revoke: ObjectRevocation | None = None
+    """Revokes the object. A second revocation has an effect only if it is the first to report a compromise."""
+    reinstate: bool | None = None
+    """Undoes the revocation, if there is one. It must be true."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class LocateObjectsRequest:
+    ring: str = ""
+    """Name or ID of the key ring, on which the caller needs `ListKeys`. The default is the caller's home ring."""
+    attributes: list[ObjectAttribute] = dataclasses.field(default_factory=list)
+    """The names and values that an object must all have."""
+    limit: int = 0
+    """The page size, at most 1000. The default is 100."""
+    cursor: str = ""
+    """The `next_cursor` of the previous page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class LocateObjectsAnswer:
+    objects: list[StoredObject] = dataclasses.field(default_factory=list)
+    """The objects. A page can be short or empty although more follow."""
+    next_cursor: str = ""
+    """The cursor of the next page; empty on the last one."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class Instance:
     id: str = ""
     """ID of the instance, a UUID."""
@@ -2944,6 +3114,42 @@ class BranchKeyAnswer:
 
 
 @dataclasses.dataclass(kw_only=True)
+class ExportObjectRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ExportObjectAnswer:
+    material: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The object's bytes."""
+    fixed_attributes: dict[str, str] = dataclasses.field(default_factory=dict)
+    """The fixed attributes, which describe the bytes. Numbers are in decimal."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectCipherRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    mode: CipherMode = CipherMode.default()
+    """The mode."""
+    data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """A plaintext of at most 64 KiB, or its ciphertext."""
+    iv: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The IV. If an encryption has none, the node generates it. Never encrypt twice with the same IV."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """For GCM, data that is authenticated but not encrypted. It meets no context condition of a role binding."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectCipherAnswer:
+    data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The ciphertext or the plaintext."""
+    iv: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The IV."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class InitRequest:
     shares: int = 0
     """Number of shares, 1 to 255. Default: 5."""
@@ -3489,7 +3695,7 @@ class Deadline:
     at: datetime.datetime | None = None
     """When the item expires or runs out."""
     kind: str = ""
-    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\" and \"key_certificate\". Later releases may add kinds."""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\" and \"key_certificate\". Later releases may add kinds."""
     subject: str = ""
     """What it is, for people, such as \"the key orders\"."""
     next: str = ""
@@ -3972,6 +4178,10 @@ class ApprovalPolicyAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
     uncovered_keys: int | None = None
     """After `SetApprovalPolicy` on an instance: the number of its keys that the policy does not cover. With `existing_keys`, the cluster is still applying the policy to these keys."""
+    has_objects: bool = False
+    """Whether KMIP clients keep objects in the scope."""
+    warning: str = ""
+    """Set if the policy makes those clients wait for approval when they fetch their keys."""
 
 
 @dataclasses.dataclass(kw_only=True)

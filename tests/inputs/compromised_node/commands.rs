@@ -512,7 +512,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 28] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 29] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -576,6 +576,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 28] {
         Command::LockKeyExport(LockKeyExport { key }),
         Command::SetVersionLimit(SetVersionLimit { key, max_versions: 500 }),
         Command::SetCacheAge(SetCacheAge { key, max_age_s: 300 }),
+        Command::UpdateObject(UpdateObject { key, change: ObjectChange::Reinstate }),
         Command::ChangeSites(ChangeSites::Prefer(None)),
         Command::SetPublication(SetPublication {
             key,

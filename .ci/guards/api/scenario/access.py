@@ -46,6 +46,10 @@ def principals(s: Session) -> None:
     for action in " ".join([ACTIONS, *later]).split():
         s.ok(f"role check mary {action}")
     s.ok("role list")
+    if s.offers("kmip enroll"):
+        s.ok("kmip enroll mysql")
+        created = s.ok("kmip create master-key --ring kmip-mysql")
+        s.ok("kmip reinstate {key}", key=created["key"]["id"])
     if s.offers("role suggest"):
         s.ok("role suggest app")
     if s.offers("role revoke"):

@@ -1,6 +1,6 @@
 //! Validates the request fields for credentials and JWT issuers.
 
-use conclave_core::access::credentials::Credential;
+use conclave_core::access::credentials::{Credential, pin_id};
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::access::subject_patterns;
 use conclave_core::limits::CERTIFICATE_URI_BYTES;
@@ -32,6 +32,15 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
     match given.ok_or_else(needed)? {
         Given::CertSan(uri) => {
             cert_san(uri, config)?.map(Credential::Certificate).ok_or_else(needed)
+        }
+        Given::CertSha256(fingerprint) => {
+            let wrong = |_| {
+                ApiError::field(
+                    "cert_sha256",
+                    format!("expected 32 bytes, got {}", fingerprint.len()),
+                )
+            };
+            Ok(Credential::Certificate(pin_id(fingerprint[..].try_into().map_err(wrong)?)))
         }
         Given::JwtSubjectPattern(text) => pattern("jwt_subject_pattern", text),
         Given::JwtSubject(text) if text.contains('*') => pattern("jwt_subject", text),

@@ -221,6 +221,11 @@ impl AccessService {
         Ok(v1::CallerAnswer {
             principal: conclave_service::keys::render::name_of(&point.view, *principal),
             principal_id: principal.to_string(),
+            home_instance_id: state
+                .principal(*principal)
+                .and_then(|it| it.home_instance)
+                .map(|id| id.to_string())
+                .unwrap_or_default(),
             token: match who.login() {
                 Some(login) => Some(render::login(&point.view, *principal, login)),
                 None => token.map(|it| render::token(&state, &it)),

@@ -93,11 +93,9 @@ impl ApprovalsService {
         };
         point.authorize_on(call, action, &state, on)?;
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
-        let found = stored(&state, scope);
         Ok(v1::ApprovalPolicyAnswer {
-            policy: found.map(|it| approvals::render::policy(&state, &point.view, scope, &it)),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
-            ..Default::default()
+            ..answer(&point, &state, scope)
         })
     }
 
@@ -164,11 +162,22 @@ impl ApprovalsService {
             _ => None,
         };
         Ok(v1::ApprovalPolicyAnswer {
-            policy: found.map(|it| approvals::render::policy(&state, &point.view, scope, &it)),
             log_index: done.index,
             replayed: done.replayed,
             uncovered_keys,
+            ..answer(&point, &state, scope)
         })
+    }
+}
+
+fn answer(point: &ViewAndTime, state: &State<'_>, scope: Scope) -> v1::ApprovalPolicyAnswer {
+    let (found, has_objects) = (stored(state, scope), state.serves_objects(scope));
+    let warning = found.as_ref().and_then(|it| it.covered.object_warning()).filter(|_| has_objects);
+    v1::ApprovalPolicyAnswer {
+        policy: found.map(|it| approvals::render::policy(state, &point.view, scope, &it)),
+        has_objects,
+        warning: warning.unwrap_or_default().to_owned(),
+        ..Default::default()
     }
 }
 

@@ -5,6 +5,7 @@ mod branch_keys;
 mod csr;
 mod jwt;
 mod key_pairs;
+mod objects;
 mod signatures;
 mod transit;
 mod verify;
@@ -97,6 +98,15 @@ macro_rules! answered {
     ($holder:ident, $request:ident, $method:ident: DecryptBranchKey) => {
         answered!($holder, $request, $method: Decrypt)
     };
+    ($holder:ident, $request:ident, $method:ident: ExportObject) => {
+        answered!($holder, $request, $method: ExportKey)
+    };
+    ($holder:ident, $request:ident, $method:ident: EncryptWithObject) => {
+        answered!($holder, $request, $method: Encrypt)
+    };
+    ($holder:ident, $request:ident, $method:ident: DecryptWithObject) => {
+        answered!($holder, $request, $method: Decrypt)
+    };
     ($holder:ident, $request:ident, $method:ident: SignJwt) => {
         answered!($holder, $request, $method: Sign)
     };
@@ -142,6 +152,8 @@ audited_byte_counts! {
     DecryptRequest: |request| request.ciphertext.len();
     RewrapRequest: |request| request.ciphertext.len();
     ExportKeyRequest: |_| 0;
+    ExportObjectRequest: |_| 0;
+    ObjectCipherRequest: |request| request.data.len();
     GenerateBranchKeyRequest: |_| conclave_formats::ciphertext::local::BRANCH_KEY_LEN;
     GenerateDataKeyRequest: |request| request.bytes as usize;
     RandomRequest: |request| request.bytes as usize;

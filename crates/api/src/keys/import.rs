@@ -235,7 +235,7 @@ impl KeysService {
     }
 
     /// Refuses unwrapped material if the rules of the instance forbid it.
-    async fn admit_plain(
+    pub(super) async fn admit_plain(
         &self,
         call: &CallContext,
         action: Action,

@@ -11,6 +11,7 @@ mod import_retry;
 mod list;
 mod metadata;
 mod new_material;
+mod objects;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
 mod publication;

@@ -108,6 +108,17 @@ impl KeysService {
 }
 
 impl GivenMaterial {
+    pub(super) fn literal(bytes: &[u8]) -> Self {
+        Self {
+            secret: SecretBytes::copy_from(bytes),
+            is_public: false,
+            is_literal: true,
+            names_algorithm: true,
+            mac_key: None,
+            file: None,
+        }
+    }
+
     pub(super) fn of_public_key(spki: SecretBytes, mac_key: MacKey) -> Self {
         Self {
             secret: spki,

@@ -10,7 +10,7 @@ use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keyring::public_keys::{check_needs_no_approval, check_readable};
-use conclave_service::keys::render;
+use conclave_service::keys::{render, render_object};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate::{self, KeySelector};
@@ -81,7 +81,8 @@ impl KeysService {
         // Rendering knows only the time of the last log entry.
         key.prune_outgoing_versions(point.now.at_ms);
         let backup = self.backups.with_key(&key);
-        v1::Key { backup, ..render::key(state, &point.view, key) }
+        let object = render_object::object(&key, point.now.at_ms);
+        v1::Key { backup, object, ..render::key(state, &point.view, key) }
     }
 
     pub(super) async fn get_key(
@@ -104,7 +105,8 @@ impl KeysService {
         let (state, key_id) = (State(&*snapshot), key.id.to_string());
         let key = if call.lookup_purpose.as_ref().is_none_or(|it| it.needs_all_versions) {
             let backup = self.backups.with_key(&key);
-            v1::Key { backup, ..render::key_with_all_versions(&state, &point.view, key) }
+            let object = render_object::object(&key, point.now.at_ms);
+            v1::Key { backup, object, ..render::key_with_all_versions(&state, &point.view, key) }
         } else {
             self.shown(&state, &point, key)
         };

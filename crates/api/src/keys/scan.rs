@@ -29,7 +29,7 @@ pub(super) struct KeyListFilter {
     pub(super) states: Vec<KeyState>,
     /// A substring of an alias, or a key id. Empty matches every key.
     pub(super) wanted: String,
-    /// A substring of the description or of a label, in lower case.
+    /// A substring of the description, a label or an object's name, in lower case.
     pub(super) text: String,
     pub(super) held: HeldRoles,
     pub(super) now_ms: u64,
@@ -65,6 +65,7 @@ impl KeyListFilter {
         let has = |text: &str| text.to_lowercase().contains(&self.text);
         self.text.is_empty()
             || has(&key.description)
+            || key.object.iter().flat_map(|it| it.names()).any(has)
             || key.labels.iter().any(|(name, value)| has(&format!("{name}={value}")))
     }
 

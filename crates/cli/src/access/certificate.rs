@@ -19,6 +19,9 @@ pub(crate) struct Certificate {
     pub(crate) ends_s: i64,
     /// The URI subject alternative names, such as `conclave://prod/node/3`.
     pub(crate) names: Vec<String>,
+    /// The length of the modulus, if the key is an RSA key.
+    pub(crate) rsa_bytes: Option<usize>,
+    pub(crate) is_self_issued: bool,
 }
 
 /// The first certificate in a PEM file.
@@ -39,6 +42,11 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
         key_sha256: sha256(parsed.public_key().raw),
         ends_s: parsed.validity().not_after.timestamp(),
         names: names.filter_map(uri).collect(),
+        rsa_bytes: match parsed.public_key().parsed() {
+            Ok(x509_parser::public_key::PublicKey::RSA(key)) => Some(key.modulus.len()),
+            _ => None,
+        },
+        is_self_issued: parsed.issuer() == parsed.subject(),
     })
 }
 

@@ -206,13 +206,17 @@ fn group_request(request_id: String, args: GroupMembershipArgs) -> v1::GroupRequ
     v1::GroupRequest { request_id, group: args.group, principal: args.name }
 }
 
-async fn list(client: &Client) -> CliResult {
+pub(crate) async fn all(client: &Client) -> Result<Vec<v1::Principal>, conclave_client::Error> {
     let page = async |cursor| {
         let page =
             client.list_principals(v1::ListPrincipalsRequest { limit: PAGE, cursor }).await?;
         Ok((page.principals, page.next_cursor))
     };
-    let principals = pagination::all(page).await?;
+    pagination::all(page).await
+}
+
+async fn list(client: &Client) -> CliResult {
+    let principals = all(client).await?;
     let rows = principals.iter().map(|principal| {
         let state = if principal.disabled { "disabled" } else { "active" };
         let credentials = principal.credentials.len().to_string();
@@ -294,6 +298,7 @@ mod tests {
                 last_used_at: Some(prost_types::Timestamp { seconds: 1_795_251_600, nanos: 0 }),
             }],
             email: String::new(),
+            home_instance: String::new(),
             home_rings: vec![v1::HomeRing {
                 instance: "shop".into(),
                 ring: "till".into(),

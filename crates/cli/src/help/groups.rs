@@ -34,7 +34,10 @@ const TOP_LEVEL: &[CommandGroup] = &[
         "Public-key encryption commands",
         &["decrypt-asymmetric", "shared-secret", "encapsulate", "decapsulate"],
     ),
-    group("Access control commands", &["principal", "role", "token", "access-key", "issuer"]),
+    group(
+        "Access control commands",
+        &["principal", "role", "token", "access-key", "issuer", "kmip"],
+    ),
     group("Approval and audit commands", &["policy", "approval", "audit", "erasure", "notify"]),
     group("Cluster commands", &["server", "operator", "pki", "kms-plugin", "migrate", "bench"]),
     group("Shell commands", &["completions", "man-pages"]),

@@ -11,6 +11,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("ceremonies/unseal", &["operator unseal", "operator seal"]),
     ("clients/aws-credentials", &["access-key"]),
     ("clients/aws-grants", &["role revoke"]),
+    ("clients/kmip", &["kmip"]),
     ("clients/kubernetes", &["kms-plugin"]),
     ("clients/vault-migration", &["migrate vault"]),
     ("guide/access", &["principal", "role"]),

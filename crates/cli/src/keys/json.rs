@@ -69,6 +69,7 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "instance": text_json(&key.instance),
         "ring": text_json(&key.ring),
         "algorithm": key.algorithm,
+        "object": key.object.as_ref().map(super::object::to_json),
         "state": state_name(key.state()),
         "origin": origin(key),
         "primary_version": key.primary_version,
@@ -146,7 +147,7 @@ mod tests {
             "key": {
                 "id": "0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10",
                 "aliases": ["orders"], "instance": "default", "ring": "default",
-                "algorithm": "aes-256-gcm-siv", "state": "Disabled", "origin": "generated",
+                "algorithm": "aes-256-gcm-siv", "state": "Disabled", "object": null, "origin": "generated",
                 "primary_version": 2, "description": "", "labels": {"env": "prod"},
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin",
                 "updated_at": null, "expires_at": null, "exportable": false, "export_locked": false,

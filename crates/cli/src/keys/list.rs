@@ -69,6 +69,8 @@ fn list_text(page: &v1::ListKeysAnswer) -> String {
             // A transit key loses its alias when it is deleted.
             if key.aliases.is_empty() && key.transit.is_some() {
                 format!("({})", key.description)
+            } else if let Some(object) = key.object.as_ref().filter(|_| key.aliases.is_empty()) {
+                super::object::label(object)
             } else {
                 key.aliases.join(",")
             },

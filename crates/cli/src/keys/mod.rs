@@ -14,6 +14,7 @@ pub(crate) mod import_export;
 mod import_material;
 mod json;
 mod list;
+mod object;
 mod policy;
 mod publication;
 mod registration;
@@ -217,9 +218,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::VersionDisable(args) => {
             (KeyChange::VersionDisabled(args.version), set_enabled(args, false).await?)
         }
-        KeySubcommand::Update(args) => {
-            (KeyChange::Updated, client.update_key(args.request(globals)).await?)
-        }
+        KeySubcommand::Update(args) => (KeyChange::Updated, args.send(globals, &client).await?),
         KeySubcommand::Alias(verb) => {
             (KeyChange::AliasesChanged, update::alias(verb, globals, &client).await?)
         }
@@ -269,7 +268,7 @@ fn change_output(change: &KeyChange, answer: &v1::KeyAnswer) -> CommandOutput {
     CommandOutput::new(answer_json(answer), change_summary::summary(change, answer))
 }
 
-fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {
+pub(crate) fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {
     CommandOutput::new(answer_json(answer), text::answer(answer))
 }
 

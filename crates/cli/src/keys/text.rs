@@ -123,6 +123,7 @@ fn key(key: &v1::Key) -> String {
         ("primary version", key.primary_version.to_string()),
     ]);
     fields.extend(super::publication::fields(key));
+    fields.extend(key.object.iter().flat_map(super::object::fields));
     fields.extend([
         ("certificates", super::publication::certificates(key)),
         ("versions", version_count(key)),

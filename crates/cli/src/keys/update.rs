@@ -55,7 +55,23 @@ pub struct AliasArgs {
 }
 
 impl UpdateArgs {
-    pub(super) fn request(self, globals: &GlobalArgs) -> v1::UpdateKeyRequest {
+    pub(super) async fn send(
+        self,
+        globals: &GlobalArgs,
+        client: &Client,
+    ) -> Result<v1::KeyAnswer, Error> {
+        let moves = self.ring.is_some();
+        let answer = client.update_key(self.request(globals)).await?;
+        if let Some(key) = answer.key.as_ref().filter(|it| moves && it.object.is_some()) {
+            crate::io::output::warn(&format!(
+                "only KMIP clients with the home ring {} find this object now; any other may create a new key in its place",
+                key.ring
+            ));
+        }
+        Ok(answer)
+    }
+
+    fn request(self, globals: &GlobalArgs) -> v1::UpdateKeyRequest {
         v1::UpdateKeyRequest {
             request_id: globals.request_id(),
             key: self.key,

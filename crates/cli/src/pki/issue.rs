@@ -114,7 +114,7 @@ impl CertificateSubject {
     }
 }
 
-fn check_end(authority: &ClusterCa, days: u32) -> Result<(), Error> {
+pub(super) fn check_end(authority: &ClusterCa, days: u32) -> Result<(), Error> {
     let left_s = authority.ends_s - Timestamp::now().as_second();
     let left_days = left_s / (24 * 60 * 60);
     if i64::from(days) <= left_days {

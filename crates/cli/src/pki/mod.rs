@@ -6,6 +6,7 @@
 mod authority;
 mod cluster;
 pub mod issue;
+pub(crate) mod pinned;
 
 use crate::access::certificate;
 use crate::error::CliError;

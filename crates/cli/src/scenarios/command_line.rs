@@ -42,6 +42,7 @@ fn help_names_what_exists_and_nothing_else() {
             "issuer",
             "token",
             "access-key",
+            "kmip",
             "role",
             "policy",
             "approval",

@@ -2,6 +2,7 @@
 
 mod deletion;
 mod erasure;
+mod objects;
 mod public_keys;
 mod resources_and_history;
 

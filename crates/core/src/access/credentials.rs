@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 /// A principal's credential other than an API token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Credential {
-    /// Client certificates with this SAN URI.
+    /// Client certificates with this SAN URI, or the one certificate with this [`pin_id`].
     #[n(0)]
     Certificate(#[n(0)] String),
     /// The subject of the JWTs of an issuer.
@@ -46,6 +46,11 @@ impl Credential {
         }
     }
 
+    /// Whether this is a pinned certificate. Only the KMIP listener accepts it, so it can neither approve nor administer.
+    pub fn is_pin(&self) -> bool {
+        matches!(self, Self::Certificate(id) if id.starts_with(PIN_PREFIX))
+    }
+
     /// The name of the issuer whose JWTs this credential accepts.
     pub fn issuer(&self) -> Option<&str> {
         match self {
@@ -53,6 +58,14 @@ impl Credential {
             Self::Certificate(_) | Self::SigningKey(_) => None,
         }
     }
+}
+
+/// The start of the id of a pinned certificate.
+pub const PIN_PREFIX: &str = "sha256:";
+
+/// The id of the credential for the certificate with this SHA-256 fingerprint.
+pub fn pin_id(fingerprint: &[u8; 32]) -> String {
+    [PIN_PREFIX, &crate::codec::hex(fingerprint)].concat()
 }
 
 /// The id of the credential for one subject of an issuer.

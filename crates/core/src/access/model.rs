@@ -51,6 +51,9 @@ pub struct PrincipalRecord {
     /// For each instance, the key ring of the principal's new keys that name none. The ring may have been deleted.
     #[n(11)]
     pub home_rings: Option<HomeRings>,
+    /// The instance of its first home ring, for a protocol that cannot name an instance.
+    #[n(12)]
+    pub home_instance: Option<InstanceId>,
 }
 
 impl Encodable for PrincipalRecord {}

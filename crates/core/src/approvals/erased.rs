@@ -28,6 +28,7 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
             | Command::PutAccessDocument(_)
             | Command::SetKeyPolicy(SetKeyPolicy { extras: Some(_), .. })
             | Command::SetAlias(_)
+            | Command::UpdateObject(_)
             | Command::SetCertificate(_)
             | Command::RegisterResource(_)
             | Command::UnregisterResource(_)

@@ -129,6 +129,31 @@ pub struct ApprovalPolicy {
 
 impl Encodable for ApprovalPolicy {}
 
+impl CoveredActions {
+    /// Returns the warning for a policy with these actions in a scope that has objects, if it needs one.
+    pub fn object_warning(&self) -> Option<&'static str> {
+        self.covers(Action::ExportKey).then_some(
+"under this approval policy, KMIP clients need approval to fetch their keys, so their machines and databases will not \
+             start; keep their objects in an instance whose policy covers neither ExportKey, Decrypt nor Sign, such as dual-delete",
+)
+    }
+
+    fn covers(&self, action: Action) -> bool {
+        self.names(action) || (action == Action::ExportKey && self.needs_secret_material())
+    }
+
+    fn needs_secret_material(&self) -> bool {
+        Operation::key_uses().any(|it| it.bypassed_by_export && self.names(it.action))
+    }
+
+    fn names(&self, action: Action) -> bool {
+        match self {
+            Self::Preset(preset) => preset.covers(action),
+            Self::Actions(actions) => actions.contains(&action),
+        }
+    }
+}
+
 impl ApprovalPolicy {
     /// The default lifetime of a request: seven days, as in IBM Key Protect.
     pub const LIFE_MS: u64 = 7 * 24 * 3_600 * 1_000;
@@ -142,19 +167,12 @@ impl ApprovalPolicy {
     /// Whether the policy requires approval for `action`. A policy that exported material could bypass also covers
     /// export.
     pub fn covers(&self, action: Action) -> bool {
-        self.names(action) || (action == Action::ExportKey && self.needs_secret_material())
+        self.covered.covers(action)
     }
 
     /// Whether the policy covers an operation that anybody who knows the key material could perform without approval.
     pub(crate) fn needs_secret_material(&self) -> bool {
-        Operation::key_uses().any(|it| it.bypassed_by_export && self.names(it.action))
-    }
-
-    fn names(&self, action: Action) -> bool {
-        match &self.covered {
-            CoveredActions::Preset(preset) => preset.covers(action),
-            CoveredActions::Actions(actions) => actions.contains(&action),
-        }
+        self.covered.needs_secret_material()
     }
 
     /// Whether this policy covers every action that `other` covers.

@@ -117,7 +117,7 @@ impl<'a> ApproverRoster<'a> {
 
     fn named_logins(&self, who: &PrincipalRecord) -> Vec<(VoterLogin, Vec<Entitlement>)> {
         let works = |credential: &Credential| match credential {
-            Credential::Certificate(_) => true,
+            Credential::Certificate(_) => !credential.is_pin(),
             Credential::Subject { issuer, .. } => {
                 self.state.issuer(issuer).is_some() && !self.shared_issuers.contains(issuer)
             }

@@ -19,6 +19,7 @@ const CHANGES: &str = "\
     RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
     SetDeletionFloor SetGroupMember SetHomeRing SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota \
     DemoteMember InviteWitness PreferSite RecordSiteDrill SetSite SetCacheAge SetCertificate SetPublication SetVersionEnabled SetVersionLimit \
+    ActivateObject ReinstateObject RevokeObject UpdateObject \
     SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery \
     StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole \
     UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";

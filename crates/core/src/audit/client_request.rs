@@ -12,7 +12,8 @@ pub(super) const MAX_CORRELATION_ID_BYTES: usize = 128;
 pub const MAX_CLIENT_OPERATION_BYTES: usize = 64;
 
 /// The protocols of the front ends, with which the names of their operations start.
-pub const PROTOCOLS: [&str; 5] = ["aws-kms", "aws-sts", "console", "key-protect", "transit"];
+pub const PROTOCOLS: [&str; 6] =
+    ["aws-kms", "aws-sts", "console", "key-protect", "kmip", "transit"];
 
 /// An operation that a front end offers to its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

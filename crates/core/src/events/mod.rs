@@ -47,6 +47,7 @@ impl EventKind {
             Self::TrimCancelled { .. } => Topic::TrimCancelled,
             Self::VersionsErased { .. } => Topic::VersionsErased,
             Self::MadeExportable => Topic::MadeExportable,
+            Self::Revoked { .. } => Topic::Revoked,
             Self::DeadlineNear { .. } => Topic::DeadlineNear,
         }
     }

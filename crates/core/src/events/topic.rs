@@ -78,6 +78,9 @@ crate::named_enum::named_enum! {
     /// Something will soon expire or run out.
     #[n(21)]
     DeadlineNear => "deadline.near",
+    /// An object was revoked.
+    #[n(22)]
+    Revoked => "key.revoked",
 }
 
 impl Topic {
@@ -97,6 +100,7 @@ impl Topic {
             | Self::VersionsErased
             | Self::MadeExportable => feature_levels::VERSION_EVENTS,
             Self::DeadlineNear => feature_levels::DEADLINES,
+            Self::Revoked => feature_levels::OBJECTS,
             _ => feature_levels::NOTICES,
         }
     }
@@ -111,6 +115,7 @@ impl Topic {
             | Self::TrimScheduled
             | Self::TrimCancelled
             | Self::VersionsErased
+            | Self::Revoked
             | Self::MadeExportable => &[Action::GetKey, Action::GetHistory, Action::PurgeKey],
             // A principal that can only use the key cannot act on these events.
             Self::DeletionHeld

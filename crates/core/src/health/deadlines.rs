@@ -65,6 +65,9 @@ crate::named_enum::named_enum! {
     /// A site drill is due.
     #[n(14)]
     SiteDrill => "site_drill",
+    /// The certificate of a node's KMIP listener expires.
+    #[n(15)]
+    KmipCertificate => "kmip_certificate",
 }
 
 /// One row of the table of deadlines.
@@ -100,7 +103,9 @@ impl DeadlineKind {
             // An end date is meant to end the binding, so it is no problem for operators.
             Self::RoleBinding => (None, ListAccess, BINDINGS, false),
             Self::NodeCertificate => (Some(A::CertificateExpires), Status, NODES, false),
-            Self::CaCertificate => (Some(A::CertificateExpires), Status, NODES, false),
+            Self::CaCertificate | Self::KmipCertificate => {
+                (Some(A::CertificateExpires), Status, NODES, false)
+            }
             Self::Share => (Some(A::ShareUnproven), Status, NODES, false),
             Self::SiteDrill => (Some(A::SiteDrillOverdue), Status, NODES, false),
             Self::KeyExpiry => (Some(A::KeyExpires), GetKey, KEYS, false),

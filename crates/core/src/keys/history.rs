@@ -277,6 +277,13 @@ pub enum EventKind {
         #[n(0)]
         deadline: Box<Deadline>,
     },
+    /// An object was revoked.
+    #[n(22)]
+    Revoked {
+        /// Whether its bytes may be known to others.
+        #[n(0)]
+        is_compromised: bool,
+    },
 }
 
 /// The status of a break-glass recovery, as reported in an event.

@@ -74,20 +74,25 @@ impl AliasDates {
 }
 
 impl KeyRecord {
-    /// Returns the size of the key's aliases, description, labels and annotations, which are up to a few hundred
-    /// kilobytes. Listings bound their work by it.
+    /// Returns the size of the key's aliases, description, labels, annotations and attributes, which are up to a few
+    /// hundred kilobytes. Listings bound their work by it.
     pub fn metadata_bytes(&self) -> usize {
         let dated = self.alias_dates.iter().flat_map(BTreeMap::keys);
         let labels = self.labels.iter().flat_map(|(name, value)| [name, value]);
         let annotations =
             self.annotations.iter().flatten().flat_map(|(name, it)| [name, &it.value]);
         let texts = self.aliases.iter().chain(dated).chain(labels).chain(annotations);
-        self.description.len() + texts.map(String::len).sum::<usize>()
+        self.object.as_ref().map_or(0, |it| super::object::attributes::size(&it.attributes))
+            + self.description.len()
+            + texts.map(String::len).sum::<usize>()
     }
 
     /// Returns the record without the metadata that no use of the key reads, for a cache.
     #[must_use]
-    pub fn without_texts(self) -> Self {
+    pub fn without_texts(mut self) -> Self {
+        if let Some(object) = &mut self.object {
+            (object.attributes, object.revocation_message) = Default::default();
+        }
         Self { description: String::new(), labels: BTreeMap::new(), alias_dates: None, ..self }
     }
 

@@ -12,6 +12,7 @@ pub mod lost_versions;
 pub mod material_expiry;
 pub mod metadata;
 pub mod model;
+pub mod object;
 pub mod operation;
 mod public_only;
 pub mod publication;
@@ -35,7 +36,7 @@ pub(crate) use store::{move_to, put, remove};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::instances::check_open;
 use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
+use crate::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
 use crate::machine::rules::{CommandRules, RequiredCaller};
 use crate::mutants::Mutant;
 use conclave_formats::Reason;
@@ -149,6 +150,9 @@ pub(crate) fn decide(
     action: KeyAction,
     now_ms: u64,
 ) -> Result<TransitionTarget, Refusal> {
+    if key.object.is_some() && matches!(action, KeyAction::Rotate | KeyAction::ScheduledRotation) {
+        return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectBytes });
+    }
     let at = key.situation(now_ms);
     lifecycle::transition(&key.policy, at, action).or_else(|denied| match denied {
         TransitionError::State
@@ -156,7 +160,7 @@ pub(crate) fn decide(
                 && key.state == lifecycle::KeyState::Deactivated
                 && key.material_expires.is_some() =>
         {
-            let problem = crate::machine::outcome::KeyKindProblem::MaterialExpired;
+            let problem = KeyKindProblem::MaterialExpired;
             Err(Refusal::KeyKind { problem })
         }
         TransitionError::State => {

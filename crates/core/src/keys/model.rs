@@ -148,6 +148,9 @@ pub struct KeyRecord {
     /// See [`super::client_cache`]. It is `Some(0)` once caching has been turned off again.
     #[n(44)]
     pub max_cache_age_s: Option<u32>,
+    /// Set if the key is an [object](super::object).
+    #[n(45)]
+    pub object: Option<Box<super::object::ObjectRecord>>,
 }
 
 /// When an alias was created, and when it was given to its present key, in milliseconds since the Unix epoch.
@@ -278,6 +281,7 @@ impl KeyRecord {
         let by_state = lifecycle::allowed(&self.policy, self.situation(now_ms));
         let is_possible = |action: &KeyAction| match action {
             KeyAction::Restore => !erased,
+            KeyAction::Rotate | KeyAction::ScheduledRotation => self.object.is_none(),
             KeyAction::Decrypt => !self.has_expired_material(now_ms),
             _ => true,
         };

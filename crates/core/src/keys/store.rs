@@ -33,6 +33,14 @@ pub(super) fn change(step: &mut ApplyContext, before: &KeyRecord, after: &KeyRec
         let kind = EventKind::StateChanged { from: Some(before.state), to: Some(after.state) };
         step.raise(after, at_ms, kind);
     }
+    let [was, is] = [before, after].map(|key| key.object_status().and_then(|it| it.revoked));
+    if let Some((_, revocation)) = is.filter(|_| was != is) {
+        step.raise(
+            after,
+            at_ms,
+            EventKind::Revoked { is_compromised: revocation.compromised_at_ms.is_some() },
+        );
+    }
     let has_new_settings = before.transit != after.transit || before.origin != after.origin;
     if has_new_settings && step.machine.feature_level() >= feature_levels::VERSION_EVENTS {
         for kind in version_events(before, after) {
@@ -132,6 +140,9 @@ fn index(
                 join_ring(state, key, member);
             }
         }
+    }
+    if before.or(after).is_some_and(|key| key.object.is_some()) {
+        state.index_object(before, after);
     }
     count(state, before, after);
 }

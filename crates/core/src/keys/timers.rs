@@ -105,6 +105,9 @@ pub fn is_protected(key: &KeyRecord) -> bool {
 pub(crate) fn enter(key: &mut KeyRecord, next: TransitionTarget, at_ms: u64) {
     let TransitionTarget::State(state) = next else { return };
     key.state = state;
+    if let Some(object) = &mut key.object {
+        object.status.follow(state);
+    }
     match state {
         KeyState::PendingDeletion => {}
         KeyState::Destroyed => {

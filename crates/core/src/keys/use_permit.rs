@@ -125,7 +125,10 @@ pub fn check_key(
         RequiredKeyKind::Kinds(kinds) => {
             let fits = kinds.contains(&key.algorithm.spec().kind)
                 || key.supports_as_transit_key(operation);
-            (!fits).then(|| wrong_kind(key))
+            match &key.object {
+                Some(object) => object.problem_with(operation, now_ms),
+                None => (!fits).then(|| wrong_kind(key)),
+            }
         }
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;

@@ -169,6 +169,7 @@ commands! {
     97 = SetCertificate since 14,
     98 = SetCacheAge since 14,
     99 = ChangeSites since 14,
+    100 = UpdateObject since 14,
 }
 
 encodable_compiled_once!(Command);

@@ -39,6 +39,8 @@ impl Command {
                 Holds(&[R::DisabledKeys, R::PurgedKeys, R::Roles, R::ExportLocks])
             }
             Self::LockKeyExport(_) => Holds(&[R::ExportLocks]),
+            Self::UpdateObject(it) if it.change.is_of_attribute() => Lost,
+            Self::UpdateObject(_) => Holds(&[R::ObjectStatus]),
             Self::DeleteNow(_) | Self::PurgeKey(_) => Holds(&[R::PurgedKeys]),
             Self::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
             Self::RotateKey(it) if it.terms.is_some() => {
@@ -167,6 +169,7 @@ super::described_enum! {
     ErasedVersions = "erased_versions": "keys with trimmed versions erased",
     KeyPolicies = "key_policies": "key policies tightened",
     ExportLocks = "export_locks": "keys locked against export",
+    ObjectStatus = "object_status": "KMIP objects activated, revoked or reinstated",
     UseCounts = "use_counts": "use counts raised",
     Registrations = "registrations": "registrations and retentions added",
     ClosedInstances = "closed_instances": "instances closed",

@@ -39,6 +39,7 @@ impl RestoredKey<'_> {
             key.state == KeyState::Disabled && (before.state != key.state || was_usable);
         let [old_end_ms, end_ms] = [before, key].map(|it| it.expires_at_ms.unwrap_or(u64::MAX));
         let has_expired = key.state == KeyState::Deactivated && before.state != key.state;
+        let statuses = before.object_status().zip(later.and_then(|it| it.object));
         let problems = [
             (P::Disabled, is_disabled && !has_left_ring),
             (P::LeftKeyRing, is_disabled && has_left_ring),
@@ -54,6 +55,15 @@ impl RestoredKey<'_> {
             (P::VersionsLost, later.is_some_and(|it| it.last_version >= before.next_version())),
             (P::VersionsUnusable, self.has_unusable_versions(state, merge)),
             (P::TrimCancelled, had_trim),
+            (
+                P::Revoked,
+                statuses.is_some_and(|(was, is)| was.revoked.is_none() && is.revoked.is_some()),
+            ),
+            (
+                P::AttributesLost,
+                statuses.is_some_and(|(was, is)| was.attribute_changes < is.attribute_changes),
+            ),
+            (P::Hidden, key.object_status().is_some_and(|it| it.is_hidden)),
             (P::NoAlias, key.aliases.is_empty() && self.may_have_had_alias(merge)),
         ];
         problems.into_iter().filter_map(|(problem, applies)| applies.then_some(problem)).collect()
@@ -112,7 +122,7 @@ impl RestoredKey<'_> {
     /// A deletion may have freed the aliases. Only a ledger of format 3 knows whether the key got one later.
     fn may_have_had_alias(&self, merge: &RestoreContext) -> bool {
         let is_transit_key = self.key.transit().features.is_some();
-        self.before.deletion.is_some()
+        (self.before.deletion.is_some() && self.key.object.is_none())
             || match self.later {
                 Some(later) => later.settings.map_or(is_transit_key, |it| it.has_alias),
                 None => is_transit_key && merge.ledger.is_none(),

@@ -19,6 +19,7 @@ use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::lost_versions::LostVersion;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::keys::object::ObjectStatus;
 use crate::keys::publication::Publication;
 use crate::machine::model::MachineRecord;
 use crate::membership::{MembersRecord, RevokedCertificate};
@@ -190,6 +191,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) publication: Option<Box<Publication>>,
     #[n(18)]
     pub(super) max_cache_age_s: Option<u32>,
+    #[n(19)]
+    pub(super) object: Option<ObjectStatus>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -338,6 +341,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::RingNames
         | Table::InstanceKeys
         | Table::RingKeys
+        | Table::ObjectAttributes
         | Table::Deadlines
         | Table::Rotations
         | Table::TokenEnds
@@ -425,6 +429,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         material_expires: key.material_expires,
         publication: key.publication.clone(),
         max_cache_age_s: key.max_cache_age_s,
+        object: key.object_status(),
         max_versions: key.max_versions,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),

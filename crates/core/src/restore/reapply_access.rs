@@ -4,7 +4,7 @@ use super::affected::RestoreProblem;
 use super::command_rules::ReappliedChange;
 use super::context::{RestoreContext, earlier};
 use super::ledger_fact::{self, LedgerFact};
-use crate::access::credentials::Credential;
+use crate::access::credentials::{Credential, PIN_PREFIX};
 use crate::access::document::DocumentRecord;
 use crate::access::grant::{DocumentKind, Scope};
 use crate::access::issuers::IssuerRecord;
@@ -159,6 +159,10 @@ pub(super) fn principal(
             principal_helpers::remove_credential(step.state, &mut principal, &id);
             merge.count(ReappliedChange::Credentials);
         }
+        let mut later_pins = credentials.iter().filter(|id| id.starts_with(PIN_PREFIX));
+        if later_pins.any(|id| principal.credentials().all(|it| it.id() != *id)) {
+            merge.name(RestoreProblem::PinLost, principal.name.clone(), Some(principal.id.0));
+        }
         if principal.home_rings != home_rings {
             merge.name(
                 RestoreProblem::HomeRingChanged,
@@ -197,7 +201,7 @@ fn note_administrator(
     }
     merge.administrators.insert(principal.id);
     let signs_in = |credential: Credential| match credential {
-        Credential::Certificate(_) => true,
+        Credential::Certificate(_) => !credential.is_pin(),
         Credential::Subject { issuer, .. } | Credential::SubjectPattern { issuer, .. } => {
             state.issuer(&issuer).is_some()
         }

@@ -51,6 +51,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         version_limit(step, merge, &mut key, later);
         publication(step, merge, &mut key, later);
         cache_age(merge, &mut key, later);
+        object_status(merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
     let is_changed = parts_changed || key != before;
@@ -231,6 +232,19 @@ fn version_limit(
         raise_level(step, feature_levels::VERSION_LIMITS);
         merge.count(ReappliedChange::KeyPolicies);
     }
+}
+
+/// Reapplies an object's activation, revocation or reinstatement. Some clients shut down if their key is not active.
+fn object_status(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
+    let Some((object, later)) = key.object.as_mut().zip(later.object) else { return };
+    let status = &mut object.status;
+    if status.revoked != later.revoked {
+        object.revocation_message.clear();
+    }
+    merge.set(ReappliedChange::ObjectStatus, &mut status.revoked, later.revoked);
+    merge.set(ReappliedChange::ObjectStatus, &mut status.active_from_ms, later.active_from_ms);
+    status.is_hidden = later.is_hidden;
+    status.follow(key.state);
 }
 
 /// Reapplies a shorter cache age.

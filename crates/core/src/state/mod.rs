@@ -7,6 +7,7 @@ pub mod changes;
 mod credentials;
 pub mod digest;
 mod erasure;
+pub mod objects;
 pub(crate) mod overlay;
 pub mod record_store;
 pub(crate) mod requests;

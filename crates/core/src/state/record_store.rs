@@ -130,6 +130,8 @@ crate::named_enum::named_enum! {
     BindingExpiries = 53 => "binding_expiries",
     /// Key id (16 bytes), version (u32 big endian) -> the certificate chain of that version.
     CertificateChains = 54 => "certificate_chains",
+    /// Ring id, hash of an attribute, inverted key id (16 bytes each) -> nothing: the objects with that attribute.
+    ObjectAttributes = 55 => "object_attributes",
 }
 
 impl Table {

@@ -48,6 +48,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Keys => is_id && is::<KeyRecord>(value),
         Table::Versions => is::<VersionRecord>(value),
         Table::CertificateChains => key.len() == 20 && is::<CertificateChain>(value),
+        Table::ObjectAttributes => key.len() == 48,
         Table::Aliases => alias_of(key).is_some() && is::<KeyId>(value),
         Table::Principals => is_id && is::<PrincipalRecord>(value),
         Table::PrincipalNames | Table::CertificateNames => is_text && is::<PrincipalId>(value),

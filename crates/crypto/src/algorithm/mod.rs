@@ -6,6 +6,7 @@ pub mod agreement;
 pub mod encapsulation;
 pub(crate) mod known_answers;
 pub mod mac;
+pub mod plain_aes;
 pub mod rsa_oaep;
 pub mod signing;
 #[cfg(test)]

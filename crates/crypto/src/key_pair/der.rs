@@ -143,7 +143,7 @@ pub fn private_key_with_public(identifier: &[u8], inner: &[u8], public: &[u8]) -
 }
 
 /// Returns the AlgorithmIdentifier and the inner key of a private key in PKCS #8.
-pub(crate) fn read_private_key(der: &[u8]) -> Option<(Vec<u8>, Der)> {
+pub fn read_private_key(der: &[u8]) -> Option<(Vec<u8>, Der)> {
     let [version, identifier, inner, ..] = &fields(der)?[..] else { return None };
     let is_pkcs8 =
         u8::from_der(version).is_ok_and(|it| it <= 1) && identifier.first() == Some(&SEQUENCE);

@@ -83,3 +83,10 @@ pub fn openssh(algorithm: Algorithm, spki: &[u8], comment: &str) -> Option<Strin
     };
     ssh_key::PublicKey::new(data, comment).to_openssh().ok()
 }
+
+/// Returns the public key of an RSA private key in PKCS #8, as PKCS #1.
+pub fn of_rsa_private_key(pkcs8: &[u8]) -> Option<Vec<u8>> {
+    let (_, pkcs1) = der::read_private_key(pkcs8)?;
+    let [_, modulus, exponent, ..] = &der::fields(&pkcs1)?[..] else { return None };
+    Some(der::sequence(&[modulus, exponent]))
+}

@@ -55,18 +55,25 @@ impl CertAndDiskMonitor<'_> {
     /// Raises or clears the alarms for an expired or soon-to-expire certificate in the node's chain.
     pub fn certificate(&self) {
         let (expiries, now_s) = (self.tls.expiries(), SystemClock.wall_ms() / 1_000);
-        let kinds = [DeadlineKind::NodeCertificate, DeadlineKind::CaCertificate];
+        let kinds = [
+            DeadlineKind::NodeCertificate,
+            DeadlineKind::CaCertificate,
+            DeadlineKind::KmipCertificate,
+        ];
         self.alarms.set_deadlines(&kinds, expiries.iter().map(deadline).collect());
         let kind_of =
             |expiry: &CertificateExpiry| match (certificate(expiry.ends_s, now_s), &expiry.link) {
-                // The node keeps working with an expired root, so it must stay ready.
-                (Some(_), ChainLink::Trusted(_)) => Some(AlarmKind::CertificateExpires),
+                // The node keeps working with an expired root or KMIP certificate, so it must stay ready.
+                (Some(_), ChainLink::Trusted(_) | ChainLink::Kmip) => {
+                    Some(AlarmKind::CertificateExpires)
+                }
                 (kind, _) => kind,
             };
         for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
             let finding = expiries.iter().find(|it| kind_of(it) == Some(kind)).map(|it| {
                 let verb = if now_s > it.ends_s { "expired" } else { "will expire" };
                 let next = match it.link {
+                    ChainLink::Kmip => "replace kmip.cert and kmip.key",
                     ChainLink::Own => {
                         "issue a new certificate (conclave pki issue), replace the old files"
                     }
@@ -160,6 +167,7 @@ fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
 fn deadline(expiry: &CertificateExpiry) -> NodeDeadline {
     let (kind, name) = match &expiry.link {
         ChainLink::Own => (DeadlineKind::NodeCertificate, String::new()),
+        ChainLink::Kmip => (DeadlineKind::KmipCertificate, String::new()),
         ChainLink::Intermediate(name) | ChainLink::Trusted(name) => {
             (DeadlineKind::CaCertificate, name.clone())
         }

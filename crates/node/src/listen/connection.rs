@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use conclave_core::access::credentials::pin_id;
 use conclave_core::ports::BoxFuture;
 use conclave_service::access::client_identity::{
     CertificateIdentity, ConnectionAuthState, PeerIdentity,
@@ -54,7 +55,12 @@ impl AcceptedConnection {
             if let Some(client) = client {
                 slot.comes_from(client.ip());
             }
-            io::Result::Ok((tls.acceptor().accept(stream).await?, client.unwrap_or(source)))
+            // A load balancer's probe closes the connection without sending anything.
+            if stream.peek(&mut [0]).await.unwrap_or(0) == 0 {
+                return Ok(None);
+            }
+            handler.check_open().await?;
+            io::Result::Ok(Some((tls.acceptor().accept(stream).await?, client.unwrap_or(source))))
         };
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
@@ -63,7 +69,8 @@ impl AcceptedConnection {
             () = drain.stop() => return,
         };
         match outcome.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok((stream, client)) => {
+            Ok(None) => {}
+            Ok(Some((stream, client))) => {
                 drain.begin();
                 slot.established();
                 let standing = slot.standing().clone();
@@ -75,7 +82,7 @@ impl AcceptedConnection {
                     Some(_) => serve_if_authenticated(served, &standing).await,
                 }
             }
-            Err(error) => tracing::debug!(%source, %error, "the TLS handshake failed"),
+            Err(error) => handler.handshake_failed(source, &error),
         }
     }
 }
@@ -95,6 +102,11 @@ fn identity(
     source: SocketAddr,
     standing: Arc<ConnectionAuthState>,
 ) -> PeerIdentity {
+    if let Some(leaf) = tls.certificate_to_pin(stream.get_ref().1) {
+        let certificate = CertificateIdentity { name: None, ..certificate(leaf) };
+        standing.pin.get_or_init(|| pin_id(&certificate.sha256));
+        return PeerIdentity { certificate: Some(certificate), source: Some(source), standing };
+    }
     let leaf = tls.trusted_certificate(stream.get_ref().1, source).unwrap_or_else(|why| {
         standing.ignored_certificate.get_or_init(|| why);
         None

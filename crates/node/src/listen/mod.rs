@@ -14,6 +14,7 @@ mod connection_slots;
 mod drain;
 pub mod health_probes;
 mod http_handler;
+pub mod kmip;
 mod memory_release;
 pub mod metrics;
 mod protocol;

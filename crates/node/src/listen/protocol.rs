@@ -19,6 +19,19 @@ pub trait ProtocolHandler: Send + Sync {
     /// Serves one connection, which closes when the future ends. The future is dropped if the connection is evicted, or
     /// outlasts the drain timeout of a stopping node.
     fn serve(&self, connection: ClientConnection) -> BoxFuture<'_, ()>;
+
+    /// Decides whether to start the TLS handshake.
+    ///
+    /// # Errors
+    /// Says why the connection is closed instead.
+    fn check_open(&self) -> BoxFuture<'_, std::io::Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Logs why a connection was not established.
+    fn handshake_failed(&self, source: std::net::SocketAddr, error: &std::io::Error) {
+        tracing::debug!(%source, %error, "the TLS handshake failed");
+    }
 }
 
 /// An established connection.

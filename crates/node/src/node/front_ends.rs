@@ -74,6 +74,6 @@ fn console(transport: ConsoleTlsMode, sso: Option<Arc<dyn SingleSignOn>>) -> Box
     Box::new(Console::new(transport, Arc::new(SystemClock)).with_single_sign_on(sso))
 }
 
-fn router(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>) -> Router {
+pub(super) fn router(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>) -> Router {
     Router::new(routes, front_ends, || random_uuid(&SystemEntropy))
 }

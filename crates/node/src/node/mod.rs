@@ -114,6 +114,7 @@ struct ListenerSockets {
     peer: TcpListener,
     local: TcpListener,
     metrics: Option<TcpListener>,
+    kmip: Option<TcpListener>,
 }
 
 impl ListenerSockets {
@@ -124,6 +125,19 @@ impl ListenerSockets {
             peer: listen::bind("peer.listen", &config.peer.listen)?,
             local: listen::bind("local.listen", &config.local.listen)?,
             metrics: metrics.map(|address| listen::bind("metrics.listen", address)).transpose()?,
+            kmip: match config
+                .kmip
+                .listen
+                .as_deref()
+                .map(|address| listen::bind("kmip.listen", address))
+            {
+                // Scripts that predate this port copy a development node's file, and change only its other addresses.
+                Some(Err(error)) if config.development.enabled => {
+                    tracing::warn!(%error, "this development node does not serve KMIP");
+                    None
+                }
+                bound => bound.transpose()?,
+            },
         })
     }
 }
@@ -170,6 +184,7 @@ async fn live(
     let scrapers = Arc::new(Scrapers::new(alarms.clone()));
     let metrics =
         metrics_listener(files, sockets.metrics, &services, &scrapers, api.handlers.len())?;
+    let kmip = kmip_listener(files, sockets.kmip, &services, &journals)?;
     let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
     let console_here =
         refusals.map(routes).map(|routes| front_ends::loopback_console(routes, sso.clone()));
@@ -202,6 +217,7 @@ async fn live(
     let failed = tokio::select! {
         () = api.accept(&workers) => None,
         Some(()) = OptionFuture::from(metrics.as_ref().map(|it| it.accept(&workers))) => None,
+        Some(()) = OptionFuture::from(kmip.as_ref().map(|it| it.accept(&workers))) => None,
         served = health_probes::serve(local, services.clone(), console_here) => served.err(),
         () = services.keep_rotating() => None,
         () = services.run_alarm_monitor() => None,
@@ -227,7 +243,7 @@ async fn live(
     tracing::info!("stopping");
     notify(NotifyState::Stopping);
     drop((watchdog, notifier));
-    drop((api, metrics));
+    drop((api, metrics, kmip));
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
         () = stop.asked() => tracing::warn!("second stop signal: aborting in-flight requests"),
@@ -275,6 +291,25 @@ fn metrics_listener(
     let scrapers = files.config.metrics.require_client_cert.then(|| scrapers.clone());
     let tls = files.tls.metrics()?;
     Ok(Some(listen::metrics::listener(socket, tls, services.clone(), scrapers, workers)))
+}
+
+/// Returns the listener on the socket of `kmip.listen`, if that is set.
+fn kmip_listener(
+    files: &ReloadableConfig,
+    socket: Option<TcpListener>,
+    services: &Services,
+    journals: &NodeAuditLogs,
+) -> Result<Option<Listener>, ExitError> {
+    let Some(socket) = socket else { return Ok(None) };
+    let routers = journals
+        .of_workers()
+        .map(|journal| front_ends::router(conclave_api::routes(services, journal), Vec::new()));
+    Ok(Some(Listener {
+        socket: tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?,
+        tls: files.tls.kmip()?,
+        trusted_proxies: files.config.api.trusted_proxies.clone(),
+        handlers: listen::kmip::handlers(&files.config.kmip, services, routers),
+    }))
 }
 
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
@@ -502,6 +537,7 @@ fn ready(config: &Config, build: Build) {
         peer = config.peer.listen,
         local = config.local.listen,
         metrics = config.metrics.listen.as_deref(),
+        kmip = config.kmip.listen.as_deref(),
         version = build.node_version(),
         entropy = self_test::entropy_source(),
         "ready"

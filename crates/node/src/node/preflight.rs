@@ -16,6 +16,7 @@ pub(super) fn refuse_sinks_on_own_files(config: &Config) -> Result<(), ConfigErr
     let own: Vec<_> = stored
         .iter()
         .chain([&config.tls.cert, &config.tls.key, &config.tls.ca])
+        .chain(config.kmip.cert.iter().chain(&config.kmip.key))
         .map(|it| resolved(it))
         .collect();
     for sink in &config.audit.sinks {

@@ -16,12 +16,13 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-/// The TLS settings of a client port. **Take a client's certificate only from [`ClientTls::trusted_certificate`]**: the
+/// The TLS settings of a client port. **Take a client's name only from [`ClientTls::trusted_certificate`]**: the
 /// handshake proves that the client has the certificate's key, but accepts any issuer.
 pub struct ClientTls {
     pub(super) config: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
     warned_at: Mutex<Option<Instant>>,
+    accepts_pins: bool,
 }
 
 impl ClientTls {
@@ -34,7 +35,24 @@ impl ClientTls {
         config: impl FnOnce(Arc<dyn ClientCertVerifier>) -> Result<ServerConfig, E>,
     ) -> Result<Self, E> {
         let config = Arc::new(config(Arc::new(AnyIssuer(verifier.clone())))?);
-        Ok(Self { config, verifier, warned_at: Mutex::default() })
+        Ok(Self { config, verifier, warned_at: Mutex::default(), accepts_pins: false })
+    }
+
+    /// Creates settings that also accept pinned certificates. `config` must prove that the client has the key of any certificate.
+    pub(super) fn with_pins(verifier: Arc<dyn ClientCertVerifier>, config: ServerConfig) -> Self {
+        Self { config: Arc::new(config), verifier, warned_at: Mutex::default(), accepts_pins: true }
+    }
+
+    /// Returns the client's certificate if only its fingerprint can identify the client, and this port allows that.
+    pub fn certificate_to_pin<'a>(
+        &self,
+        session: &'a ServerConnection,
+    ) -> Option<&'a CertificateDer<'static>> {
+        let (leaf, between) =
+            session.peer_certificates().filter(|_| self.accepts_pins)?.split_first()?;
+        let has_trusted_name = super::san::cert_name(leaf).is_ok()
+            && self.verifier.verify_client_cert(leaf, between, UnixTime::now()).is_ok();
+        (!has_trusted_name).then_some(leaf)
     }
 
     /// Returns what runs the handshake.

@@ -29,12 +29,15 @@ pub enum ChainLink {
     Intermediate(String),
     /// A CA in `tls.ca`. Nodes and the Rust SDK trust it even after it has expired; most other clients do not.
     Trusted(String),
+    /// The chain in `kmip.cert`, on which only KMIP clients depend.
+    Kmip,
 }
 
 impl fmt::Display for ChainLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Own => f.write_str("the node's certificate"),
+            Self::Kmip => f.write_str("the certificate in kmip.cert"),
             Self::Intermediate(name) => {
                 write!(f, "the intermediate CA certificate {name:?} in tls.cert")
             }

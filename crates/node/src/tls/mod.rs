@@ -1,7 +1,7 @@
 //! Loads and validates the node's certificate, and builds the TLS configurations of its listeners.
 //!
-//! TLS 1.3 only, one provider (aws-lc), and the same trusted CAs for clients and peers. Session resumption is disabled,
-//! so that every connection presents its certificate and an expired one is detected.
+//! TLS 1.3 only except for KMIP, one provider (aws-lc), and the same trusted CAs for clients and peers. Session
+//! resumption is disabled, so that every connection presents its certificate and an expired one is detected.
 
 mod cert_resolver;
 mod check;
@@ -9,6 +9,7 @@ mod client_tls;
 pub mod copier;
 pub mod expiry;
 pub mod files;
+mod kmip;
 pub mod san;
 mod verifiers;
 pub mod watch;
@@ -45,6 +46,7 @@ const ALPN_PEER: [&[u8]; 1] = [b"h2"];
 pub struct NodeTls {
     provider: Arc<CryptoProvider>,
     shown: Arc<NodeCertResolver>,
+    shown_to_kmip: Arc<NodeCertResolver>,
     trusted: Arc<ReloadableTrustStore>,
     expiries: ArcSwap<Vec<CertificateExpiry>>,
     /// When the chain expires, in milliseconds since the Unix epoch.
@@ -59,13 +61,17 @@ impl NodeTls {
     /// Returns an error that names the file and its problem.
     pub fn load(config: &Config, clock: &dyn Clock) -> Result<Self, ConfigErrors> {
         let provider = Arc::new(default_provider());
-        let (certified, authorities, expiries) = read(config, &provider, clock)?;
+        let (certified, authorities, mut expiries) = read(config, &provider, clock)?;
+        let of_kmip = kmip::own_certificate(config, &provider, &mut expiries)?;
+        let shown_to_kmip =
+            Arc::new(NodeCertResolver::new(of_kmip.unwrap_or_else(|| certified.clone())));
         let (shown, trusted) =
             (NodeCertResolver::new(certified), ReloadableTrustStore::new(authorities));
         let (shown, trusted) = (Arc::new(shown), Arc::new(trusted));
         let tls = Self {
             provider,
             shown,
+            shown_to_kmip,
             trusted,
             expiries: ArcSwap::default(),
             over_ms: Arc::default(),
@@ -80,7 +86,9 @@ impl NodeTls {
     /// # Errors
     /// Fails if a file is invalid, in which case nothing is changed.
     pub fn reload(&self, config: &Config, clock: &dyn Clock) -> Result<(), ConfigErrors> {
-        let (certified, authorities, expiries) = read(config, &self.provider, clock)?;
+        let (certified, authorities, mut expiries) = read(config, &self.provider, clock)?;
+        let of_kmip = kmip::own_certificate(config, &self.provider, &mut expiries)?;
+        self.shown_to_kmip.set(of_kmip.unwrap_or_else(|| certified.clone()));
         self.trusted.set(authorities);
         self.shown.set(certified);
         self.note_expiry(expiries);
@@ -98,7 +106,7 @@ impl NodeTls {
         self.over_ms.clone()
     }
 
-    /// Returns when each certificate of the chain expires, the earliest first.
+    /// Returns when each certificate of the chain expires, the earliest first, and then when `kmip.cert` does.
     pub fn expiries(&self) -> Arc<Vec<CertificateExpiry>> {
         self.expiries.load_full()
     }
@@ -110,7 +118,7 @@ impl NodeTls {
     pub fn check_chain(&self, clock: &dyn Clock) -> Result<(), ConfigErrors> {
         let now_s = clock.wall_ms() / 1_000;
         for CertificateExpiry { ends_s, ends, link } in self.expiries().iter() {
-            if *ends_s < now_s {
+            if *ends_s < now_s && *link != expiry::ChainLink::Kmip {
                 let problem =
                     format!("{link} expired at {ends}, so most clients will reject the node");
                 return Err(ConfigErrors::one(
@@ -142,6 +150,18 @@ impl NodeTls {
         ClientTls::new(self.verifier(false), |it| self.server(it, &ALPN_METRICS)).map(Arc::new)
     }
 
+    /// Builds the TLS configuration of the KMIP listener, which requires a client certificate.
+    ///
+    /// # Errors
+    /// As for [`NodeTls::api`].
+    pub fn kmip(&self) -> Result<Arc<ClientTls>, ConfigErrors> {
+        let verifier =
+            Arc::new(kmip::KeyPossession(self.provider.signature_verification_algorithms));
+        let mut server = self.server_with(rustls::ALL_VERSIONS, verifier)?;
+        server.cert_resolver = self.shown_to_kmip.clone();
+        Ok(Arc::new(ClientTls::with_pins(self.verifier(true), server)))
+    }
+
     /// Builds the mutual TLS server and client configurations for peer connections.
     ///
     /// # Errors
@@ -170,12 +190,21 @@ impl NodeTls {
         verifier: Arc<dyn ClientCertVerifier>,
         alpn: &[&[u8]],
     ) -> Result<ServerConfig, ConfigErrors> {
+        let mut server = self.server_with(&[&rustls::version::TLS13], verifier)?;
+        server.alpn_protocols = protocols(alpn);
+        Ok(server)
+    }
+
+    fn server_with(
+        &self,
+        versions: &[&'static rustls::SupportedProtocolVersion],
+        verifier: Arc<dyn ClientCertVerifier>,
+    ) -> Result<ServerConfig, ConfigErrors> {
         let mut server = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
+            .with_protocol_versions(versions)
             .map_err(unusable)?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(self.shown.clone());
-        server.alpn_protocols = protocols(alpn);
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         Ok(server)

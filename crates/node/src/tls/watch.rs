@@ -14,14 +14,21 @@ use crate::process::clock_and_entropy::SystemClock;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// For each file that exists: its device, inode, length and the time of its last change.
-type FileStamps = [Option<(u64, u64, u64, i64, i64)>; 3];
+type FileStamps = [Option<(u64, u64, u64, i64, i64)>; 5];
 
 /// Reloads the files after each change, if the configuration asks for that, and then calls `reloaded`. Never returns.
 pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) {
     if !config.tls.reload_on_change {
         return std::future::pending().await;
     }
-    let paths = [&config.tls.cert, &config.tls.key, &config.tls.ca].map(PathBuf::clone);
+    let paths = [
+        Some(&config.tls.cert),
+        Some(&config.tls.key),
+        Some(&config.tls.ca),
+        config.kmip.cert.as_ref(),
+        config.kmip.key.as_ref(),
+    ]
+    .map(Option::<&PathBuf>::cloned);
     // The files may have changed since the node read them, so the first reload is unconditional.
     let (mut loaded, mut previous, mut last_error) = (None, None, None);
     loop {
@@ -51,9 +58,9 @@ pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) {
 }
 
 /// Follows links. Uses a blocking thread, so that a hung mount does not block the runtime.
-async fn stamps(paths: [PathBuf; 3]) -> Option<FileStamps> {
-    let stamp = |path: PathBuf| {
-        let it = path.metadata().ok()?;
+async fn stamps(paths: [Option<PathBuf>; 5]) -> Option<FileStamps> {
+    let stamp = |path: Option<PathBuf>| {
+        let it = path?.metadata().ok()?;
         Some((it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec()))
     };
     tokio::task::spawn_blocking(move || paths.map(stamp)).await.ok()

@@ -181,8 +181,13 @@ pub(crate) fn description_of(key: &Key) -> String {
 
 /// Returns the start of a key's description, for a row of a list.
 pub(crate) fn summary_of(key: &Key) -> String {
+    start_of(&key.description)
+}
+
+/// Returns the start of a text's first line.
+pub(crate) fn start_of(text: &str) -> String {
     const CHARACTERS: usize = 240;
-    let description = key.description.trim();
+    let description = text.trim();
     let start: String = description.lines().take(1).flat_map(str::chars).take(CHARACTERS).collect();
     escape_hidden_chars(&start) + if start.len() < description.len() { "…" } else { "" }
 }

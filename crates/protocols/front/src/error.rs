@@ -99,6 +99,11 @@ impl CallError {
             && matches!(self.fact("problem"), Some("AwaitsImport" | "MaterialExpired"))
     }
 
+    /// Whether the call failed because the key is not an object.
+    pub fn is_no_object(&self) -> bool {
+        self.reason == Some(Reason::KeyKind) && self.fact("problem") == Some("NoObject")
+    }
+
     /// Whether the call failed because it would exceed a limit on the number of objects.
     pub fn is_at_limit(&self) -> bool {
         self.reason == Some(Reason::VersionLimit)

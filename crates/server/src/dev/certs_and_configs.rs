@@ -166,6 +166,7 @@ fn configuration(
         section("api", vec![("listen", place.api().into()), ("advertise", place.api().into())]),
         section("peer", vec![("listen", place.peer().into()), ("advertise", place.peer().into())]),
         section("local", vec![("listen", place.local().into())]),
+        section("kmip", vec![("listen", place.kmip().into())]),
         section(
             "tls",
             vec![

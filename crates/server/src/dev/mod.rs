@@ -11,6 +11,7 @@ mod backups;
 mod certs_and_configs;
 mod folder;
 mod init_and_unseal;
+mod kmip_client;
 mod nodes;
 mod port_layout;
 mod principals;
@@ -45,8 +46,8 @@ pub struct DevArgs {
     /// For a new cluster: the site of each of up to 7 nodes, such as a,a,b,b
     #[arg(long, value_name = "NAME[,…]", value_delimiter = ',', value_parser = conclave_cli::pki::parse_site)]
     sites: Vec<String>,
-    /// First port, P. Node i uses P+10(i-1) for its API and the next two for peers and health probes; 0 picks free
-    /// ports [default: 7410, or the existing cluster's ports]
+    /// First port, P. Node i uses P+10(i-1) for its API and the next three for peers, health probes and KMIP; 0
+    /// picks free ports [default: 7410, or the existing cluster's ports]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Run cluster time this many times faster than real time; affects deletions, expiry dates and rotations,
@@ -155,6 +156,10 @@ async fn set_up_as_admin(
     progress.step("scheduling backups");
     if let Err(failure) = backups::schedule(&admin, folder, layout).await {
         say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
+    }
+    progress.step("enrolling a KMIP client");
+    if let Err(failure) = kmip_client::enroll(&admin, folder, layout).await {
+        say_on_stderr(&format!("warning: the KMIP client is not enrolled\n{failure}"));
     }
     for principal in [principals::MANAGER, principals::AUDITOR] {
         let (name, role) = (principal.name, principal.role);

@@ -43,7 +43,7 @@ pub struct DevPortLayout {
 pub struct DevNodePorts {
     /// The node's id.
     pub id: u32,
-    /// The API port. The peer port is `port + 1`, and the health probe port is `port + 2`.
+    /// The API port. The peer port is `port + 1`, the health probe port `port + 2`, and the KMIP port `port + 3`.
     pub port: u16,
 }
 
@@ -63,6 +63,17 @@ impl DevNodePorts {
         address(self.port + 2)
     }
 
+    /// The port of KMIP clients.
+    pub fn kmip_port(&self) -> u16 {
+        self.port.checked_add(3).unwrap_or_else(|| self.port - 1)
+    }
+
+    /// Where KMIP clients connect.
+    pub fn kmip(&self) -> String {
+        address(self.kmip_port())
+    }
+
+    /// The ports without which the node cannot start.
     fn ports(&self) -> [(u16, &'static str); 3] {
         [(self.port, "API"), (self.port + 1, "peer"), (self.port + 2, "local")]
     }

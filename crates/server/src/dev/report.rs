@@ -51,6 +51,7 @@ fn dev_json(
             "api": place.api(),
             "peer": place.peer(),
             "local": place.local(),
+            "kmip": place.kmip(),
             "pid": pid,
             "data_dir": folder.data(place.id),
             "config": folder.config(place.id),
@@ -103,10 +104,12 @@ fn aws_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
     let addresses: Vec<String> = layout.nodes.iter().map(DevNodePorts::api).collect();
     format!(
-        "export CONCLAVE_ADDR={}\nexport CONCLAVE_CA_CERT={}\nexport CONCLAVE_TOKEN_FILE={}\n",
+        "export CONCLAVE_ADDR={}\nexport CONCLAVE_CA_CERT={}\nexport CONCLAVE_TOKEN_FILE={}\n\
+         export CONCLAVE_KMIP_CONFIG={}\n",
         addresses.join(","),
         quoted(&folder.pki().join("ca.pem")),
         quoted(&folder.token()),
+        quoted(&super::kmip_client::config(folder)),
     )
 }
 
@@ -134,6 +137,7 @@ fn readme(folder: &DevClusterFolder) -> String {
          env.aws        the same for AWS's clients, without an access key\n\
          dev.json       addresses, process IDs and paths, for scripts\n\
          pki/           the CA, and certificates for the nodes, operator and admin\n\
+         kmip/          the certificate of the KMIP client \"dev-kmip\", and its file for PyKMIP\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\
          admin.token    token of principal \"admin\"; does not expire\n\
          {tokens}\

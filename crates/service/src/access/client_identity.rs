@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 /// request without one is treated as anonymous and from an unknown address.
 #[derive(Clone, Debug, Default)]
 pub struct PeerIdentity {
-    /// The client certificate, if a trusted one was presented. It may have expired since the connection was made.
+    /// The client certificate, if it is trusted or may be pinned. It may have expired since the connection was made.
     pub certificate: Option<CertificateIdentity>,
     /// The client's socket address, if known.
     pub source: Option<SocketAddr>,
@@ -35,6 +35,8 @@ pub struct ConnectionAuthState {
     pub(crate) last_token: ConnectionTokenCache,
     /// Why the client's certificate is not trusted, if it presented such a one. It identifies nobody.
     pub ignored_certificate: OnceLock<String>,
+    /// The credential ID of a certificate without a trusted name, on a listener that accepts pinned certificates.
+    pub pin: OnceLock<String>,
 }
 
 impl ConnectionAuthState {

@@ -30,7 +30,7 @@ pub enum PresentedCredential {
     Login(LoginToken),
     /// The signature of temporary AWS credentials, and their session token.
     TemporarySignature(Arc<PresentedSignature>, LoginToken),
-    /// A principal's client certificate, identified by its SAN URI.
+    /// A principal's client certificate, identified by its SAN URI or its pin.
     Principal(String),
     /// The name in an operator certificate of this cluster that the configuration accepts.
     Operator(String),
@@ -117,7 +117,12 @@ fn of_certificate(
     config: &ApiConfig,
 ) -> Result<PresentedCredential, ApiError> {
     match peer.certificate.as_ref().and_then(|certificate| certificate.name.as_ref()) {
-        None => Ok(PresentedCredential::Nothing),
+        None => Ok(peer
+            .standing
+            .pin
+            .get()
+            .cloned()
+            .map_or(PresentedCredential::Nothing, PresentedCredential::Principal)),
         Some(name) if name.cluster() != config.cluster_name => Err(unauthenticated(format!(
             "the client certificate is for cluster {}, but this is cluster {}",
             name.cluster(),

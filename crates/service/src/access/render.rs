@@ -42,6 +42,11 @@ pub fn principal(
     home_rings.sort_by(|a, b| a.instance.cmp(&b.instance));
     v1::Principal {
         home_rings,
+        home_instance: record
+            .home_instance
+            .and_then(|id| state.instance(id))
+            .map(|it| it.name)
+            .unwrap_or_default(),
         id: record.id.to_string(),
         name: record.name,
         disabled: record.disabled,
@@ -68,6 +73,7 @@ pub fn home_ring(
 
 fn kind(credential: &Credential) -> &'static str {
     match credential {
+        Credential::Certificate(_) if credential.is_pin() => "cert-pin",
         Credential::Certificate(_) => "cert",
         Credential::Subject { .. } => "jwt",
         Credential::SubjectPattern { .. } => "jwt-pattern",

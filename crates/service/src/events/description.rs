@@ -222,6 +222,13 @@ fn of_key(
                 .meaning("Data encrypted with those versions can never be decrypted again.")
                 .fact("min_available_version", *below)
         }
+        EventKind::Revoked { is_compromised } => {
+            let cause = if *is_compromised { " as compromised" } else { "" };
+            said(format!("{full} was revoked{cause}{by}"))
+                .meaning("It encrypts no new data, and its KMIP client can now destroy it.")
+                .command(format!("conclave key show {short}"))
+                .fact("compromised", *is_compromised)
+        }
         EventKind::MadeExportable => said(format!("{full} was made exportable{by}"))
             .meaning("Principals who may export keys can now read its material. This is permanent.")
             .command(format!("conclave key history {short}")),

@@ -24,7 +24,8 @@ fn is_slow(algorithm: Algorithm, bytes: usize) -> bool {
     let is_fast =
         matches!(algorithm, Algorithm::Ed25519 | Algorithm::EcdsaP256 | Algorithm::X25519);
     bytes > MAX_FAST_BYTES
-        || !(is_fast || matches!(algorithm.spec().kind, KeyKind::Mac | KeyKind::Aead))
+        || !(is_fast
+            || matches!(algorithm.spec().kind, KeyKind::Mac | KeyKind::Aead | KeyKind::Secret))
 }
 
 /// A transit key is permitted more operations than its kind has, but only `UseTransitKey` performs them.

@@ -3,6 +3,7 @@
 mod evicting_map;
 pub(crate) mod login_keys;
 mod material;
+mod objects;
 pub mod public_keys;
 pub mod purpose;
 mod record_cache;
@@ -341,6 +342,9 @@ impl KeyUseAuthorizer {
             return Err(ApiError::sealed().into());
         }
         point.check_level(operation.since())?;
+        if key.object.is_some() || purpose.object_use().is_some() {
+            objects::check_use(point, &who, &key, purpose)?;
+        }
         let version = self.selected_version(&key, operation, target, point, draft)?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
         if version.public_only.is_some() && purpose.needs_private_key() {

@@ -22,6 +22,11 @@ pub trait LazyKeyUsePurpose: Sync {
         false
     }
 
+    /// Set if the use is one that only objects support.
+    fn object_use(&self) -> Option<ObjectUse> {
+        None
+    }
+
     /// Checks that the request fits `key`, before the use counts against a limit.
     fn check(&self, _key: &KeyRecord) -> Result<(), ApiError> {
         Ok(())
@@ -95,5 +100,31 @@ impl LazyKeyUsePurpose for BranchKeyUse {
 
     fn full_purpose(&self, _: Algorithm, _: u32) -> Result<KeyUsePurpose, ApiError> {
         Err(ApiError::alarm("a use that needs approval was allowed to be cached"))
+    }
+}
+
+/// How a call uses an object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ObjectUse {
+    /// It needs only the action of its operation.
+    Plain,
+    /// It encrypts with an IV that the caller has chosen. That reveals the key stream of GCM, and so amounts to a decryption.
+    ChosenIv,
+}
+
+/// A purpose that only objects support.
+pub struct OfObject<P>(pub P, pub ObjectUse);
+
+impl<P: LazyKeyUsePurpose> LazyKeyUsePurpose for OfObject<P> {
+    fn operation(&self) -> Operation {
+        self.0.operation()
+    }
+
+    fn object_use(&self) -> Option<ObjectUse> {
+        Some(self.1)
+    }
+
+    fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
+        self.0.full_purpose(algorithm, version)
     }
 }

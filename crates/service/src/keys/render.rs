@@ -105,6 +105,7 @@ fn key_of(
         export_locked: record.is_export_locked(),
         max_versions: record.version_limit(),
         max_cache_age_s: record.max_cache_age_s.unwrap_or(0),
+        object: super::render_object::object(&record, view.time().at_ms),
         version_count: record.version_count(),
         awaits_import: record.awaits_import.is_some() || has_expired_material,
         updated_at: record.updated_at_ms.map(timestamp),

@@ -121,6 +121,11 @@ impl NodeComponents {
 pub struct Services(pub NodeComponents);
 
 impl Services {
+    /// Whether this node has the wrapping keys.
+    pub fn is_unsealed(&self) -> bool {
+        self.0.key_use.seal.is_open()
+    }
+
     /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
     pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Self {
         shared.ctx.attach(replica);

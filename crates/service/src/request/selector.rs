@@ -44,7 +44,7 @@ impl fmt::Display for RingSelector {
         match self {
             Self::Id(id) => id.fmt(f),
             Self::Name(name) => f.write_str(name),
-            Self::Home => f.write_str(DEFAULT),
+            Self::Home => f.write_str("the caller's home ring"),
         }
     }
 }

@@ -34,6 +34,7 @@ impl AccessLookup for FakeAccessFacts {
             until_ms: None,
             joined: None,
             home_rings: None,
+            home_instance: None,
         })
     }
 
@@ -149,6 +150,7 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         publication: None,
         outgoing_versions: None,
         max_cache_age_s: None,
+        object: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,

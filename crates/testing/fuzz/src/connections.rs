@@ -64,3 +64,12 @@ fn survives<T: Encodable>(input: &[u8]) -> bool {
     assert_eq!(codec::encode(&codec::decode::<T>(&encoded).unwrap()), encoded);
     true
 }
+
+/// KMIP's encoding.
+pub fn ttlv(input: &[u8]) -> bool {
+    use conclave_kmip::wire::Item;
+    let Ok(item) = Item::decode(input) else { return false };
+    let encoded = item.encode();
+    assert!(encoded.len() == input.len() && Item::decode(&encoded) == Ok(item));
+    true
+}

@@ -18,7 +18,7 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "conclave.releaseSelector" . | nindent 14 }}
-    - ports: [{port: api}]
+    - ports: [{port: api}{{ if (.Values.kmip).enabled }}, {port: kmip}{{ end }}]
       {{- with .Values.networkPolicy.apiFrom }}
       from: {{ toJson . }}
       {{- end }}

@@ -25,4 +25,7 @@ spec:
   selector: {{- include "conclave.selector" . | nindent 4 }}
   ports:
     - {name: api, port: 7400}
+    {{- if (.Values.kmip).enabled }}
+    - {name: kmip, port: 5696, targetPort: kmip}
+    {{- end }}
 {{- end }}

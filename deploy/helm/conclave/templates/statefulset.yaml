@@ -7,6 +7,9 @@
 {{- $host := include "conclave.host" (list . "$(POD_INDEX)") }}
 - {name: CONCLAVE__API__ADVERTISE, value: "{{ $host }}:7400"}
 - {name: CONCLAVE__PEER__ADVERTISE, value: "{{ $host }}:7401"}
+{{- if (.Values.kmip).enabled }}
+- {name: CONCLAVE__KMIP__LISTEN, value: "0.0.0.0:5696"}
+{{- end }}
 - {name: CONCLAVE__METRICS__LISTEN, value: "0.0.0.0:7403"}
 - {name: CONCLAVE__METRICS__REQUIRE_CLIENT_CERT, value: {{ include "conclave.metricsRequireClientCert" . | quote }}}
 - {name: CONCLAVE__TLS__CERT, value: /etc/conclave/tls/node.pem}
@@ -89,6 +92,9 @@ spec:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}
             - {name: metrics, containerPort: 7403}
+            {{- if (.Values.kmip).enabled }}
+            - {name: kmip, containerPort: 5696}
+            {{- end }}
           # Replaying the log can take minutes. Being sealed or without a quorum never causes a restart.
           startupProbe:
             httpGet: {path: /healthz, port: api, scheme: HTTPS}

@@ -128,6 +128,17 @@ async fn list(client: &Client) -> CliResult {
 }
 
 async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    // The warning comes first, because the policy may be permanent or wait for approval.
+    let early_warning =
+        match object_warning(args.preset.as_deref().unwrap_or_default(), &args.operations) {
+            Some(warning)
+                if client.get_approval_policy(&args.scope).await.is_ok_and(|it| it.has_objects) =>
+            {
+                Some(warning)
+            }
+            _ => None,
+        };
+    early_warning.into_iter().for_each(crate::io::output::warn);
     if args.scope.starts_with("key:") || args.existing_keys {
         let question = ConfirmationPrompt::new(args.yes, "policy set")?;
         question
@@ -146,6 +157,9 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         existing_keys: args.existing_keys,
     };
     let answer = client.set_approval_policy(request).await?;
+    if early_warning.is_none() && !answer.warning.is_empty() {
+        crate::io::output::warn(&answer.warning);
+    }
     let mut text = text(&args.scope, &answer);
     match (answer.uncovered_keys.unwrap_or_default(), args.existing_keys) {
         (0, _) => {}
@@ -163,6 +177,14 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
     let mut json = json(&answer);
     json["uncovered_keys"] = answer.uncovered_keys.into();
     Ok(CommandOutput::new(json, text))
+}
+
+/// Returns the warning that a policy needs in a scope with KMIP objects.
+pub(crate) fn object_warning(preset: &str, actions: &[String]) -> Option<&'static str> {
+    use conclave_core::approvals::policy::CoveredActions;
+    let named =
+        |_| CoveredActions::Actions(actions.iter().filter_map(|it| it.parse().ok()).collect());
+    preset.parse().map_or_else(named, CoveredActions::Preset).object_warning()
 }
 
 pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> CommandOutput {

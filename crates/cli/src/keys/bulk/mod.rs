@@ -77,6 +77,12 @@ impl BulkChange {
         let age_s = rotated_at
             .map(|at| u64::try_from(jiff::Timestamp::now().as_second() - at).unwrap_or(0));
         match (self, key.state()) {
+            (Self::Rotate { .. }, _) if key.object.is_some() => {
+                Some("a KMIP object, which never rotates".to_owned())
+            }
+            (Self::Enable, _) if key.object.as_ref().is_some_and(|it| it.hidden) => {
+                Some("a deleted KMIP object; enable it by its ID".to_owned())
+            }
             (Self::Rotate { unless_within_s }, v1::KeyState::Enabled) => {
                 age_s.filter(|it| *it < unless_within_s).map(|_| {
                     format!(

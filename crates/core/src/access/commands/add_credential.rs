@@ -15,7 +15,13 @@ impl CommandRules for AddCredential {
 
     fn since(&self) -> u32 {
         let is_pattern = matches!(self.credential, Credential::SubjectPattern { .. });
-        if is_pattern { feature_levels::SHARED_LOGINS } else { 1 }
+        if is_pattern {
+            feature_levels::SHARED_LOGINS
+        } else if self.credential.is_pin() {
+            feature_levels::OBJECTS
+        } else {
+            1
+        }
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {

@@ -49,6 +49,7 @@ impl CommandRules for CreatePrincipal {
             until_ms: None,
             joined: None,
             home_rings: None,
+            home_instance: None,
         };
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);

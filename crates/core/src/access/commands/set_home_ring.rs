@@ -36,6 +36,9 @@ impl CommandRules for SetHomeRing {
             return Err(Refusal::Superseded);
         }
         homes.retain(|instance, _| step.read().instance(*instance).is_some());
+        // The Manager of another instance can add a home ring there, which must not divert the principal's objects.
+        let kept = principal.home_instance.filter(|it| homes.contains_key(it));
+        principal.home_instance = kept.or(self.is_home.then_some(self.instance));
         principal.home_rings = Some(homes).filter(|homes| !homes.is_empty());
         step.state.put_principal(&principal);
         Ok(Effect::Principal(self.principal))

@@ -89,8 +89,10 @@ pub fn irreversible_effects(
              {DATA_OF_SEVERAL_LOST}."
         )),
         Command::ScheduleBackups(command) => effects.schedule_backups(command),
-Command::ChangeSites(ChangeSites::InviteWitness(it)) => Some(format!("node ID {} can never be used for a node that holds keys", it.node_id)),
-Command::ChangeSites(_) => None,
+        Command::ChangeSites(ChangeSites::InviteWitness(it)) => {
+            Some(format!("node ID {} can never be used for a node that holds keys", it.node_id))
+        }
+        Command::ChangeSites(_) => None,
 
         // Another command reverses these, or replaces what they remove.
         Command::CreateKey(_)
@@ -100,7 +102,8 @@ Command::ChangeSites(_) => None,
         | Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)
         | Command::SetPublication(_)
-| Command::SetCacheAge(_)
+        | Command::SetCacheAge(_)
+        | Command::UpdateObject(_)
         | Command::SetCertificate(_)
         | Command::CancelDeletion(_)
         | Command::RestoreKey(_)

@@ -46,6 +46,7 @@ impl CommandDescriber<'_> {
             max_versions,
             wrapped_import: _,
             in_home_ring: _,
+            object,
         }) = options.as_deref()
         {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
@@ -59,6 +60,12 @@ impl CommandDescriber<'_> {
                     .iter()
                     .map(|it| format!("access policy {}", self.access_document(it))),
             );
+            details.extend(object.iter().map(|it| {
+                format!(
+                    "KMIP object with {}",
+                    list(it.attributes.iter().map(attribute), "no attributes")
+                )
+            }));
             details.extend(public_only.map(|_| "only a public key, which verifies".to_owned()));
             details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
             details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
@@ -77,6 +84,34 @@ impl CommandDescriber<'_> {
         let removed = remove_labels.iter().map(|name| format!("remove label {name}"));
         let changes = list(ring.chain(description).chain(set).chain(removed), "no change");
         format!("update {}: {changes}", self.key(key))
+    }
+
+    pub(super) fn update_object(&self, UpdateObject { key, change }: &UpdateObject) -> String {
+        let key = self.key(key);
+        match change {
+            ObjectChange::AddAttribute(it) => {
+                format!("add the attribute {} to {key}", attribute(it))
+            }
+            ObjectChange::ModifyAttribute(it) => {
+                format!("set the attribute {} of {key}", attribute(it))
+            }
+            ObjectChange::DeleteAttribute(name, index) => {
+                format!("remove the attribute {}[{index}] of {key}", quoted(name))
+            }
+            ObjectChange::Activate(None) => format!("activate {key}"),
+            ObjectChange::Activate(Some(at_ms)) => {
+                format!("activate {key} {}", self.0.time(*at_ms))
+            }
+            ObjectChange::Revoke(it, message) => {
+                let cause = if it.compromised_at_ms.is_some() { " as compromised" } else { "" };
+                format!(
+                    "revoke {key}{cause}, with reason {} and message {}",
+                    it.code,
+                    quoted(message)
+                )
+            }
+            ObjectChange::Reinstate => format!("undo the revocation of {key}"),
+        }
     }
 
     pub(super) fn rotate_key(&self, command: &RotateKey) -> String {
@@ -265,4 +300,8 @@ impl CommandDescriber<'_> {
         let place = self.scope(&scope.unwrap_or(Scope::Instance(*instance)));
         format!("retrieve the import parameters {id} of {place}")
     }
+}
+
+fn attribute(it: &crate::keys::object::attributes::Attribute) -> String {
+    format!("{}[{}]={}", quoted(&it.name), it.index, quoted(&it.value.to_string()))
 }

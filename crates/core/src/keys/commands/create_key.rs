@@ -11,6 +11,7 @@ use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::metadata::MetadataLimits;
 use crate::keys::model::{KeyRecord, UsageLimit};
+use crate::keys::object::{NewObject, attributes};
 use crate::keys::transit::NewTransitKey;
 use crate::keys::version_limit::check_version_limit;
 use crate::keys::wrapped_import::WrappedImport;
@@ -46,6 +47,7 @@ impl CommandRules for CreateKey {
             self.access_policy().map_or(of_options, |_| feature_levels::ACCESS_DOCUMENTS);
         let of_options = self.max_versions().map_or(of_options, |_| feature_levels::VERSION_LIMITS);
         let of_origin = self.public_only().map_or(of_origin, |_| feature_levels::PUBLIC_KEYS);
+        let of_options = self.object().map_or(of_options, |_| feature_levels::OBJECTS);
         of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -57,6 +59,7 @@ impl CommandRules for CreateKey {
         AuditFacts::default()
             .and_some("exportable", is_exportable.then_some(true))
             .and_some("key_part", self.public_only().map(|_| "public"))
+            .and_some("object", self.object().map(|_| true))
             .and_some("allow_plaintext_backup", allows_backup.then_some(true))
             .and_some("expires_at_ms", self.expires_at_ms)
             .and_some("rotate_every_s", self.rotate_every_ms.map(|ms| ms / 1_000))
@@ -110,6 +113,7 @@ impl CommandRules for CreateKey {
         if self.is_imported() && self.rotate_every_ms.is_some() {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
         }
+        self.check_object(&options)?;
         let every_ms = self.rotation_period(step, who, &rules, &options)?;
         let ring = Scope::Ring(self.instance, self.ring);
         let approvals =
@@ -164,6 +168,7 @@ impl CommandRules for CreateKey {
             publication: None,
             outgoing_versions: None,
             max_cache_age_s: None,
+            object: self.object().map(|it| Box::new(it.record(now_ms))),
             export_locked: None,
             alias_dates: None,
             max_versions: options.max_versions,
@@ -260,6 +265,21 @@ impl CreateKey {
             }
             _ => Ok(()),
         }
+    }
+
+    fn check_object(&self, options: &KeyOptions) -> Result<(), Refusal> {
+        let Some(object) = &options.object else { return Ok(()) };
+        let gets_versions = self.rotate_every_ms.is_some()
+            || options.awaits_import.is_some()
+            || options.transit.is_some();
+        if self.algorithm != Algorithm::Secret || gets_versions {
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectBytes });
+        }
+        attributes::check(&object.attributes)
+    }
+
+    fn object(&self) -> Option<&NewObject> {
+        self.options.as_ref()?.object.as_ref()
     }
 
     fn is_in_home_ring(&self) -> bool {

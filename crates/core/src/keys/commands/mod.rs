@@ -31,8 +31,12 @@ mod sync_key;
 mod trim_key;
 mod unregister_resource;
 mod update_key;
+mod update_object;
+
 use super::lifecycle::DeletionPolicyChange;
 use super::model::ImportExportFlags;
+use super::object::Revocation;
+use super::object::attributes::Attribute;
 use super::operation::Operation;
 use super::transit::{NewTransitKey, TransitChange};
 use super::usage_counts::UsageReportId;
@@ -517,6 +521,9 @@ pub struct KeyOptions {
     /// Set if the imported material is a public key alone.
     #[n(9)]
     pub public_only: Option<bool>,
+    /// Makes the key, which must be a secret, an object.
+    #[n(10)]
+    pub object: Option<super::object::NewObject>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.
@@ -622,4 +629,38 @@ pub struct SetCacheAge {
     /// The maximum cache age in seconds, or 0 to forbid caching.
     #[n(1)]
     pub max_age_s: u32,
+}
+
+/// Changes an [object](crate::keys::object).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct UpdateObject {
+    /// The object.
+    #[n(0)]
+    pub key: KeyId,
+    /// The change.
+    #[n(1)]
+    pub change: ObjectChange,
+}
+
+/// A change of an object.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ObjectChange {
+    /// Adds a value whose name and index are free.
+    #[n(0)]
+    AddAttribute(#[n(0)] Attribute),
+    /// Replaces the value with that name and index.
+    #[n(1)]
+    ModifyAttribute(#[n(0)] Attribute),
+    /// Removes the value with this name and index.
+    #[n(2)]
+    DeleteAttribute(#[n(0)] String, #[n(1)] u32),
+    /// Activates the object at this time, or else now.
+    #[n(3)]
+    Activate(#[n(0)] Option<u64>),
+    /// Revokes the object, with a message. A second revocation has an effect only if it is the first to report a compromise.
+    #[n(4)]
+    Revoke(#[n(0)] Revocation, #[n(1)] String),
+    /// Undoes a revocation, if there is one.
+    #[n(5)]
+    Reinstate,
 }

@@ -98,6 +98,9 @@ impl CommandRules for SetKeyPolicy {
             match self.rotation {
                 None => {}
                 Some(RotationChange::Off) => key.rotation = None,
+                Some(RotationChange::Every(_)) if key.object.is_some() => {
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectBytes });
+                }
                 Some(RotationChange::Every(_)) if !key.generates_versions() => {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
                 }

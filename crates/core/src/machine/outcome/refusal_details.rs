@@ -94,6 +94,34 @@ pub enum KeyKindProblem {
     #[error("needs approval for its uses, which local encryption would bypass")]
     #[n(15)]
     CacheUnderApproval,
+    /// The operation is only for objects.
+    #[error("is not a KMIP object")]
+    #[n(16)]
+    NoObject,
+    /// An object has exactly one version.
+    #[error("is a KMIP object, whose bytes never change")]
+    #[n(17)]
+    ObjectBytes,
+    /// The object was not created for the operation.
+    #[error("is a KMIP object that was not created for this operation")]
+    #[n(18)]
+    ObjectUsage,
+    /// Only an active object encrypts.
+    #[error("is a KMIP object that is revoked or not active yet")]
+    #[n(19)]
+    ObjectInactive,
+    /// An object is activated only once.
+    #[error("is a KMIP object that is already active or revoked")]
+    #[n(20)]
+    ObjectActivated,
+    /// The attribute describes the object's bytes.
+    #[error("has this attribute permanently")]
+    #[n(21)]
+    FixedAttribute,
+    /// A caller that chooses the IV can decrypt by encrypting.
+    #[error("needs approval to decrypt, which an encryption with a chosen IV would bypass")]
+    #[n(22)]
+    ChosenIv,
 }
 
 /// Why a key's transit settings cannot change as requested.
@@ -202,6 +230,9 @@ pub enum ObjectKind {
     /// The access policy of a key.
     #[n(18)]
     AccessPolicy,
+    /// An attribute of an object.
+    #[n(19)]
+    Attribute,
 }
 
 impl std::fmt::Display for ObjectKind {
@@ -226,6 +257,7 @@ impl std::fmt::Display for ObjectKind {
             Self::Subscription => "subscription",
             Self::Grant => "grant",
             Self::AccessPolicy => "access policy",
+            Self::Attribute => "attribute",
         })
     }
 }
@@ -342,6 +374,12 @@ pub enum LimitKind {
     /// Versions of the keys that one command purges.
     #[n(35)]
     VersionsAtOnce,
+    /// Attribute values of an object.
+    #[n(36)]
+    Attributes,
+    /// Bytes of the attributes of an object.
+    #[n(37)]
+    AttributeBytes,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -381,6 +419,8 @@ impl std::fmt::Display for LimitKind {
             Self::Entitlements => "roles and credentials accepted at once; name fewer principals",
             Self::InstanceBindings => "role bindings per instance",
             Self::Networks => "networks per instance",
+            Self::Attributes => "attributes per object",
+            Self::AttributeBytes => "bytes of attributes per object",
             Self::DocumentBytes => "bytes per grant or access policy",
             Self::Allowances => "principals per access policy, counted once for each statement",
             Self::DocumentConditionBytes => "bytes of context conditions per access policy",

@@ -78,6 +78,7 @@ fn add_admin(
         until_ms,
         joined: None,
         home_rings: None,
+        home_instance: None,
     });
     step.state.put_token(&TokenRecord {
         id: token,

@@ -95,6 +95,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         until_ms: None,
         joined: None,
         home_rings: None,
+        home_instance: None,
     });
     step.state.put_token(&TokenRecord {
         id: admin.token,

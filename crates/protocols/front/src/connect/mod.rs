@@ -29,6 +29,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use prost_reflect::DescriptorPool;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 
@@ -43,6 +44,15 @@ const TIMEOUT_DIGITS: usize = 10;
 /// The largest number that a `grpc-timeout` value can hold.
 const MAX_GRPC_TIMEOUT: u64 = 99_999_999;
 
+/// All workers share the descriptors, without their comments. A whole copy takes several megabytes.
+static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    const OURS: &str = "the descriptors were made by this build";
+    let mut set =
+        <prost_types::FileDescriptorSet as prost::Message>::decode(PUBLIC_DESCRIPTORS).expect(OURS);
+    set.file.iter_mut().for_each(|file| file.source_code_info = None);
+    DescriptorPool::from_file_descriptor_set(set).expect(OURS)
+});
+
 /// The Connect front end. It matches every path, so it comes last in the router.
 pub struct Connect {
     calls: BTreeMap<String, RpcMessageTypes>,
@@ -50,9 +60,7 @@ pub struct Connect {
 
 impl Default for Connect {
     fn default() -> Self {
-        let pool = DescriptorPool::decode(PUBLIC_DESCRIPTORS);
-        let pool = pool.expect("the descriptors were made by this build");
-        let services: Vec<_> = pool.services().collect();
+        let services: Vec<_> = POOL.services().collect();
         let methods = services.iter().flat_map(|service| service.methods());
         let calls = methods.map(|method| {
             let path = format!("/{}/{}", method.parent_service().full_name(), method.name());

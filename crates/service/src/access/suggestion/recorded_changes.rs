@@ -12,10 +12,10 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         }
         "RotateKey" => &[Action::RotateKey],
         "ImportVersion" => &[Action::RotateKey, Action::CreateKey],
-        "EnableKey" => &[Action::EnableKey],
-        "DisableKey" => &[Action::DisableKey],
+        "EnableKey" | "ReinstateObject" => &[Action::EnableKey],
+        "DisableKey" | "RevokeObject" => &[Action::DisableKey],
         "SetVersionEnabled" => &[Action::EnableKey, Action::DisableKey],
-        "UpdateKey" | "SetCertificate" => &[Action::UpdateKey],
+        "UpdateKey" | "UpdateObject" | "ActivateObject" | "SetCertificate" => &[Action::UpdateKey],
         "DeleteKey" | "DeleteNow" | "TrimKey" => &[Action::DeleteKey],
         "CancelDeletion" | "CancelTrim" | "ReopenInstance" => &[Action::CancelDeletion],
         "ReplaceKey" => &[Action::DeleteKey, Action::BindRole],

@@ -100,6 +100,15 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
                 "use the key that has the material, or have its owner wrap it under new parameters: `CreateImportParams`"
             }
             KeyKindProblem::CacheOff => "allow clients to cache branch keys: `SetCacheAge`",
+            KeyKindProblem::NoObject => "use a key that was created through KMIP",
+            KeyKindProblem::ObjectBytes => "let the KMIP client create a new object",
+            KeyKindProblem::ObjectUsage => "use an AES object whose usage mask has the operation",
+            KeyKindProblem::ObjectInactive => {
+                "let the KMIP client activate it, or undo its revocation: `UpdateObject`"
+            }
+            KeyKindProblem::ObjectActivated => "see its status: `GetKey`",
+            KeyKindProblem::FixedAttribute => "change another attribute, or create a new object",
+            KeyKindProblem::ChosenIv => "omit the IV, so that the node generates one",
             KeyKindProblem::CacheUnderLimit => {
                 "encrypt in the cluster, or use an aes-256-gcm-siv key that has no usage limit"
             }

@@ -135,7 +135,7 @@ impl Principals<'_> {
     fn logins(&self, who: &PrincipalRecord, tokens: &[TokenRecord]) -> Vec<Option<Lasts>> {
         let logs_in = |it: &Credential| match it.issuer() {
             Some(issuer) => self.state.issuer(issuer).is_some(),
-            None => matches!(it, Credential::Certificate(_)),
+            None => matches!(it, Credential::Certificate(_)) && !it.is_pin(),
         };
         let others = who.credentials().filter(logs_in).map(|it| self.of_credential(who, &it));
         let tokens = tokens.iter().filter(|it| it.is_api_token());

@@ -4,6 +4,7 @@ use super::credentials::{final_ms, lifetime_ms};
 use crate::access::render::{self, name_of, scope_text};
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::credentials::Credential;
+use conclave_core::access::model::PrincipalRecord;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::approvals::ApprovalPolicySource;
 use conclave_core::approvals::roster::{VoterLogin, visit_voters};
@@ -44,6 +45,7 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         | DeadlineKind::LastApprovers
         | DeadlineKind::RoleBinding
         | DeadlineKind::NodeCertificate
+        | DeadlineKind::KmipCertificate
         | DeadlineKind::CaCertificate
         | DeadlineKind::KeyExpiry => "expires",
         DeadlineKind::Share | DeadlineKind::SiteDrill => "is due for a drill",
@@ -250,10 +252,22 @@ impl<'a> Advisor<'a> {
                 CertName::parse(&uri).ok()?;
                 uri.rsplit('/').next().map(str::to_owned)
             });
-        let with = options([("principal", named.unwrap_or_else(|| name.clone()))]);
-        let next = format!(
-            "conclave pki issue --dir pki{with} --renew  # then give the files to the client"
-        );
+        let is_pinned =
+            |it: &PrincipalRecord| named.is_none() && it.credentials().any(|it| it.is_pin());
+        let command = match self.state.principal(owner).filter(is_pinned) {
+            Some(client) => {
+                let home = client.home_instance.and_then(|it| self.state.instance(it));
+                format!(
+                    "conclave kmip enroll {name}{} --dir {name}-renewed",
+                    options([("instance", home.map(|it| it.name).unwrap_or_default())])
+                )
+            }
+            None => format!(
+                "conclave pki issue --dir pki{} --renew",
+                options([("principal", named.unwrap_or_else(|| name.clone()))])
+            ),
+        };
+        let next = format!("{command}  # then give the files to the client");
         advice(format!("the client certificate of {name}"), &name, next)
     }
 
@@ -370,6 +384,10 @@ fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
             },
             "conclave pki issue --dir pki --principal prometheus --renew  # then give the files to Prometheus"
                 .to_owned(),
+        ),
+        DeadlineKind::KmipCertificate => (
+            format!("the certificate in kmip.cert of node {id}"),
+            "conclave operator reload  # after replacing the files of kmip.cert and kmip.key".to_owned(),
         ),
         DeadlineKind::DiskSpace => (
             format!("the disk of node {id}"),

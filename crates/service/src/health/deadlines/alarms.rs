@@ -32,7 +32,9 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
     let (at, count) = (rfc3339(first.deadline.at_ms)?, entries.len() as u64);
     let (noun, future, past) = match first.deadline.kind {
         // Each node raises the alarm for its own chain, so that it does not depend on the peers that it would lose.
-        DeadlineKind::NodeCertificate | DeadlineKind::CaCertificate => return None,
+        DeadlineKind::NodeCertificate
+        | DeadlineKind::CaCertificate
+        | DeadlineKind::KmipCertificate => return None,
         DeadlineKind::Share => return Some(of_shares(entries)),
         DeadlineKind::SiteDrill => {
             return Some((format!("a site drill has been due since {at}"), NEXT));

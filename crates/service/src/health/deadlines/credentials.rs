@@ -118,15 +118,20 @@ pub(super) fn in_use(
         let alike = tokens.iter().filter(|it| it.access_key.is_some() == is_access_key);
         found.extend(current(alike.filter_map(of_token), DeadlineKind::Credential, now_ms));
     }
-    for credential in owner.credentials() {
-        let Credential::Certificate(name) = credential else { continue };
-        let used = certificates(state, &name).into_iter().map(|(validity, used_ms)| Used {
-            end: of_certificate(owner, validity),
-            issued_ms: validity.since_ms,
-            expires_ms: validity.until_ms,
-            used_ms,
-            is_automated: false,
-        });
+    // A renewed certificate has a new pin, so the pins replace each other as the certificates of one name do.
+    let all = owner.credentials().filter(|it| matches!(it, Credential::Certificate(_)));
+    let (pins, names): (Vec<_>, Vec<_>) = all.partition(Credential::is_pin);
+    for alike in names.chunks(1).chain([&pins[..]]) {
+        let used =
+            alike.iter().flat_map(|it| certificates(state, &it.id())).map(|(validity, used_ms)| {
+                Used {
+                    end: of_certificate(owner, validity),
+                    issued_ms: validity.since_ms,
+                    expires_ms: validity.until_ms,
+                    used_ms,
+                    is_automated: false,
+                }
+            });
         found.extend(current(used, DeadlineKind::ClientCertificate, now_ms));
     }
     found

@@ -160,14 +160,23 @@ fn of_nodes(reports: &MemberReports) -> Vec<CalendarEntry> {
 }
 
 fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
-    use DeadlineKind::{AuditSpace, CaCertificate, ClientCertificate, DiskSpace, NodeCertificate};
+    use DeadlineKind::{
+        AuditSpace, CaCertificate, ClientCertificate, DiskSpace, KmipCertificate, NodeCertificate,
+    };
     // An older release reports only the earliest expiry in its certificate chain.
     let of_older =
         report.certificate_over_ms.map(|at| NodeDeadline::new(NodeCertificate, None, at));
     let reported = report.deadlines.clone().unwrap_or_else(|| of_older.into_iter().collect());
     let entry = |it: NodeDeadline| {
         // A node speaks only for its own host.
-        let kinds = [NodeCertificate, CaCertificate, ClientCertificate, DiskSpace, AuditSpace];
+        let kinds = [
+            NodeCertificate,
+            CaCertificate,
+            KmipCertificate,
+            ClientCertificate,
+            DiskSpace,
+            AuditSpace,
+        ];
         let kind = kinds.into_iter().find(|kind| kind.as_str() == it.kind)?;
         let detail = if kind == NodeCertificate { hosts_of(member) } else { it.name };
         let subject = DeadlineSubject::Node(member.node_id);

@@ -52,6 +52,15 @@ pub fn aws_kms(input: &[u8]) -> bool {
     })
 }
 
+/// One KMIP request. Its batch can create an object, and use that through the ID placeholder.
+pub fn kmip(input: &[u8]) -> bool {
+    with_node(Api::Kmip, async |node| {
+        let response = conclave_kmip::respond(input, 0, &|| node.client()).await;
+        assert!(response.bytes.len() < 2 * conclave_kmip::limits::MAX_RESPONSE_BYTES);
+        response.problem.is_none()
+    })
+}
+
 /// Pages and forms of the console, in a session.
 pub fn console(input: &[u8]) -> bool {
     serve(input, Api::Console, |node, request| {
@@ -60,9 +69,9 @@ pub fn console(input: &[u8]) -> bool {
     })
 }
 
-/// Sends the requests of an input, and returns whether all succeed. The node is kept only if its state is unchanged, so that
-/// an input does the same whatever came before it.
-fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
+/// Runs `work` with a node. The node is kept only if its state is unchanged, so that an input does the same whatever came
+/// before it.
+fn with_node(api: Api, work: impl AsyncFnOnce(&Node) -> bool) -> bool {
     thread_local! {
         static KEPT: Cell<Option<(Node, u32)>> = const { Cell::new(None) };
     }
@@ -71,13 +80,26 @@ fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
             Some(kept) => kept,
             None => (Node::new(api).await, 0),
         };
-        let (before, mut is_accepted) = (node.cluster.index(), !input.is_empty());
+        let before = node.cluster.index();
+        let is_accepted = work(&node).await;
+        KEPT.set(
+            (node.cluster.index() == before && served < INPUTS_PER_NODE)
+                .then_some((node, served + 1)),
+        );
+        is_accepted
+    })
+}
+
+/// Sends the requests of an input, and returns whether all succeed.
+fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
+    with_node(api, async |node| {
+        let mut is_accepted = !input.is_empty();
         for text in parts::<3>(input).into_iter().filter(|text| !text.is_empty()) {
             let Some(mut request) = HttpRequest::parse(&node.fill_in(text)) else {
                 is_accepted = false;
                 break;
             };
-            prepare(&node, &mut request);
+            prepare(node, &mut request);
             is_accepted &= node.send(request).await.is_some_and(|response| {
                 #[cfg(test)]
                 println!(
@@ -90,10 +112,6 @@ fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
                     && response.headers().get("grpc-status").is_none_or(|code| code == "0")
             });
         }
-        KEPT.set(
-            (node.cluster.index() == before && served < INPUTS_PER_NODE)
-                .then_some((node, served + 1)),
-        );
         is_accepted
     })
 }

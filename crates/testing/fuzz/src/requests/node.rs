@@ -22,6 +22,7 @@ pub(super) enum Api {
     Transit,
     KeyProtect,
     AwsKms,
+    Kmip,
     Console,
 }
 
@@ -53,7 +54,7 @@ impl Node {
         let access_key = admin.create_access_key(request).await.unwrap();
         let clock = || cluster.clock.clone();
         let router = cluster.nodes[0].router(match api {
-            Api::Grpc => Vec::new(),
+            Api::Grpc | Api::Kmip => Vec::new(),
             Api::Json => vec![Box::new(Connect::default())],
             Api::Transit => vec![Box::new(Transit::new(
                 clock(),
@@ -69,7 +70,20 @@ impl Node {
         if api == Api::Console {
             node.sign_in().await;
         }
+        if api == Api::Kmip {
+            let home = v1::SetHomeRingRequest {
+                principal: "admin".into(),
+                ring: "default".into(),
+                ..Default::default()
+            };
+            admin.set_home_ring(home).await.unwrap();
+        }
         node
+    }
+
+    /// A client with the Administrator's token.
+    pub(super) fn client(&self) -> conclave_front::InProcessClient {
+        self.router.client(http::Extensions::new()).with_token(&self.values[0].1)
     }
 
     async fn sign_in(&mut self) {

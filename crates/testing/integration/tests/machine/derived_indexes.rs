@@ -56,6 +56,16 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
         .filter(|(_, value)| has_certificate(value))
         .map(|(place, _)| place);
     assert!(certified.eq(all(Table::CertificateChains)), "a chain is missing or orphaned");
+    let indexed: BTreeSet<_> =
+        keys.iter().flat_map(conclave_core::state::objects::index_entries).collect();
+    assert_eq!(all(Table::ObjectAttributes), indexed);
+    for (key, status) in keys.iter().filter_map(|key| Some((key, key.object_status()?))) {
+        assert_eq!(key.primary_version, 1, "an object has rotated");
+        assert!(
+            if status.is_hidden { !key.state.is_usable() } else { key.deletion.is_none() },
+            "{key:?}"
+        );
+    }
     let registrations: u64 = keys.iter().map(|key| u64::from(key.registrations)).sum();
     assert_eq!(all(Table::Registrations).len() as u64, registrations);
     keys.iter().for_each(|key| assert_whole(&state, key));

@@ -258,6 +258,11 @@ fn key_changes(
         ("changes whether a key is usable", [old, new].map(|it| u64::from(it.state.is_usable()))),
         ("moves a key's expiry", [old, new].map(|it| it.expires_at_ms.unwrap_or(u64::MAX))),
         ("changes when a key refuses", [old, new].map(|it| usage_limit(it, false))),
+        (
+            "changes whether an object is revoked",
+            [old, new]
+                .map(|it| u64::from(it.object_status().is_none_or(|it| it.revoked.is_none()))),
+        ),
     ];
     for (was, is) in
         old_versions.iter().zip(new_versions).filter(|(was, is)| was.version == is.version)
@@ -321,7 +326,9 @@ fn key_changes(
     add(loses_alias, "frees an alias", Guard::OwnPolicy);
     add(old.ring != new.ring, "moves a key", Guard::AnyPolicy);
     add(old.approvals != new.approvals, "changes a key's policy", Guard::AnyPolicy);
-    let texts = |key: &KeyRecord| (key.description.clone(), key.labels.clone());
+    let texts = |key: &KeyRecord| {
+        (key.description.clone(), key.labels.clone(), key.object.clone().map(|it| it.attributes))
+    };
     add(texts(old) != texts(new), "changes a key's metadata", action(UpdateKey));
     changes
 }

@@ -40,6 +40,7 @@ mod model_based;
 mod mutants;
 mod narrowed_bindings;
 mod notifications;
+mod objects;
 mod permissions;
 mod precedence;
 mod random_ceremonies;

@@ -21,6 +21,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // From crypto they take hashes and key encodings; they hold no key of the cluster.
     ("transit", &["core", "crypto", "formats", "front", "proto"]),
     ("aws-kms", &["core", "crypto", "formats", "front", "proto"]),
+    ("kmip", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
     ("kms-plugin", &["client", "formats", "proto"]),
@@ -28,8 +29,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // The Python SDK has an exception for each error reason.
     ("protogen", &["formats"]),
     ("bench", &["client", "formats", "git-commit", "proto", "version"]),
-    // Signed approvals are verified without a cluster.
-    ("cli", &["bench", "client", "proto", "formats", "key-file", "core", "version"]),
+    // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests and describes objects.
+    (
+        "cli",
+        &["bench", "client", "proto", "formats", "key-file", "core", "crypto", "kmip", "version"],
+    ),
     ("config", &["formats", "storage", "service"]),
     (
         "node",
@@ -46,6 +50,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "front",
             "key-file",
             "key-protect",
+            "kmip",
             "aws-kms",
             "transit",
             "cli",
@@ -100,6 +105,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "front",
             "key-file",
             "key-protect",
+            "kmip",
             "kms-plugin",
             "raft",
             "server",

@@ -129,6 +129,7 @@ fn growth_of(table: Table, keys: u64) -> Growth {
         | Table::Keys
         | Table::Versions
         | Table::CertificateChains
+        | Table::ObjectAttributes
         | Table::Aliases
         | Table::InstanceKeys
         | Table::RingKeys

@@ -73,6 +73,7 @@ impl CredentialRow {
             let kind = match it.kind.as_str() {
                 "token" | "access-key" => return None,
                 "cert" => "client certificate",
+                "cert-pin" => "KMIP certificate",
                 "jwt" => "JWT subject",
                 "jwt-pattern" => "JWT subject pattern",
                 "signing-key" => "signing key",

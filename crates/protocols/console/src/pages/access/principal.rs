@@ -96,7 +96,7 @@ pub(super) async fn ask_to_disable(visit: &ConsoleRequest) -> PageResult {
             it.role.parse().ok() == Some(Role::Administrator) && it.restriction.is_none()
         };
         let signs_in = |it: &v1::Credential| {
-            !matches!(it.kind.as_str(), "signing-key" | "access-key")
+            !matches!(it.kind.as_str(), "signing-key" | "access-key" | "cert-pin")
                 && is_current(time(it.expires_at.as_ref()))
         };
         !who.disabled

@@ -196,7 +196,7 @@ fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) 
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
-    const WORDS: [(&str, &str); 23] = [
+    const WORDS: [(&str, &str); 27] = [
         ("CreateKey", "Created"),
         ("RotateKey", "Rotated"),
         ("ScheduledRotation", "Rotated on schedule"),
@@ -212,6 +212,10 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         ("SetVersionLimit", "Version limit changed"),
         ("SetPublication", "Publication changed"),
         ("SetCacheAge", "Cache age changed"),
+        ("UpdateObject", "Attribute changed"),
+        ("ActivateObject", "Activated"),
+        ("RevokeObject", "Revoked"),
+        ("ReinstateObject", "Revocation undone"),
         ("SetCertificate", "Certificate changed"),
         ("LockKeyExport", "Locked against export"),
         ("SetKeyPolicy", "Policy changed"),
@@ -286,5 +290,22 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
         ("Labels", labels_of(key).join(", ")),
         ("Created by", key.created_by.clone()),
     ];
-    facts.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+    facts
+        .into_iter()
+        .chain(key.object.iter().flat_map(object_facts))
+        .filter(|(_, value)| !value.is_empty())
+        .collect()
+}
+
+fn object_facts(object: &v1::StoredObject) -> Vec<(&'static str, String)> {
+    let attribute = |it: &v1::ObjectAttribute| {
+        (
+            "KMIP attribute",
+            conclave_formats::names::escape_hidden_chars(&format!("{} = {}", it.name, it.display)),
+        )
+    };
+    [("KMIP status", words(&format!("{:?}", object.status())))]
+        .into_iter()
+        .chain(object.attributes.iter().map(attribute))
+        .collect()
 }

@@ -28,6 +28,8 @@ struct PolicyPage {
     form: PolicyForm,
     unaccepted: Vec<v1::Entitlement>,
     has_more_unaccepted: bool,
+    has_objects: bool,
+    warning: String,
 }
 
 #[derive(Template)]
@@ -110,9 +112,9 @@ impl PolicyTarget {
     async fn policy(
         &self,
         visit: &ConsoleRequest,
-    ) -> Result<Option<v1::ApprovalPolicy>, ConsoleError> {
+    ) -> Result<v1::ApprovalPolicyAnswer, ConsoleError> {
         let request = v1::GetApprovalPolicyRequest { scope: self.scope.clone() };
-        Ok(visit.call::<rpc::GetApprovalPolicy>(request).await?.policy)
+        visit.call::<rpc::GetApprovalPolicy>(request).await
     }
 }
 
@@ -172,7 +174,8 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
     let changes = viewer.may(Action::SetApprovalPolicy, target.place());
     // An Administrator can set the policy of a key, but cannot read the key.
     let is_known = !(changes && target.kind == "key" && target.key.is_none());
-    let policy = if is_known { target.policy(visit).await? } else { None };
+    let v1::ApprovalPolicyAnswer { policy, has_objects, warning, .. } =
+        if is_known { target.policy(visit).await? } else { Default::default() };
     let mut unaccepted = None;
     if target.kind != "cluster" && viewer.may(Action::ListAccess, target.place()) {
         let (scope, cursor) = (target.scope.clone(), String::new());
@@ -188,6 +191,8 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
         policy,
         changes,
         has_more_unaccepted: !unaccepted.next_cursor.is_empty(),
+        has_objects,
+        warning,
         unaccepted: unaccepted.entitlements,
     }))
 }
@@ -195,7 +200,7 @@ pub(in crate::pages) async fn show(visit: &ConsoleRequest) -> PageResult {
 /// Shows what follows from removing a policy.
 pub(in crate::pages) async fn ask_to_remove(visit: &ConsoleRequest) -> PageResult {
     let (frame, target) = try_join!(PageLayout::of(visit, "/policies"), PolicyTarget::of(visit))?;
-    let policy = target.policy(visit).await?;
+    let policy = target.policy(visit).await?.policy;
     Ok(ConsoleResponse::page(&RemovePolicyPage { frame, target, policy }))
 }
 

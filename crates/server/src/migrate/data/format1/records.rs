@@ -110,6 +110,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         publication: None,
         outgoing_versions: None,
         max_cache_age_s: None,
+        object: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,
@@ -277,6 +278,7 @@ pub fn principal(from: &mut PostcardReader<'_>) -> PostcardResult<PrincipalRecor
         until_ms: None,
         joined: None,
         home_rings: None,
+        home_instance: None,
     })
 }
 

@@ -27,6 +27,8 @@ pub enum KeyFixture {
     Agreement,
     Encapsulation,
     Secret,
+    /// An active object that encrypts and decrypts.
+    Object,
     /// Has two versions.
     Imported,
     AwaitsImport,
@@ -95,6 +97,12 @@ impl World {
             Imported => request["plain"] = self.material().into(),
             AwaitsImport => request["options"] = json!({"awaitsImport": true}),
             _ => {}
+        }
+        if fixture == Object {
+            let request = json!({"randomBytes": 32, "encrypts": true, "decrypts": true, "activeFrom": "1970-01-01T00:00:00Z"});
+            let id = text(&self.prepare("CreateObject", request).await["keyId"]);
+            self.prepare("AddAlias", json!({"key": id, "alias": alias})).await;
+            return Key { id, alias, fixture, old_ciphertext: String::new() };
         }
         let created = self
             .prepare(if fixture == Imported { "ImportKey" } else { "CreateKey" }, request)

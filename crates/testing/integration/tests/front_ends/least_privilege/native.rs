@@ -49,6 +49,8 @@ fn crypto() -> Vec<Row> {
     let ciphertext = || json!({"ciphertext": "$CIPHERTEXT", "associatedData": "$AAD"});
     let raw_ciphertext = json!({"data": "$RAW_CIPHERTEXT", "associatedData": "$AAD"});
     let message = || json!({"message": HELLO});
+    let zeros = "AAAAAAAAAAAAAAAAAAAAAA==";
+    let block = || json!({"mode": "CIPHER_MODE_CBC", "data": zeros, "iv": zeros});
     let signed = || json!({"message": HELLO, "signature": "$SIGNATURE"});
     let raw_signed = json!({"data": HELLO, "signature": "$RAW_SIGNATURE"});
     vec![
@@ -69,6 +71,15 @@ fn crypto() -> Vec<Row> {
             json!({"algorithm": "ed25519", "associatedData": "$AAD"}),
         ),
         on_key("ExportKey", "ExportKey", Cipher, json!({})),
+        on_key("ExportObject", "ExportKey", Object, json!({})),
+        on_key(
+            "EncryptWithObject",
+            "Encrypt",
+            Object,
+            json!({"mode": "CIPHER_MODE_GCM", "data": HELLO}),
+        ),
+        on_key("EncryptWithObject", "Encrypt Decrypt", Object, block()),
+        on_key("DecryptWithObject", "Decrypt", Object, block()),
         row("Random", "", Cipher, &json!({})),
         batch("BatchEncrypt", "Encrypt", Cipher, plaintext()),
         batch("BatchDecrypt", "Decrypt", Cipher, ciphertext()),
@@ -111,6 +122,16 @@ fn keys() -> Vec<Row> {
         plain("GetUsage", "GetHistory", Cipher),
         row("ListKeys", "ListKeys", Cipher, &json!({})).on(VisiblePart),
         row("ListUpcoming", "", Cipher, &json!({})).revealing("ListKeys", DESCRIPTION),
+        row("CreateObject", "CreateKey", Cipher, &json!({"randomBytes": 32})).on(Instance),
+        row("LocateObjects", "ListKeys", Object, &json!({})).on(Instance),
+        on_key(
+            "UpdateObject",
+            "UpdateKey",
+            Object,
+            json!({"addAttribute": {"name": "Name", "text": "disk"}}),
+        ),
+        on_key("UpdateObject", "DisableKey", Object, json!({"revoke": {}})),
+        on_key("UpdateObject", "EnableKey", Object, json!({"reinstate": true})),
         row("CreateKey", "CreateKey", Cipher, &json!({"alias": "$NEW"})).on(Instance),
         row("ImportKey", "CreateKey", Cipher, &json!({"alias": "$NEW", "plain": "$MATERIAL"}))
             .on(Instance),

@@ -164,6 +164,10 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
         SetKeyExpiry => json!({"key": w.key().await.id, "expiresAt": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}),
         SetVersionLimit => json!({"key": w.key().await.id, "maxVersions": w.pick(&[0, 50, 500])}),
         SetCacheAge => json!({"key": w.key().await.id, "maxCacheAgeS": w.maybe(60)}),
+CreateObject => json!({"material": w.material(w.pick(&[32, 32, 7])), "decrypts": w.maybe(true)}),
+LocateObjects => json!({"attributes": [{"name": "Name", "text": w.name()}]}),
+UpdateObject if w.chance(50) => json!({"key": object(w).await, "revoke": {"code": 1}}),
+UpdateObject => json!({"key": object(w).await, w.pick(&["addAttribute", "deleteAttribute"]): {"name": "Name", "text": "disk"}}),
 SetPublication => json!({
             "key": w.key_of_kind(KeyKind::Signing).await.id,
             "publishAheadS": w.maybe(w.pick(&[0, 60, 9_000_000])),
@@ -206,6 +210,15 @@ pub async fn ciphertext(w: &World) -> (String, Value) {
     (key, made["ciphertext"].clone())
 }
 
+/// Returns the ID of a new object, or sometimes of any key.
+async fn object(w: &World) -> String {
+    if w.chance(20) {
+        return w.key().await.id;
+    }
+    let request = json!({"randomBytes": 32, "encrypts": true, "decrypts": true, "activeFrom": "1970-01-01T00:00:00Z"});
+    w.prepare::<rpc::CreateObject>(request).await["keyId"].as_str().unwrap_or_default().to_owned()
+}
+
 async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
     use Crypto::*;
     let w = &*w;
@@ -224,6 +237,10 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
         GenerateDataKeyPair => json!({"key": key(KeyKind::Aead).await, "algorithm": "ed25519"}),
         ExportKey => json!({"key": w.key().await.id, "version": w.rarely(2)}),
         Random => json!({"bytes": 16}),
+        ExportObject => json!({"key": object(w).await}),
+        EncryptWithObject | DecryptWithObject => {
+            json!({"key": object(w).await, "mode": "CIPHER_MODE_CBC", "data": w.material(16), "iv": w.material(16)})
+        }
         Sign | BatchSign => json!({"key": key(KeyKind::Signing).await, "message": HELLO}),
         SignJwt => {
             json!({"key": key(KeyKind::Signing).await, "claims": "{}", "version": w.rarely(2)})

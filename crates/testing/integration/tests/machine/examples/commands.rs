@@ -18,6 +18,8 @@ use conclave_core::health::deadlines::{Deadline, DeadlineKind, DeadlineSubject};
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_core::keys::model::ImportExportFlags;
+use conclave_core::keys::object::attributes::{Attribute, AttributeValue};
+use conclave_core::keys::object::{CipherUses, NewObject, Revocation};
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
@@ -287,6 +289,13 @@ pub fn commands() -> Vec<Command> {
         }),
         Command::SetCacheAge(SetCacheAge { key: key_id("orders"), max_age_s: 300 }),
         Command::ChangeSites(ChangeSites::Site(2, Some("east".into()))),
+        update_object(
+            "orders",
+            ObjectChange::Revoke(
+                Revocation { code: 2, compromised_at_ms: Some(DAY) },
+                "stolen".into(),
+            ),
+        ),
     ]
 }
 
@@ -459,6 +468,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::SetCertificate(_) => 97,
         Command::SetCacheAge(_) => 98,
         Command::ChangeSites(_) => 99,
+        Command::UpdateObject(_) => 100,
     }
 }
 
@@ -519,5 +529,21 @@ pub fn entry(caller: Caller, command: Command) -> Entry {
             reason: None,
             client_request: None,
         },
+    }
+}
+
+/// An object with an attribute of each type.
+pub fn new_object() -> NewObject {
+    use AttributeValue::*;
+    let values = [Text("disk".into()), Integer(-1), Boolean(true), Time(86_400), Bytes(vec![1, 2])];
+    let attributes = (0..).zip(values).map(|(index, value)| Attribute {
+        index,
+        value,
+        ..attribute("x-example", "")
+    });
+    NewObject {
+        attributes: attributes.collect(),
+        ciphers: CipherUses { encrypts: false, decrypts: true },
+        active_from_ms: Some(DAY),
     }
 }

@@ -103,6 +103,7 @@ pub fn key_record() -> KeyRecord {
         publication: None,
         outgoing_versions: None,
         max_cache_age_s: None,
+        object: None,
         export_locked: None,
         alias_dates: None,
         max_versions: None,
@@ -237,6 +238,7 @@ pub fn event_records() -> Vec<EventRecord> {
         EventKind::TrimCancelled { oldest: 1 },
         EventKind::VersionsErased { below: 2 },
         EventKind::MadeExportable,
+        EventKind::Revoked { is_compromised: true },
         EventKind::DeadlineNear { deadline: Box::new(super::commands::deadlines().remove(1)) },
     ];
     let (key, instance) = (Some(key_id("orders")), Some(instance_id("shop")));
@@ -323,6 +325,7 @@ pub fn principal_record() -> PrincipalRecord {
         until_ms: Some(START_MS),
         joined: Some([("shop".into(), 302)].into()),
         home_rings: Some([(instance_id("shop"), ring_id("till"))].into()),
+        home_instance: Some(instance_id("shop")),
     }
 }
 

@@ -396,3 +396,20 @@ fn a_restore_keeps_the_shorter_cache_age() {
         assert_eq!(restored(&backup, Some(&lost)).0.key("fields").max_cache_age_s, Some(expected));
     }
 }
+
+#[test]
+fn a_revoked_and_destroyed_object_stays_so_and_is_named() {
+    let mut backup = ScriptedCluster::unsealed();
+    raise(&mut backup, conclave_core::feature_levels::OBJECTS);
+    backup.admin().send(Command::CreateKey(create_object("disk", Default::default()))).unwrap();
+    let mut lost = backup.clone();
+    lost.admin()
+        .send(update_object("disk", ObjectChange::Revoke(Default::default(), String::new())))
+        .unwrap();
+    lost.admin().delete("disk").unwrap();
+    let (s, report) = restored(&backup, Some(&lost));
+    assert_eq!(s.key("disk").object_status(), lost.key("disk").object_status());
+    assert!(report.reapplied.contains_key(&ReappliedChange::ObjectStatus));
+    let named: Vec<_> = report.affected.iter().map(|it| it.problem).collect();
+    assert_eq!(named, [RestoreProblem::Disabled, RestoreProblem::Revoked, RestoreProblem::Hidden]);
+}

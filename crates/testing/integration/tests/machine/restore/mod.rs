@@ -415,6 +415,7 @@ fn revocations_and_protections_hold() {
         ReappliedChange::CancelledDeletions,
         ReappliedChange::UseCounts,
         ReappliedChange::ExportLocks,
+        ReappliedChange::ObjectStatus,
         ReappliedChange::ErasedVersions,
         ReappliedChange::RemovedNodes,
         ReappliedChange::SkippedEpochs,

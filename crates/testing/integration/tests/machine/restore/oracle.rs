@@ -117,6 +117,10 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     );
     assert!(key.publication().ahead_ms >= later.publication().ahead_ms, "{key:?}");
     assert!(key.max_cache_age_s <= later.max_cache_age_s, "a longer cache age is back: {key:?}");
+    let status = |key: &KeyRecord| {
+        key.object_status().map(|it| (it.active_from_ms, it.revoked, it.is_hidden))
+    };
+    assert_eq!(status(key), status(&later), "{key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);
     assert!(uses(key) <= uses(&later), "{key:?}");
     for version in restored.versions(key.id) {

@@ -158,14 +158,22 @@ impl Comparison<'_> {
                 Use::Primary(_) => true,
                 Use::Version(..) if revived.is_export() => {
                     let is_locked = self.end.key(key).is_some_and(|it| it.is_export_locked());
-                    !is_locked && self.names(key.0, &[P::TrimCancelled])
+                    // Only the expiry of imported material stops exports.
+                    let is_postponed = self.names(key.0, &[P::ExpiryPostponed])
+                        && self.end.key(key).is_some_and(|it| it.material_expires.is_some());
+                    !is_locked && (is_postponed || self.names(key.0, &[P::TrimCancelled]))
                 }
                 Use::Version(..) => self.names(key.0, &[P::ExpiryPostponed]),
             };
             findings.extend((!is_excused).then_some("a key can do what it could not at the end"));
         }
         for lost in at_backup.intersection(&at_end).filter(|it| !restored.contains(it)) {
-            let is_excused = self.names(key.0, &[P::LeftKeyRing])
+            // A key that has expired meanwhile cannot rotate, so only a lost version had uses left for Rewrap.
+            let needs_lost_version = *lost == Use::Primary(Operation::Rewrap)
+                && !uses(self.backup, key, end_ms).contains(lost)
+                && self.names(key.0, &[P::VersionsLost]);
+            let is_excused = needs_lost_version
+                || self.names(key.0, &[P::LeftKeyRing])
                 || matches!(lost, Use::Primary(_)) && self.names(key.0, &[P::NeedsRotation]);
             findings.extend((!is_excused).then_some(match lost {
                 Use::Primary(_) => "a key that never stopped working cannot protect new data",
@@ -198,6 +206,12 @@ impl Comparison<'_> {
         let is_unnamed =
             key.deletion.is_none() && key.aliases.is_empty() && !later.aliases.is_empty();
         add(is_unnamed && !self.names(id.0, &[P::NoAlias]), "a key has silently lost its name");
+        let attributes = |key: &KeyRecord| key.object.clone().map(|it| it.attributes);
+        let is_renamed = key.deletion.is_none() && attributes(&key) != attributes(&later);
+        add(
+            is_renamed && !self.names(id.0, &[P::AttributesLost]),
+            "an object silently has other attributes",
+        );
         let loses_trim = later.trim_due_ms().is_some() && !self.names(id.0, &[P::TrimCancelled]);
         add(loses_trim, "a trim is silently cancelled");
         let disables_upsert = |state: &State<'_>| {
@@ -243,6 +257,12 @@ impl Comparison<'_> {
             let has_last_homes =
                 |state: &State<'_>| std::ptr::eq(state, backup) || homes(state) == homes(end);
             check("a home ring is silently another", id, &has_last_homes, Some(P::HomeRingChanged));
+            for pin in record(end).iter().flat_map(|it| it.credentials()).filter(|it| it.is_pin()) {
+                let is_pinned = |state: &State<'_>| {
+                    std::ptr::eq(state, backup) || state.owner_of(&pin.id()).is_some()
+                };
+                check("a KMIP client is silently locked out", id, &is_pinned, Some(P::PinLost));
+            }
             for credential in principal.credentials().map(|it| it.id()) {
                 check("a credential is lost", id, &|it| it.owner_of(&credential).is_some(), None);
             }

@@ -2,6 +2,9 @@
 
 use super::*;
 use conclave_core::keys::certificates::{CertificateChain, Validity};
+use conclave_core::keys::model::ImportExportFlags;
+use conclave_core::keys::object::NewObject;
+use conclave_core::keys::object::attributes::{Attribute, AttributeValue};
 use conclave_core::keys::transit::TransitChange;
 
 pub fn id(kind: &str, name: &str) -> Uuid {
@@ -62,6 +65,30 @@ pub fn create_of(alias: &str) -> CreateKey {
         origin: None,
         options: None,
     }
+}
+
+/// Creates an exportable object.
+pub fn create_object(alias: &str, object: NewObject) -> CreateKey {
+    CreateKey {
+        algorithm: Algorithm::Secret,
+        origin: Some(ImportExportFlags { imported: false, exportable: true }),
+        options: Some(Box::new(KeyOptions { object: Some(object), ..Default::default() })),
+        ..create_of(alias)
+    }
+}
+
+pub fn attribute(name: &str, text: &str) -> Attribute {
+    Attribute {
+        name: name.into(),
+        index: 0,
+        value: AttributeValue::Text(text.into()),
+        format: 7,
+        is_fixed: false,
+    }
+}
+
+pub fn update_object(alias: &str, change: ObjectChange) -> Command {
+    Command::UpdateObject(UpdateObject { key: key_id(alias), change })
 }
 
 /// Builds a command that creates a key in the `default` key ring of `instance`.

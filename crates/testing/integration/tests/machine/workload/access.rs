@@ -220,6 +220,9 @@ impl Workload {
         let credential = match self.rng.below(4) {
             3 => pattern(self.rng.pick::<&str>(&ISSUERS), &format!("{}:", self.text())),
             0 => Credential::SigningKey(self.secret_hash()),
+            1 if self.flip() => Credential::Certificate(
+                conclave_core::access::credentials::pin_id(&self.secret_hash()),
+            ),
             1 => Credential::Certificate(format!("conclave://test/principal/{}", self.text())),
             _ => subject(self.rng.pick::<&str>(&ISSUERS), &self.text()),
         };

@@ -63,6 +63,7 @@ impl Workload {
         let options = KeyOptions {
             more_aliases: self.maybe(20, Self::text).into_iter().collect(),
             no_default_rotation: self.flip(),
+            object: None,
             extras: self.policy_extras(),
             transit: transit.then(|| self.new_transit_key(imported)),
             awaits_import: awaits_import.then_some(true),

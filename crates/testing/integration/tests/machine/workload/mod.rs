@@ -12,6 +12,7 @@ mod commands;
 mod coverage;
 mod instances;
 mod keys;
+mod objects;
 
 pub use coverage::Coverage;
 

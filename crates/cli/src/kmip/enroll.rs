@@ -1,0 +1,197 @@
+//! `conclave kmip enroll`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use conclave_client::{Client, Error};
+use prost_types::Timestamp;
+use serde_json::json;
+
+use super::client_files::{self, CERTIFICATE, ENROLLED, Servers};
+use super::principal::{ClientPrincipal, check_unused};
+use crate::access::certificate;
+use crate::approvals::policy::object_warning;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::value_formats::{time_json, time_or_empty};
+use crate::pki::pinned::{CertificateArgs, MIN_RSA_BYTES};
+
+const DEFAULT_INSTANCE: &str = "default";
+
+/// Arguments of `kmip enroll`.
+#[derive(Debug, Args)]
+pub struct EnrollArgs {
+    /// Name of the client's principal
+    name: String,
+    /// Key ring for the client's objects. Clients with the same ring share their objects [default: kmip-NAME]
+    #[arg(long, value_name = "RING")]
+    ring: Option<String>,
+    /// Directory to write the client's files to [default: NAME]
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+    /// The nodes' KMIP port, for the file pykmip.conf
+    #[arg(long, default_value_t = 5696)]
+    port: u16,
+    #[command(flatten)]
+    new: CertificateArgs,
+    /// Pin the certificate that the client already has, instead of making one
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["CertificateArgs", "dir", "port"])]
+    cert: Option<PathBuf>,
+    /// Like --cert, with the certificate's SHA-256 fingerprint in hex
+    #[arg(long, value_name = "SHA256", value_parser = parse_fingerprint, conflicts_with_all = ["CertificateArgs", "dir", "port", "cert"])]
+    fingerprint: Option<[u8; 32]>,
+}
+
+pub(super) async fn run(args: EnrollArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let instance =
+        globals.instance.as_deref().filter(|it| !it.is_empty()).unwrap_or(DEFAULT_INSTANCE);
+    let servers =
+        Servers { addrs: globals.addrs(), port: args.port, ca: globals.ca_cert.as_deref() };
+    enroll(args, instance, &servers, client).await
+}
+
+/// Enrolls a client of a cluster on this machine, whose CA is in `pki`, and writes its files to `dir`.
+///
+/// # Errors
+/// A call is refused, or a file cannot be written.
+pub async fn enroll_for_development(
+    client: &Client,
+    name: &str,
+    pki: &Path,
+    dir: &Path,
+    port: u16,
+) -> Result<(), Error> {
+    let new = CertificateArgs::lasting();
+    let args = EnrollArgs {
+        name: name.to_owned(),
+        ring: Some(name.to_owned()),
+        dir: Some(dir.to_owned()),
+        port,
+        new,
+        cert: None,
+        fingerprint: None,
+    };
+    let servers =
+        Servers { addrs: vec!["127.0.0.1".to_owned()], port, ca: Some(&pki.join("ca.pem")) };
+    enroll(args, DEFAULT_INSTANCE, &servers, client)
+        .await
+        .map(drop)
+        .map_err(|failure| failure.error().clone())
+}
+
+async fn enroll(
+    args: EnrollArgs,
+    instance: &str,
+    servers: &Servers<'_>,
+    client: &Client,
+) -> CliResult {
+    let principal = ClientPrincipal::plan(client, &args.name, instance, args.ring).await?;
+    let ((fingerprint, expires_at), dir) = match (args.fingerprint, args.cert) {
+        (Some(fingerprint), _) => ((fingerprint, None), None),
+        (None, Some(path)) => (valid_certificate(&path)?, None),
+        (None, None) => {
+            let dir = args.dir.unwrap_or_else(|| PathBuf::from(&args.name));
+            let path = dir.join(CERTIFICATE);
+            if path.exists() {
+                args.new.check_existing(&path)?;
+                output::note(&format!(
+                    "keeping the files in the directory {}; --days and --port apply only to a new --dir",
+                    dir.display()
+                ));
+            } else {
+                client_files::write(&dir, &args.new.issue(&args.name).await?, servers)?;
+            }
+            (valid_certificate(&path)?, Some(dir))
+        }
+    };
+    if !principal.has_pin(&fingerprint) {
+        check_unused(client, &fingerprint).await?;
+        if let Some(dir) = dir.as_ref().filter(|it| it.join(ENROLLED).exists()) {
+            let path = dir.join(CERTIFICATE);
+            return Err(CliError::usage(
+                format!(
+                    "{} was pinned before; it has been revoked, or a restore has lost its pin",
+                    path.display()
+                ),
+                format!(
+                    "pass a new --dir to make a new certificate, or --cert {} to trust this one again",
+                    path.display()
+                ),
+            ));
+        }
+    }
+    warn_of_policies(client, &principal.instance).await;
+    let finish = async {
+        principal.create(client).await?;
+        principal.pin(client, &fingerprint).await
+    };
+    let pin = finish.await.inspect_err(|_| {
+        output::note("the client is not enrolled yet; repeating this command continues here")
+    })?;
+    if let Some(marker) = dir.as_ref().map(|it| it.join(ENROLLED)).filter(|it| !it.exists()) {
+        std::fs::write(&marker, "").map_err(|error| CliError::file(&marker, "written", &error))?;
+    }
+    let dir = dir.map(|it| it.display().to_string());
+    let ClientPrincipal { name, instance, ring, .. } = &principal;
+    let mut text = table::fields(&[
+        ("principal", name.clone()),
+        ("key ring", format!("{instance}/{ring}")),
+        ("certificate", pin.clone()),
+        ("expires", time_or_empty(expires_at)),
+        ("files", dir.clone().unwrap_or_default()),
+    ]);
+    for other in principal.earlier_pins().filter(|it| *it != pin) {
+        text += &format!(
+            "next: once its other certificate is out of use: conclave principal credential revoke {other}\n"
+        );
+    }
+    let json = json!({"principal": name, "instance": instance, "ring": ring, "credential_id": pin, "expires_at": time_json(expires_at), "dir": dir});
+    Ok(CommandOutput::new(json, text))
+}
+
+/// Returns the fingerprint and the expiry of a certificate.
+fn valid_certificate(path: &Path) -> Result<([u8; 32], Option<Timestamp>), CliError> {
+    let found = certificate::read(path)?;
+    let problems = [
+        (found.ends_s < jiff::Timestamp::now().as_second(), "has expired"),
+        (
+            found.rsa_bytes.is_some_and(|it| it < MIN_RSA_BYTES),
+            "has an RSA key of fewer than 2048 bits",
+        ),
+        (
+            found.names.iter().any(|it| it.starts_with("conclave://")),
+            "has a conclave:// name, which nodes would use instead of its pin",
+        ),
+    ];
+    if let Some((_, problem)) = problems.into_iter().find(|(applies, _)| *applies) {
+        return Err(CliError::usage(
+            format!("{} {problem}", path.display()),
+            "pass another certificate, or a new --dir",
+        ));
+    }
+    Ok((
+        std::array::from_fn(|at| found.sha256[at]),
+        Some(Timestamp { seconds: found.ends_s, nanos: 0 }),
+    ))
+}
+
+async fn warn_of_policies(client: &Client, instance: &str) {
+    for scope in ["cluster".to_owned(), format!("instance:{instance}")] {
+        let policy = client.get_approval_policy(&scope).await.ok().and_then(|it| it.policy);
+        if let Some(warning) = policy.and_then(|it| object_warning(&it.preset, &it.actions)) {
+            output::warn(&format!("{scope}: {warning}"));
+        }
+    }
+}
+
+/// Accepts the forms of OpenSSL, of appliances and of the node's log.
+fn parse_fingerprint(text: &str) -> Result<[u8; 32], String> {
+    let text = text.rsplit('=').next().unwrap_or(text).trim().to_ascii_lowercase();
+    let digits = text.trim_start_matches("sha256:").replace([':', ' ', '-'], "");
+    let bytes = data_encoding::HEXLOWER.decode(digits.as_bytes()).ok();
+    bytes.and_then(|it| it.try_into().ok()).ok_or_else(|| {
+        "expected the 64 hex digits of a SHA-256 fingerprint; SHA-1 has only 40".to_owned()
+    })
+}

@@ -1,0 +1,176 @@
+//! Sets up the principal of a KMIP client. Each step is skipped if it is done, because repeating it could need approval again.
+
+use conclave_client::{Client, Reason, v1};
+use conclave_core::access::credentials::{PIN_PREFIX, pin_id};
+use conclave_core::access::roles::{Action, Role};
+use conclave_formats::names;
+
+use crate::error::CliError;
+
+/// What KMIP's operations need. None of these undoes what an operator has done, or changes a policy.
+const ACTIONS: [Action; 9] = [
+    Action::CreateKey,
+    Action::GetKey,
+    Action::ListKeys,
+    Action::ExportKey,
+    Action::Encrypt,
+    Action::Decrypt,
+    Action::UpdateKey,
+    Action::DisableKey,
+    Action::DeleteKey,
+];
+
+/// A client's principal and its place, none of which need exist yet.
+pub(super) struct ClientPrincipal {
+    pub(super) name: String,
+    pub(super) instance: String,
+    pub(super) ring: String,
+    existing: Option<v1::Principal>,
+}
+
+impl ClientPrincipal {
+    /// Chooses the key ring, and checks that an existing principal is this client. Changes nothing.
+    pub(super) async fn plan(
+        client: &Client,
+        name: &str,
+        instance: &str,
+        ring: Option<String>,
+    ) -> Result<Self, CliError> {
+        names::principal_name(name)
+            .map_err(|error| CliError::usage(error.to_string(), "choose another name"))?;
+        let instance = client.get_instance(instance).await?.instance.unwrap_or_default().name;
+        let existing = match client.get_principal(name).await {
+            Err(error) if error.reason == Reason::NotFound => None,
+            found => found?.principal,
+        };
+        if existing.as_ref().is_some_and(|it| {
+            it.disabled || it.credentials.iter().any(|it| !it.id.starts_with(PIN_PREFIX))
+        }) {
+            return Err(CliError::usage(
+                format!(
+                    "the principal {name} is disabled, or has credentials that are not for KMIP"
+                ),
+                "choose another name; --ring gives the client an existing key ring",
+            ));
+        }
+        let home = existing
+            .as_ref()
+            .and_then(|it| it.home_rings.iter().find(|home| home.instance == it.home_instance));
+        let ring = ring
+            .or_else(|| home.filter(|it| !it.deleted).map(|it| it.ring.clone()))
+            .unwrap_or_else(|| format!("kmip-{name}"));
+        if let Some(home) =
+            home.filter(|it| it.instance != instance || (it.ring != ring && !it.deleted))
+        {
+            let problem = format!(
+                "{name} keeps its objects in the key ring {}/{}, and would no longer find them",
+                home.instance, home.ring
+            );
+            return Err(CliError::usage(
+                problem,
+                format!(
+                    "pass --instance {} and omit --ring, or choose another name",
+                    home.instance
+                ),
+            ));
+        }
+        names::ring_name(&ring).map_err(|error| {
+            CliError::usage(error.to_string(), "name the client's key ring with --ring")
+        })?;
+        Ok(Self { name: name.to_owned(), instance, ring, existing })
+    }
+
+    /// Creates the key ring and the principal, with its role and its home ring.
+    pub(super) async fn create(&self, client: &Client) -> Result<(), CliError> {
+        let Self { name, instance, ring, existing } = self;
+        if client.list_key_rings().await?.rings.iter().all(|it| it.name != *ring) {
+            client
+                .create_key_ring(v1::KeyRingRequest { name: ring.clone(), ..Default::default() })
+                .await?;
+        }
+        if existing.is_none() {
+            client
+                .create_principal(v1::CreatePrincipalRequest {
+                    name: name.clone(),
+                    ..Default::default()
+                })
+                .await?;
+        }
+        if !existing
+            .iter()
+            .flat_map(|it| &it.home_rings)
+            .any(|it| (&it.instance, &it.ring) == (instance, ring))
+            || existing.iter().any(|it| it.home_instance.is_empty())
+        {
+            client
+                .set_home_ring(v1::SetHomeRingRequest {
+                    principal: name.clone(),
+                    ring: ring.clone(),
+                    ..Default::default()
+                })
+                .await?;
+        }
+        let (subject, scope) = (format!("principal:{name}"), format!("ring:{instance}/{ring}"));
+        if existing.is_none()
+            || !client
+                .list_bindings()
+                .await?
+                .iter()
+                .any(|it| it.subject == subject && it.scope == scope)
+        {
+            let request = v1::BindNarrowedRoleRequest {
+                role: Role::Manager.to_string(),
+                subject: Some(v1::bind_narrowed_role_request::Subject::Principal(name.clone())),
+                scope,
+                restriction: Some(v1::Restriction {
+                    actions: ACTIONS.map(|it| it.to_string()).into(),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            client.bind_narrowed_role(request).await?;
+        }
+        Ok(())
+    }
+
+    /// Pins a certificate, and returns the ID of the credential.
+    pub(super) async fn pin(
+        &self,
+        client: &Client,
+        fingerprint: &[u8; 32],
+    ) -> Result<String, CliError> {
+        let id = pin_id(fingerprint);
+        if !self.has_pin(fingerprint) {
+            let credential =
+                Some(v1::add_credential_request::Credential::CertSha256(fingerprint.to_vec()));
+            client
+                .add_credential(v1::AddCredentialRequest {
+                    principal: self.name.clone(),
+                    credential,
+                    ..Default::default()
+                })
+                .await?;
+        }
+        Ok(id)
+    }
+
+    pub(super) fn has_pin(&self, fingerprint: &[u8; 32]) -> bool {
+        self.earlier_pins().any(|it| it == pin_id(fingerprint))
+    }
+
+    pub(super) fn earlier_pins(&self) -> impl Iterator<Item = &str> {
+        self.existing.iter().flat_map(|it| &it.credentials).map(|it| &*it.id)
+    }
+}
+
+/// Refuses another principal's certificate before anything is created, because a principal cannot be deleted.
+pub(super) async fn check_unused(client: &Client, fingerprint: &[u8; 32]) -> Result<(), CliError> {
+    let (id, all) = (pin_id(fingerprint), crate::access::principal::all(client).await?);
+    match all.iter().find(|it| it.credentials.iter().any(|it| it.id == id)) {
+        Some(owner) => Err(CliError::usage(
+            format!("the principal {} already has this certificate", owner.name),
+            "repeat the command with another certificate or --dir",
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,104 @@
+//! Changing the attributes or the status of an object.
+
+use super::{ObjectChange, UpdateObject};
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::object::ObjectRecord;
+use crate::keys::object::attributes::{self, Attribute};
+use crate::keys::{decide, on_key};
+use crate::limits;
+use crate::machine::outcome::KeyKindProblem;
+use crate::machine::prelude::*;
+
+impl ObjectChange {
+    /// The action that the change needs. An activation does without `EnableKey`, so that a client needs no right with which it
+    /// could undo what an operator has done.
+    pub fn action(&self) -> Action {
+        match self {
+            Self::Revoke(..) => Action::DisableKey,
+            Self::Reinstate => Action::EnableKey,
+            _ => Action::UpdateKey,
+        }
+    }
+
+    /// Whether the change leaves the status alone.
+    pub fn is_of_attribute(&self) -> bool {
+        self.attribute_name().is_some()
+    }
+
+    fn attribute_name(&self) -> Option<&str> {
+        match self {
+            Self::AddAttribute(it) | Self::ModifyAttribute(it) => Some(&it.name),
+            Self::DeleteAttribute(name, _) => Some(name),
+            Self::Activate(_) | Self::Revoke(..) | Self::Reinstate => None,
+        }
+    }
+
+    fn apply_to(&self, object: &mut ObjectRecord, now_ms: u64) -> Result<(), Refusal> {
+        let ObjectRecord { attributes: all, status, revocation_message, .. } = object;
+        if all.iter().any(|it| it.is_fixed && Some(&*it.name) == self.attribute_name()) {
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::FixedAttribute });
+        }
+        let position = |all: &[Attribute], name: &str, index: u32| {
+            all.iter()
+                .position(|it| it.name == name && it.index == index)
+                .ok_or(Refusal::NotFound { what: ObjectKind::Attribute })
+        };
+        match self {
+            Self::AddAttribute(new) => all.push(Attribute { is_fixed: false, ..new.clone() }),
+            Self::ModifyAttribute(new) => {
+                let at = position(all, &new.name, new.index)?;
+                all[at] = Attribute { is_fixed: false, ..new.clone() };
+            }
+            Self::DeleteAttribute(name, index) => drop(all.remove(position(all, name, *index)?)),
+            Self::Activate(_) if status.revoked.is_some() || status.is_active(now_ms) => {
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectActivated });
+            }
+            Self::Activate(at_ms) => status.active_from_ms = Some(at_ms.unwrap_or(now_ms)),
+            Self::Revoke(revocation, message) => {
+                LimitKind::DescriptionBytes
+                    .check(message.len(), limits::REVOCATION_MESSAGE_BYTES)?;
+                if status.revoked.is_none_or(|(_, first)| {
+                    first.compromised_at_ms.is_none() && revocation.compromised_at_ms.is_some()
+                }) {
+                    status.revoked = Some((now_ms, *revocation));
+                    revocation_message.clone_from(message);
+                }
+            }
+            Self::Reinstate => (status.revoked, *revocation_message) = Default::default(),
+        }
+        status.attribute_changes =
+            status.attribute_changes.saturating_add(self.is_of_attribute().into());
+        attributes::check(all)
+    }
+}
+
+impl CommandRules for UpdateObject {
+    fn about(&self) -> CommandSpec {
+        let name = match self.change {
+            ObjectChange::Activate(_) => "ActivateObject",
+            ObjectChange::Revoke(..) => "RevokeObject",
+            ObjectChange::Reinstate => "ReinstateObject",
+            _ => "UpdateObject",
+        };
+        CommandSpec::of_key(name, self.change.action(), self.key)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        match self.change {
+            ObjectChange::Revoke(it, _) => AuditFacts::one("revocation_code", it.code)
+                .and("compromised", it.compromised_at_ms.is_some()),
+            _ => AuditFacts::default(),
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::Update, step.now_ms)?;
+            let object = key
+                .object
+                .as_mut()
+                .ok_or(Refusal::KeyKind { problem: KeyKindProblem::NoObject })?;
+            self.change.apply_to(object, step.now_ms).map(|()| next)
+        })
+    }
+}

@@ -1,0 +1,140 @@
+//! Objects: secrets whose bytes never change, and which have attributes and a status. Clients of KMIP store their keys as
+//! objects. The state machine does not interpret the attributes.
+
+pub mod attributes;
+
+use minicbor::{Decode, Encode};
+
+use super::lifecycle::KeyState;
+use super::model::KeyRecord;
+use super::operation::Operation;
+use crate::machine::outcome::KeyKindProblem;
+use attributes::Attribute;
+
+/// What makes a new secret an object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct NewObject {
+    /// The attributes.
+    #[n(0)]
+    pub attributes: Vec<Attribute>,
+    /// What the cluster may do with the bytes.
+    #[n(1)]
+    pub ciphers: CipherUses,
+    /// When the object becomes active; 0 stands for its creation.
+    #[n(2)]
+    pub active_from_ms: Option<u64>,
+}
+
+/// The operations for which an object's bytes may serve as an AES key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct CipherUses {
+    /// Encryption, while the object is active.
+    #[n(0)]
+    pub encrypts: bool,
+    /// Decryption.
+    #[n(1)]
+    pub decrypts: bool,
+}
+
+/// The part of a key's record that only an object has.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ObjectRecord {
+    /// The attributes, in the order in which they were added.
+    #[n(0)]
+    pub attributes: Vec<Attribute>,
+    /// What the cluster may do with the bytes.
+    #[n(1)]
+    pub ciphers: CipherUses,
+    /// The status.
+    #[n(2)]
+    pub status: ObjectStatus,
+    /// The client's explanation of the revocation.
+    #[n(3)]
+    pub revocation_message: String,
+}
+
+/// The status of an object. Ledgers store it and outlast an erasure, so it has no text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ObjectStatus {
+    /// When the object becomes active, in cluster time.
+    #[n(0)]
+    pub active_from_ms: Option<u64>,
+    /// When and why the object was revoked.
+    #[n(1)]
+    pub revoked: Option<(u64, Revocation)>,
+    /// Set from a deletion until the key is usable again. A restore cancels all deletions, and clients would otherwise find
+    /// the objects that they have destroyed.
+    #[n(2)]
+    pub is_hidden: bool,
+    /// How often the attributes have changed.
+    #[n(3)]
+    pub attribute_changes: u64,
+}
+
+/// Why an object is revoked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Revocation {
+    /// The client's code for the reason.
+    #[n(0)]
+    pub code: u32,
+    /// Since when the bytes may be known to others.
+    #[n(1)]
+    pub compromised_at_ms: Option<u64>,
+}
+
+impl NewObject {
+    /// Returns the record of the new object.
+    pub fn record(&self, now_ms: u64) -> ObjectRecord {
+        ObjectRecord {
+            attributes: self.attributes.clone(),
+            ciphers: self.ciphers,
+            status: ObjectStatus {
+                active_from_ms: self.active_from_ms.map(|ms| if ms == 0 { now_ms } else { ms }),
+                ..ObjectStatus::default()
+            },
+            revocation_message: String::new(),
+        }
+    }
+}
+
+impl ObjectStatus {
+    /// Whether the object may protect new data, if its key is enabled.
+    pub fn is_active(&self, now_ms: u64) -> bool {
+        self.revoked.is_none() && self.active_from_ms.is_some_and(|from_ms| from_ms <= now_ms)
+    }
+
+    /// Updates the status for a key that enters `state`.
+    pub(crate) fn follow(&mut self, state: KeyState) {
+        if state != KeyState::Disabled {
+            self.is_hidden = !state.is_usable();
+        }
+    }
+}
+
+impl ObjectRecord {
+    /// The texts of the attribute `Name`, by which people know the object.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.attributes.iter().filter_map(|it| match &it.value {
+            attributes::AttributeValue::Text(text) if it.name == "Name" => Some(&**text),
+            _ => None,
+        })
+    }
+
+    /// Returns why the object cannot perform an operation other than its export.
+    pub(super) fn problem_with(&self, operation: Operation, now_ms: u64) -> Option<KeyKindProblem> {
+        match operation {
+            Operation::Decrypt if self.ciphers.decrypts => None,
+            Operation::Encrypt if self.ciphers.encrypts => {
+                (!self.status.is_active(now_ms)).then_some(KeyKindProblem::ObjectInactive)
+            }
+            _ => Some(KeyKindProblem::ObjectUsage),
+        }
+    }
+}
+
+impl KeyRecord {
+    /// The key's status, if it is an object.
+    pub fn object_status(&self) -> Option<ObjectStatus> {
+        self.object.as_ref().map(|it| it.status)
+    }
+}

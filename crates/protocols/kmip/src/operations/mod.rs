@@ -1,0 +1,84 @@
+//! The table of operations.
+
+mod attributes;
+mod call;
+mod ciphers;
+pub(crate) mod create;
+mod discovery;
+mod get;
+mod lifecycle;
+mod locate;
+
+pub(crate) use call::{Call, Outcome};
+pub(crate) use discovery::{read_version, version_item};
+
+use crate::failure::ResultReason;
+use crate::wire::Version;
+
+const DISCOVER_VERSIONS: u32 = 0x1E;
+
+conclave_front::routes! {
+    /// The operations of KMIP that a node supports.
+    pub enum Operation in "kmip:";
+    async fn dispatch(number: u32, call: &mut Call<'_>) -> Outcome {
+        Create as CreateObject: 0x01 => create::create(call).await,
+        CreateKeyPair as CreateObject: 0x02 => Box::pin(create::create_key_pair(call)).await,
+        Register as CreateObject: 0x03 => create::register(call).await,
+        Locate as LocateObjects: 0x08 => locate::locate(call).await,
+        Get as ExportKey: 0x0A => get::get(call).await,
+        GetAttributes as GetKey: 0x0B => attributes::get(call).await,
+        GetAttributeList as GetKey: 0x0C => attributes::list(call).await,
+        AddAttribute as UpdateObject: 0x0D => attributes::add(call).await,
+        ModifyAttribute as UpdateObject: 0x0E => attributes::modify(call).await,
+        DeleteAttribute as UpdateObject: 0x0F => attributes::delete(call).await,
+        Activate as UpdateObject: 0x12 => lifecycle::activate(call).await,
+        Revoke as UpdateObject: 0x13 => lifecycle::revoke(call).await,
+        Destroy as DeleteKey: 0x14 => lifecycle::destroy(call).await,
+        Query as GetCaller: 0x18 => discovery::query(call).await,
+        DiscoverVersions as GetCaller: DISCOVER_VERSIONS => discovery::versions(call).await,
+        Encrypt as Encrypt: 0x1F => ciphers::encrypt(call).await,
+        Decrypt as Decrypt: 0x20 => ciphers::decrypt(call).await,
+    } else {
+        _ => {
+            call.client.caller().await?;
+            Err(ResultReason::OperationNotSupported.with("this operation is not supported"))
+        }
+    }
+}
+
+/// The version that introduced an operation.
+fn since(number: u32) -> Version {
+    match number {
+        ..=0x1C => Version(1, 0),
+        0x1D..=0x1E => Version(1, 1),
+        _ => Version(1, 2),
+    }
+}
+
+/// Names an operation in the log.
+pub(crate) fn name(number: u32) -> String {
+    Operation::at(number)
+        .map_or_else(|| format!("operation {number:#04X}"), |it| it.name.to_owned())
+}
+
+/// Runs one operation, and records its refusal.
+pub(crate) async fn run(number: u32, call: &mut Call<'_>) -> Outcome {
+    call.client.set_operation(Operation::at(number));
+    let outcome = match call.version {
+        // A client cannot know yet in which version to ask this.
+        version
+            if number == DISCOVER_VERSIONS
+                || (Version::SUPPORTED.contains(&version) && since(number) <= version) =>
+        {
+            dispatch(number, call).await
+        }
+        Version(1, minor @ 0..=4) => Err(ResultReason::OperationNotSupported
+            .with(format!("KMIP 1.{minor} lacks this operation"))),
+        Version(major, minor) => Err(ResultReason::InvalidMessage
+            .with(format!("KMIP {major}.{minor} is not supported; use 1.0 to 1.4"))),
+    };
+    if let Err(failure) = &outcome {
+        call.client.record_refusal(failure.cause).await;
+    }
+    outcome
+}

@@ -1,0 +1,57 @@
+//! Keeps the operations of objects apart from those of other keys.
+
+use conclave_core::access::roles::Action;
+use conclave_core::access::{Authenticated, Resource};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::operation::Operation;
+use conclave_core::keys::use_permit::ApprovalClearance;
+use conclave_core::machine::outcome::{KeyKindProblem, Refusal};
+use conclave_core::state::State;
+use conclave_crypto::key_pair::public_key;
+
+use super::purpose::{LazyKeyUsePurpose, ObjectUse};
+use super::{KeyUseAuthorizer, wrong_kind};
+use crate::error::ApiError;
+use crate::request::read_point::ViewAndTime;
+
+/// Checks a use for which the key or the purpose is that of an object.
+pub(super) fn check_use(
+    point: &ViewAndTime,
+    who: &Authenticated,
+    key: &KeyRecord,
+    purpose: &dyn LazyKeyUsePurpose,
+) -> Result<(), Refusal> {
+    let problem = match purpose.object_use() {
+        _ if key.object.is_none() => Some(KeyKindProblem::NoObject),
+        None => (purpose.operation() != Operation::ExportKey).then_some(KeyKindProblem::Secret),
+        Some(ObjectUse::Plain) => None,
+        Some(ObjectUse::ChosenIv) => {
+            point.held(who).permit(Action::Decrypt, Resource::of_key(key))?;
+            let free =
+                ApprovalClearance::free(point.view.approval_policy(), key, Operation::Decrypt);
+            free.is_none().then_some(KeyKindProblem::ChosenIv)
+        }
+    };
+    problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))
+}
+
+impl KeyUseAuthorizer {
+    /// Returns the public key of an object that is a generated RSA private key. Imported bytes could be any secret that
+    /// merely has the same structure.
+    pub fn public_key_of_object(
+        &self,
+        point: &ViewAndTime,
+        state: &State<'_>,
+        key: &KeyRecord,
+    ) -> Result<Vec<u8>, ApiError> {
+        let fits = key.object.is_some() && !key.origin().imported && key.state.is_usable();
+        let stored = state
+            .version(key.id, key.primary_version)
+            .and_then(|it| it.material)
+            .filter(|_| fits)
+            .ok_or_else(wrong_kind)?;
+        let private =
+            self.unwrap_stored(point, key.id, key.primary_version, key.algorithm, &stored)?;
+        public_key::of_rsa_private_key(private.export().expose()).ok_or_else(wrong_kind)
+    }
+}

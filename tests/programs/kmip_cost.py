@@ -1,0 +1,110 @@
+"""Measures the CPU time of KMIP's Get beside PyKMIP's server, and that of Locate among 1,000 and 100,000 objects.
+
+CONCLAVE_BIN=$PWD/target/release/conclave .ci/python tests/programs/kmip_cost.py
+"""
+
+import contextlib
+import itertools
+import os
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from kmip_support import PORT, SYMMETRIC, Client, attribute, creation, field, named, refuses, request, start
+from support import Site, listens, read, wait
+
+ROUNDS, SECONDS, PYKMIP = 5, 2, 100
+
+
+def cpu_seconds(processes):
+    stats = [read(Path(f"/proc/{it.pid}/stat")).rsplit(")")[1].split() for it in processes]
+    return sum(int(it[11]) + int(it[12]) for it in stats) / os.sysconf("SC_CLK_TCK")
+
+
+def cost_us(processes, clients, messages):
+    """Each client sends the messages in turn, with one in flight. All responses must have one length."""
+    length, end = len(clients[0].exchange(messages[0])), time.monotonic() + SECONDS
+
+    def send(client):
+        for count, message in enumerate(itertools.cycle(messages), 1):
+            assert len(client.exchange(message)) == length
+            if time.monotonic() > end:
+                return count
+
+    before = cpu_seconds(processes)
+    with ThreadPoolExecutor(len(clients)) as pool:
+        count = sum(pool.map(send, clients))
+    return (cpu_seconds(processes) - before) / count * 1e6
+
+
+def compare(title, *pair):
+    rounds = [[cost_us(*it) for it in pair] for _ in range(ROUNDS)]
+    first, second = map(statistics.median, zip(*rounds, strict=True))
+    print(
+        f"{title}: {first:.0f} and {second:.0f} µs, ratio {statistics.median(a / b for a, b in rounds):.2f}", flush=True
+    )
+
+
+def cluster(cleanup):
+    site = Site(Path(cleanup.enter_context(tempfile.TemporaryDirectory())), cleanup)
+    start(site, 3)
+    return site, site.json("status", check=False)["cluster"]["leader"]
+
+
+def pykmip_server(site):
+    cert, key = site.issue(PYKMIP, site.host)
+    (site.directory / "policies").mkdir()
+    (site.directory / "server.conf").write_text(
+        f"[server]\nhostname={site.host}\nport={PORT}\ncertificate_path={cert}\nkey_path={key}\nauth_suite=TLS1.2\n"
+        f"ca_path={site.directory}/pki/ca.pem\npolicy_path={site.directory}/policies\nlogging_level=WARNING\n"
+        f"database_path={site.directory}/pykmip.db\n"
+    )
+    program = Path(sys.executable).with_name("pykmip-server")
+    server = site.spawn("pykmip", "setsid", program, "-f", "server.conf", "-l", site.directory / "server.log")
+    # It starts processes of its own.
+    site.cleanup.callback(os.killpg, server.pid, signal.SIGKILL)
+    wait("PyKMIP listens", lambda: listens(site.host, PORT))
+    return server
+
+
+def gets(site, node, connections):
+    clients = [Client(site, "bench", 2, node) for _ in range(connections)]
+    uid = clients[0].new(creation())
+    assert len(clients[0].get(uid)) == 32
+    return clients, [request([("get", field("unique_identifier", uid))], 2)]
+
+
+def searches(site, leader, count):
+    def create(first):
+        with Client(site, node=leader).socket as connection:
+            connection.sendall(request([creation(named(f"disk {it}")) for it in range(first, first + 100)]))
+            connection.recv(1 << 16)
+
+    with ThreadPoolExecutor(32) as pool:
+        list(pool.map(create, range(0, count, 100)))
+    client, kind = Client(site, node=leader), attribute("Object Type", SYMMETRIC)
+    assert len(client.locate(offset_items=count - 1)) == len(client.locate(kind, named("disk 0"))) == 1
+    if count > 10_000:
+        refuses("RESPONSE_TOO_LARGE", client.locate)
+        assert len(set(client.locate(maximum_items=10_000))) == 10_000
+    names = (named(f"disk {it * 7919 % count}") for it in range(20_000))
+    return site.nodes.values(), [client], [request([("locate", kind, it)]) for it in names]
+
+
+def main():
+    with contextlib.ExitStack() as cleanup:
+        site, leader = cluster(cleanup)
+        site.run("kmip", "enroll", "bench", "--pki", "pki")
+        server = pykmip_server(site)
+        for connections in 1, 16:
+            pair = ([server], *gets(site, PYKMIP, connections)), (site.nodes.values(), *gets(site, leader, connections))
+            compare(f"Get by {connections} clients, from PyKMIP and from three nodes", *pair)
+        compare("Locate among 100,000 and 1,000", searches(*cluster(cleanup), 100_000), searches(site, leader, 1_000))
+
+
+if __name__ == "__main__":
+    main()
