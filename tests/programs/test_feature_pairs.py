@@ -3,18 +3,19 @@
 import json
 import shutil
 
-import conclave
 import kmip_support as kmip
 import pytest
 from aws_support import connect
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives import serialization
-from offsite_support import SHARES, Bucket, refused
+from offsite_support import Bucket, refused
 from pkcs11_support import MODULE
 from support import wait
 from test_python_sdk import client_of
 from test_workload_logins import Provider
 from wide_area import private_network
+
+import conclave
 
 TEXT, TENANT = b"attack at dawn", b'{"tenant":"a"}'
 # One more than the default limit.

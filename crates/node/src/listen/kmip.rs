@@ -50,7 +50,7 @@ pub fn handlers(
 struct KmipPort {
     services: Services,
     idle: Duration,
-    /// Only authenticated connections get a permit, so that strangers cannot use them up.
+    /// Only authenticated connections get a permit, so that others cannot use them up.
     open_connections: Semaphore,
     /// The present minute, and the number of its warnings.
     warnings: Mutex<(i64, u32)>,
