@@ -23,7 +23,20 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from generator import algorithms, auto_unseal, contents, erasure, extensions, front_ends, https, policies, probes
+from generator import (
+    algorithms,
+    auto_unseal,
+    contents,
+    erasure,
+    extensions,
+    front_ends,
+    https,
+    key_settings,
+    narrow_access,
+    objects,
+    policies,
+    probes,
+)
 from generator.cluster import NAME, NODES, Cluster, FixtureError, wait
 from generator.contents import Contents
 from generator.probe import Probe
@@ -127,6 +140,11 @@ def populate(cluster: Cluster, is_killed: bool) -> Contents:
         algorithms.fill(cluster, stored, is_killed)
         for subject in (front_ends, policies, erasure):
             subject.fill(cluster, stored)
+    if cluster.has("kmip"):
+        for subject in (narrow_access, key_settings, objects):
+            subject.fill(cluster, stored)
+        for node in NODES:
+            cluster.by("olga", f"operator members site {node} site-{node}")
     contents.wait_for_short_timers(cluster)
     if since_54ea8e5:
         if not is_killed:

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from pathlib import Path
 
 import boto3
 import botocore.config
@@ -10,6 +11,7 @@ from support import wait
 
 URL, SECRET = "s3://backups/kms", "dummy/secret+for=tests"
 SHARES = ["--share-file=shares/share-1.txt", "--share-file=shares/share-3.txt"]
+FIXTURES = Path(__file__).parents[1] / "fixtures/releases"
 
 
 class Bucket:

@@ -5,7 +5,7 @@ import signal
 import time
 
 import pytest
-from offsite_support import SECRET, SHARES, AcknowledgedChanges, Bucket, refused
+from offsite_support import FIXTURES, SECRET, SHARES, AcknowledgedChanges, Bucket, refused
 from support import read, stop, wait
 from vault_support import FULL
 from wide_area import private_network
@@ -143,3 +143,17 @@ def test_erasure_and_retention_delete_only_old_backups(site, bucket):
     stop(site.nodes[1])
     bucket.snapshot("verify")
     assert bucket.get(f"{first}/notes.txt") == b"not ours"
+
+
+@pytest.mark.parametrize("release", sorted(it.name for it in FIXTURES.glob("[0-9]*.*")))
+def test_the_backup_of_each_release_restores(site, bucket, release):
+    site.execute("tar", "--no-same-owner", "-xf", FIXTURES / release / "bucket.tar.gz")
+    for path in (objects := site.directory / "objects").rglob("*.age"):
+        bucket.put(str(path.relative_to(objects)), path.read_bytes())
+    site.configure()
+    bucket.snapshot("restore", "--data-dir=data-1", "--yes")
+    site.run("pki", "issue", "--dir=pki", "--principal=admin")
+    site.environment |= {"CONCLAVE_CLIENT_CERT": "pki/admin.pem", "CONCLAVE_CLIENT_KEY": "pki/admin.key"}
+    site.start()
+    site.unseal_all()
+    assert site.run("decrypt", "ciphertext").stdout == "data"

@@ -25,6 +25,15 @@ MINIMAL: Assignments = {
     "tls.key": '"pki/node-1.key"',
     "tls.ca": '"pki/ca.pem"',
 }
+OFFSITE: Assignments = {
+    "offsite.bucket": '"s3://backups/conclave"',
+    "offsite.ca": '"pki/ca.pem"',
+    "offsite.credentials_file": '"s3.credentials"',
+    "offsite.endpoint": '"https://localhost:8333"',
+    "offsite.recipient": '"age14t8lfa748fww6uvqt7q86gtlttuuafpd9eq3he5vk86a5qrnjd6sjurprh"',
+    "offsite.region": '"eu-central-1"',
+}
+KMIP: Assignments = {"kmip.listen": '"0.0.0.0:5696"', "kmip.cert": '"pki/node-1.pem"', "kmip.key": '"pki/node-1.key"'}
 # Values that cannot be derived from an error message.
 SAMPLES = {
     "api.listen": ['"0.0.0.0:7400"', '"[::]:7400"'],
@@ -44,7 +53,10 @@ SAMPLES = {
     "auto_unseal.pkcs11_module": ['"module.so"'],
     "auto_unseal.pkcs11_pin_file": ['"pin"'],
     "auto_unseal.tpm_device": ['"auto"', '"/dev/tpmrm0"'],
-    "cluster.initial_members": ['[{id = 1, peer = "localhost:7401", api = "localhost:7400"}]'],
+    "cluster.initial_members": [
+        '[{id = 1, peer = "localhost:7401", api = "localhost:7400"}]',
+        '[{id = 1, peer = "localhost:7401", api = "localhost:7400", site = "north", witness = false}]',
+    ],
     "cluster.join": ['"localhost:7410"'],
     "cluster.join_token_file": ['"token"'],
     "cluster.operators": ['["alice", "bob"]'],
@@ -57,6 +69,7 @@ SAMPLES = {
     "notice.smtp.user": ['"conclave"'],
     "peer.listen": ['"0.0.0.0:7401"'],
     "peer.refuse": ["[2, 3]"],
+    **{name: [value] for name, value in (OFFSITE | KMIP).items()},
 }
 # Settings that are only valid together with others.
 COMPANIONS: dict[str, Assignments] = {
@@ -66,6 +79,8 @@ COMPANIONS: dict[str, Assignments] = {
     "notice.smtp.user": {"notice.smtp.password_file": '"password"'},
     "raft.election_ms": {"raft.heartbeat_ms": "10"},
     "raft.heartbeat_ms": {"raft.election_ms": "60000"},
+    **dict.fromkeys(OFFSITE, OFFSITE),
+    **dict.fromkeys(KMIP, KMIP),
 }
 
 
@@ -75,6 +90,8 @@ class Settings:
     def __init__(self, program: Path, work: Path) -> None:
         self.program = program
         self.work = work
+        (work / "s3.credentials").touch(0o600)
+        (work / "s3.credentials").write_text("[default]\naws_access_key_id = dummy\naws_secret_access_key = dummy\n")
         output([program, "pki", "init", "--dir", "pki", "--cluster", "example"], work)
         output([program, "pki", "issue", "--dir", "pki", "--node", "1", "--host", "localhost"], work)
 

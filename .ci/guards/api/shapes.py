@@ -10,11 +10,18 @@ ENUMERATIONS = {"algorithm", "code", "origin", "preset", "reason", "role", "stat
 # Lists whose entries depend on timing, and the only values in them that every run shows.
 VOLATILE = (".alarms[]", ".nodes[]", ".members[]")
 STEADY_VALUES = {"leader", "follower", "voter"}
+# Fields that are null or empty in some runs, so that only their presence is recorded.
+SOMETIMES_EMPTY = (".erasure_pass", ".passes", ".usage_gaps", ".cache_holders_incomplete", ".members[].site")
+CREDENTIAL_USES = tuple(
+    f"{it}.last_used_at" for it in ("credentials[]", "token", "tokens[]", "access_key", "access_keys[]")
+)
 
 
 def describe(facts: Facts, subject: str, value: Any, path: str = "") -> None:
     """Notes the type of `value` and of everything in it. A null only proves that its field exists."""
     item = f"{subject} {path or '.'}"
+    if path.endswith(SOMETIMES_EMPTY + CREDENTIAL_USES):
+        value = None
     facts.add(item, *([] if value is None else [TYPE_NAMES[type(value)]]))
     if isinstance(value, dict):
         for name, member in value.items():

@@ -16,9 +16,11 @@ TRANSIENT = ("log_index", "backup", "newest", "waiting")
 # Fields that depend on timing once the probes use and change keys: nodes report
 # uses every five seconds, and those reports are log entries.
 TIMING = ("last_used_at", "log_index", "executed_index")
+# Fields that depend on timing in every probe, because a restarted node reports its uses late.
+UNREPORTED_USES = ("usage_gaps",)
 # The parts of `status` that are stored.
 STATUS = {
-    "cluster": ("id", "name", "keyspace_id", "initialized"),
+    "cluster": ("id", "name", "keyspace_id", "initialized", "sites"),
     "seal": ("epoch", "shares", "threshold", "wrapping_generation"),
 }
 CARLA = "--client-cert pki/carla.pem --client-key pki/carla.key"
@@ -45,7 +47,7 @@ def record(cluster: Cluster, probe: Probe) -> Result:
             part: {name: output[part][name] for name in names if name in output[part]} for part, names in STATUS.items()
         }
     is_online = bool(cluster.processes)
-    return result | {"json": _stored(output) if is_online else output}
+    return result | {"json": _stored(without_timing(output, UNREPORTED_USES)) if is_online else output}
 
 
 def _stored(value: Any) -> Any:
@@ -59,14 +61,13 @@ def _stored(value: Any) -> Any:
     return kept | {name: _stored(kept[name]) for name in nested if name in kept}
 
 
-def without_timing(value: Any) -> Any:
-    """Drops the fields in TIMING, at any depth."""
+def without_timing(value: Any, fields: tuple[str, ...] = TIMING) -> Any:
+    """Drops fields at any depth."""
     if isinstance(value, list):
-        return [without_timing(item) for item in value]
+        return [without_timing(item, fields) for item in value]
     if not isinstance(value, dict):
         return value
-    kept = {name: item for name, item in value.items() if name not in TIMING}
-    return {name: without_timing(item) for name, item in kept.items()}
+    return {name: without_timing(item, fields) for name, item in value.items() if name not in fields}
 
 
 def common(first: Any, second: Any) -> Any:
