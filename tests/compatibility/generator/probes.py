@@ -16,8 +16,10 @@ TRANSIENT = ("log_index", "backup", "newest", "waiting")
 # Fields that depend on timing once the probes use and change keys: nodes report
 # uses every five seconds, and those reports are log entries.
 TIMING = ("last_used_at", "log_index", "executed_index")
-# Fields that depend on timing in every probe, because a restarted node reports its uses late.
-UNREPORTED_USES = ("usage_gaps",)
+# Fields that depend on timing in every probe: a restarted node may lag, and reports its uses late.
+AFTER_RESTART = ("usage_gaps", "passes", "if_lost", "problem")
+# Commands that list credentials. The probes themselves change when those were last used.
+CREDENTIAL_COMMANDS = {"token", "principal", "access-key"}
 # The parts of `status` that are stored.
 STATUS = {
     "cluster": ("id", "name", "keyspace_id", "initialized", "sites"),
@@ -47,7 +49,13 @@ def record(cluster: Cluster, probe: Probe) -> Result:
             part: {name: output[part][name] for name in names if name in output[part]} for part, names in STATUS.items()
         }
     is_online = bool(cluster.processes)
-    return result | {"json": _stored(without_timing(output, UNREPORTED_USES)) if is_online else output}
+    return result | {"json": _stored(steady(result["args"], output)) if is_online else output}
+
+
+def steady(arguments: list[str], output: Any) -> Any:
+    """Drops the fields of a running cluster's answer that a slower run would change."""
+    lists_credentials = not CREDENTIAL_COMMANDS.isdisjoint(arguments)
+    return without_timing(output, AFTER_RESTART + (("last_used_at",) if lists_credentials else ()))
 
 
 def _stored(value: Any) -> Any:
