@@ -18,7 +18,7 @@ use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::pki::pinned::{CertificateArgs, MIN_RSA_BYTES};
 
-const DEFAULT_INSTANCE: &str = "default";
+const DEFAULT_INSTANCE: &str = conclave_core::instances::DEFAULT;
 
 /// Arguments of `kmip enroll`.
 #[derive(Debug, Args)]

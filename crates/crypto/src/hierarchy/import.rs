@@ -21,7 +21,7 @@ use crate::secret::SecretBytes;
 /// Length of an RSA-4096 ciphertext, in bytes.
 const RSA_BYTES: usize = 512;
 /// The maximum overhead of AES key wrap with padding, in bytes: the integrity check value and the padding.
-const KWP_OVERHEAD: usize = 15;
+pub(crate) const KWP_OVERHEAD: usize = 15;
 
 /// The scheme with which a client wraps material for import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

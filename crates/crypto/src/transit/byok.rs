@@ -1,13 +1,12 @@
 //! Wraps exported material in the format in which Vault and Conclave import it.
 
 use crate::algorithm::rsa_oaep::{OaepHash, encrypt_with_hash};
+use crate::hierarchy::import::KWP_OVERHEAD;
 use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded};
 use conclave_formats::wiping_stack;
 
 /// The length of the AES key under which the material is wrapped.
 pub const TEMPORARY_KEY_LEN: u32 = 32;
-/// The most bytes that AES key wrap with padding adds.
-const KWP_OVERHEAD: usize = 15;
 
 /// Returns `temporary_key` encrypted for an RSA SubjectPublicKeyInfo, followed by `material` wrapped under it (RFC 5649).
 /// `temporary_key` must be random, and used only once.

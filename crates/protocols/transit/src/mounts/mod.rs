@@ -15,7 +15,7 @@ use http::StatusCode;
 use std::collections::BTreeMap;
 
 /// The instance of the mount `transit`.
-pub(crate) const DEFAULT_INSTANCE: &str = "default";
+pub(crate) const DEFAULT_INSTANCE: &str = conclave_core::instances::DEFAULT;
 /// The annotation of an instance that was unmounted while it still held deleted keys.
 const UNMOUNTED: &str = "transit.unmounted";
 /// The annotation with the path at which an instance was mounted.
