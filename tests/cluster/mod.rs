@@ -26,6 +26,7 @@ pub mod imports;
 mod lifecycle_scenarios;
 pub mod members;
 mod metrics_reference;
+mod permission_probes;
 mod permissions;
 mod quorum;
 mod repair;

@@ -1,23 +1,24 @@
 //! The node's lifecycle: the startup and shutdown sequences.
 
+mod assembly;
 pub mod command;
 pub mod data_dir;
 mod erasure;
 mod front_ends;
 mod join;
+mod listeners;
 mod preflight;
 mod reload;
 mod removal;
 pub mod repair;
 mod seal_observer;
 
-use crate::audit::log_files::NodeAuditLogs;
 use crate::audit::sinks::AuditSinks;
 use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
-use crate::events::{self, NotifierThread};
+use crate::events::NotifierThread;
+use crate::exit;
 use crate::exit_error::ExitError;
-use crate::health::diagnose;
 use crate::health::scrapers::Scrapers;
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::limits::{
@@ -30,39 +31,28 @@ use crate::listen::{
 use crate::offsite::uploader::{OffsiteSettings, OffsiteUploader};
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
-use crate::process::idle_memory::{ReleasingSpawner, releasing_when_idle};
+use crate::process::idle_memory::releasing_when_idle;
 use crate::process::logging;
 use crate::process::signals::{self, StopSignals};
 use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
-use crate::restore::revocation_log::RevocationLogObserver;
 use crate::tls::NodeTls;
 use crate::tls::watch::keep_current as keep_tls_current;
-use crate::{exit, outbound};
 use conclave_config::Config;
 use conclave_core::health::alarms::Alarms;
-use conclave_core::membership::sites::SiteLayout;
-use conclave_core::ports::platform::{Entropy, random_uuid};
-use conclave_core::ports::replica::Member;
 use conclave_crypto::self_test;
-use conclave_raft::{
-    ClockRate, InitialMember, LOG_KEPT, MemberOpenError, RaftConfig, RaftDependencies, RaftNode,
-    RunningNode,
-};
-use conclave_service::config::{ApiConfig, TlsReloadHook};
-use conclave_service::node::{NodeComponents, Services};
-use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions};
+use conclave_raft::RaftNode;
+use conclave_service::node::Services;
+use conclave_storage::{DataLossKind, LOST_NODE};
 use conclave_version::Build;
-use data_dir::{DataDir, DataDirIdentity, new_cluster_marker};
+use data_dir::DataDir;
 use reload::ReloadableConfig;
-use seal_observer::SealChangeObserver;
 use std::io::Write;
-use std::net::TcpListener;
-use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::Duration;
 
+use assembly::{StartedNodeParts, start};
 use futures::future::OptionFuture;
+use listeners::{ListenerSockets, kmip_listener, metrics_listener};
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -106,40 +96,6 @@ fn serve(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_run(&error))?;
     runtime.block_on(releasing_when_idle(live(&files, directory, sockets, build)))
-}
-
-/// The node's listening sockets, bound before the state and log are opened.
-struct ListenerSockets {
-    api: TcpListener,
-    peer: TcpListener,
-    local: TcpListener,
-    metrics: Option<TcpListener>,
-    kmip: Option<TcpListener>,
-}
-
-impl ListenerSockets {
-    fn bind(config: &Config) -> Result<Self, ExitError> {
-        let metrics = config.metrics.listen.as_deref();
-        Ok(Self {
-            api: listen::bind("api.listen", &config.api.listen)?,
-            peer: listen::bind("peer.listen", &config.peer.listen)?,
-            local: listen::bind("local.listen", &config.local.listen)?,
-            metrics: metrics.map(|address| listen::bind("metrics.listen", address)).transpose()?,
-            kmip: match config
-                .kmip
-                .listen
-                .as_deref()
-                .map(|address| listen::bind("kmip.listen", address))
-            {
-                // Scripts that predate this port copy a development node's file, and change only its other addresses.
-                Some(Err(error)) if config.development.enabled => {
-                    tracing::warn!(%error, "this development node does not serve KMIP");
-                    None
-                }
-                bound => bound.transpose()?,
-            },
-        })
-    }
 }
 
 async fn live(
@@ -278,40 +234,6 @@ async fn live(
     }
 }
 
-/// Returns the listener on the socket of `metrics.listen`, if that is set.
-fn metrics_listener(
-    files: &ReloadableConfig,
-    socket: Option<TcpListener>,
-    services: &Services,
-    scrapers: &Arc<Scrapers>,
-    workers: usize,
-) -> Result<Option<Listener>, ExitError> {
-    let Some(socket) = socket else { return Ok(None) };
-    let socket = tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?;
-    let scrapers = files.config.metrics.require_client_cert.then(|| scrapers.clone());
-    let tls = files.tls.metrics()?;
-    Ok(Some(listen::metrics::listener(socket, tls, services.clone(), scrapers, workers)))
-}
-
-/// Returns the listener on the socket of `kmip.listen`, if that is set.
-fn kmip_listener(
-    files: &ReloadableConfig,
-    socket: Option<TcpListener>,
-    services: &Services,
-    journals: &NodeAuditLogs,
-) -> Result<Option<Listener>, ExitError> {
-    let Some(socket) = socket else { return Ok(None) };
-    let routers = journals
-        .of_workers()
-        .map(|journal| front_ends::router(conclave_api::routes(services, journal), Vec::new()));
-    Ok(Some(Listener {
-        socket: tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?,
-        tls: files.tls.kmip()?,
-        trusted_proxies: files.config.api.trusted_proxies.clone(),
-        handlers: listen::kmip::handlers(&files.config.kmip, services, routers),
-    }))
-}
-
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
 async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let known = directory.identity.current();
@@ -355,162 +277,6 @@ async fn drain(workers: ApiWorkerPool, member: &RaftNode, services: &Services) {
     if tokio::time::timeout(FINAL_USAGE_REPORT_TIMEOUT, services.report_uses()).await != Ok(true) {
         tracing::warn!("cannot report the latest key usage; the counts will be marked incomplete");
     }
-}
-
-/// The components of a started node, and the lock on its data directory.
-struct StartedNodeParts {
-    member: RunningNode,
-    services: Services,
-    journals: NodeAuditLogs,
-    ledger: Arc<RevocationLogObserver>,
-    _lock: conclave_storage::DirectoryLock,
-}
-
-/// Opens storage, starts the Raft node, and builds the API services on top of it.
-fn start(
-    files: &ReloadableConfig,
-    directory: DataDir,
-    peer_listener: TcpListener,
-    drain_signal: &Arc<DrainSignal>,
-    alarms: Arc<Alarms>,
-    build: Build,
-) -> Result<StartedNodeParts, ExitError> {
-    let ReloadableConfig { config, tls, .. } = files;
-    let DataDir { disk, node_key, identity, is_forced_new, lock } = directory;
-    let (clock, entropy) = (Arc::new(SystemClock), Arc::new(SystemEntropy));
-    let known = identity.current();
-    let ended = config.clone();
-    let fatal = FatalHook::new(move |reason, lost| handle_fatal_error(&ended, reason, lost));
-    let journals = NodeAuditLogs::start(config, &known, disk.clone(), fatal.clone())?;
-    let raft = RaftConfig {
-        cluster_name: config.cluster.name.clone(),
-        cluster_id: known.cluster_id,
-        new_cluster_id: random_uuid(&*entropy),
-        member: Member {
-            member: known.member_id,
-            node_id: config.node.id,
-            api: config.api_advertise().to_owned(),
-            peer: config.peer_advertise().to_owned(),
-            node_key: node_key.public_key(),
-            voter: true,
-        },
-        initial_members: initial_members(config, &known),
-        joins: known.joined.is_some(),
-        is_forced_new,
-        lost_state: repair::has_lost_its_state(&config.node.data_dir),
-        join_secret: join::secret(config.cluster.join_token_file.as_deref(), config.node.id)?,
-        heartbeat: Duration::from_millis(config.raft.heartbeat_ms),
-        election: Duration::from_millis(config.raft.election_ms),
-        log_kept: LOG_KEPT,
-        log: LogOptions::default(),
-        seed: random_seed(&*entropy),
-        version: build.node_version(),
-        clock_rate: clock_rate(config),
-        settle: Duration::from_secs(config.raft.settle_s),
-        feature_level: conclave_core::feature_levels::SUPPORTED,
-        state_cache_bytes: config.cache.state_mib << 20,
-        keep_changes: Duration::from_secs(config.audit.keep_days * 24 * 60 * 60),
-    };
-    let shared =
-        NodeComponents::new(api_config(files, &journals, build), clock.clone(), entropy, node_key);
-    let files_of_node = disk.clone();
-    let ledger = RevocationLogObserver::new(shared.observer(), disk.clone(), identity.clone());
-    let ledger = Arc::new(ledger.map_err(|error| cannot_run(&error))?);
-    let watch = SealChangeObserver::new(
-        ledger.clone(),
-        identity.clone(),
-        drain_signal.clone(),
-        fatal.clone(),
-    );
-    let seams = RaftDependencies {
-        disk,
-        spawner: Arc::new(ReleasingSpawner),
-        fatal,
-        clock,
-        observer: Arc::new(watch),
-        seal: shared.peer_seal(),
-        alarms,
-        certificate_over_ms: tls.over_ms(),
-        audit: journals.files.clone(),
-        on_cluster_id: Arc::new(move |id| identity.learn(Some(id), None)),
-    };
-    let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
-        .map_err(|error| storage(config, &error))?;
-    member.runtime().spawn(releasing_when_idle(std::future::pending::<()>()));
-    if is_forced_new {
-        new_cluster_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
-    }
-    let services = Services::new(shared, Arc::new(member.node().clone()));
-    Ok(StartedNodeParts { member, services, journals, ledger, _lock: lock })
-}
-
-fn clock_rate(config: &Config) -> ClockRate {
-    match config.development.enabled {
-        true => ClockRate::Development(config.development.clock_rate),
-        false => ClockRate::Real,
-    }
-}
-
-fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) -> ApiConfig {
-    let (config, refused, files) = (&files.config, files.refused.clone(), files.clone());
-    let reload = move || files.reload().map_err(|errors| errors.to_string());
-    ApiConfig {
-        development: config.development.enabled,
-        operators: config.cluster.operators.clone(),
-        version: build.node_version(),
-        syncs: conclave_storage::syncs,
-        dropped_log_lines: logging::dropped_lines,
-        fetch_keys: outbound::openid_provider::fetch_keys,
-        readmissions_per_day: match config.seal.readmission {
-            true => config.seal.readmissions_per_day,
-            false => 0,
-        },
-        erasure_interval: Duration::from_secs(config.erasure.every_s),
-        reload: TlsReloadHook(Some(Arc::new(reload))),
-        diagnose: diagnose::of(&config.node.data_dir),
-        audit: journals.records(),
-        notices: events::of(config),
-        refused,
-        console_url: config.console_url(),
-        calls_per_source: NonZeroU32::new(config.limits.calls_per_source),
-        calls_per_principal: NonZeroU32::new(config.limits.calls_per_principal),
-        watch_limits: conclave_service::config::WatchLimits {
-            per_principal: config.limits.watches_per_principal,
-            per_node: config.limits.watches_per_node,
-        },
-        initial_sites: initial_sites(config),
-        cached_keys: config.cache.keys,
-        cached_records: config.cache.records,
-        ..ApiConfig::new(&config.cluster.name, config.node.id)
-    }
-}
-
-/// Returns the configured initial members or, for a node that joined later, the members it discovered plus itself.
-fn initial_members(config: &Config, known: &DataDirIdentity) -> Vec<InitialMember> {
-    let member =
-        |m: conclave_config::InitialMember| InitialMember { id: m.id, peer: m.peer, api: m.api };
-    if !config.cluster.initial_members.is_empty() {
-        return config.cluster.initial_members.iter().cloned().map(member).collect();
-    }
-    let others = known.joined.iter().flatten().filter(|other| other.id != config.node.id);
-    let (api, peer) = (config.api_advertise().to_owned(), config.peer_advertise().to_owned());
-    let own = InitialMember { id: config.node.id, peer, api };
-    others.cloned().map(member).chain([own]).collect()
-}
-
-fn initial_sites(config: &Config) -> SiteLayout {
-    let members = || config.cluster.initial_members.iter();
-    SiteLayout {
-        sites: members().filter_map(|it| Some((it.id, it.site.clone()?))).collect(),
-        witnesses: members().filter(|it| it.witness).map(|it| it.id).collect(),
-        ..SiteLayout::default()
-    }
-}
-
-fn random_seed(entropy: &dyn Entropy) -> u64 {
-    let mut seed = [0u8; 8];
-    entropy.fill(&mut seed);
-    u64::from_be_bytes(seed)
 }
 
 fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
@@ -562,25 +328,6 @@ fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>)
     tracing::error!(reason, code = exit::FATAL, "fatal error; the node is exiting");
     logging::flush();
     std::process::exit(exit::FATAL.into())
-}
-
-fn storage(config: &Config, error: &MemberOpenError) -> ExitError {
-    let path = config.node.data_dir.display();
-    match error {
-        MemberOpenError::Storage(error) => ExitError::data_dir(error),
-        MemberOpenError::ScaledTime { .. } => ExitError::refused(
-            format!("node.data_dir = {path}: {error}"),
-            "set development.enabled = true, or use another data directory",
-        ),
-        MemberOpenError::NewerCluster { .. } => ExitError::refused(
-            format!("node.data_dir = {path}: {error}"),
-            "install the release that the other nodes run",
-        ),
-        MemberOpenError::Io(_) => ExitError::refused(
-            format!("node.data_dir = {path}: {error}"),
-            "check the disk and that the directory belongs to the user that runs the node",
-        ),
-    }
 }
 
 fn cannot_run(error: &std::io::Error) -> ExitError {

@@ -7,6 +7,7 @@ mod objects;
 pub mod public_keys;
 pub mod purpose;
 mod record_cache;
+mod record_lookup;
 mod scoped_keys;
 pub(crate) mod seal_state;
 mod slow_work;
@@ -21,14 +22,13 @@ use crate::request::call_batch::AuthorizedKey;
 use crate::request::call_context::CallContext;
 use crate::request::mutation::{MutationPipeline, unexpected_effect};
 use crate::request::node_context::NodeContext;
-use crate::request::read_point::{AccessTarget, KeyLookup, ViewAndTime};
+use crate::request::read_point::{AccessTarget, ViewAndTime};
 use crate::request::validate::KeySelector;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
-use conclave_core::keys::timers;
 use conclave_core::keys::transit::TransitFeatures;
 use conclave_core::keys::use_permit::{self, ApprovalClearance, UsePermit};
 use conclave_core::machine::command::{Algorithm, Command, UseKey};
@@ -36,46 +36,17 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Outcome, Refusal};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Entropy;
-use conclave_core::ports::replica::{AppliedStateRecords, ProposeError};
-use conclave_core::state::State;
+use conclave_core::ports::replica::ProposeError;
 use conclave_crypto::algorithm::aead::DecryptError;
 use conclave_formats::Reason;
 pub use material::wrong_kind;
 use purpose::LazyKeyUsePurpose;
-use record_cache::RecordCache;
+pub use record_lookup::{CachedKeyLookup, KeyRecordCaches};
 use seal_state::WrappingKeyStore;
 use slow_work::{GenerationQueue, SlowWork};
 use std::sync::Arc;
 use unwrapped_keys::UnwrappedKeys;
 use usage_reservation::UsageReservations;
-
-/// Caches of the key, version and alias records that data-plane calls use.
-pub struct KeyRecordCaches {
-    pub(crate) keys: RecordCache<KeyId, KeyRecord>,
-    pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
-    pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
-    /// The SubjectPublicKeyInfo of each version, which is derived from its record.
-    pub(crate) public_keys: RecordCache<(KeyId, u32), Vec<u8>>,
-}
-
-impl KeyRecordCaches {
-    fn new(capacity: usize) -> Self {
-        Self {
-            keys: RecordCache::new(capacity),
-            versions: RecordCache::new(capacity),
-            aliases: RecordCache::new(capacity),
-            public_keys: RecordCache::new(capacity),
-        }
-    }
-
-    /// Empties all caches because a snapshot at `index` replaced the state.
-    pub fn clear(&self, index: u64) {
-        self.keys.clear(index);
-        self.versions.clear(index);
-        self.aliases.clear(index);
-        self.public_keys.clear(index);
-    }
-}
 
 /// The key version that a caller wants to use.
 #[allow(missing_docs, reason = "the names say what they hold")]
@@ -181,40 +152,6 @@ pub struct KeyUseAuthorizer {
     pub data_key_generation: GenerationQueue,
     /// Where other slow cryptography runs.
     pub operations: SlowWork,
-}
-
-/// Looks up key records through the record cache, as of a read point. They lack their description and labels.
-pub struct CachedKeyLookup<'a>(pub &'a KeyUseAuthorizer, pub &'a ViewAndTime);
-
-impl KeyLookup for CachedKeyLookup<'_> {
-    type Key = Arc<KeyRecord>;
-    type Error = KeyUseBlocker;
-
-    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, KeyUseBlocker> {
-        let CachedKeyLookup(keys, point) = self;
-        let name = (within, alias.to_owned());
-        let found = keys.lookup(&keys.tables.aliases, &name, point.view.index(), |state| {
-            State(state).alias(within, alias)
-        })?;
-        Ok(found.map(|id| *id))
-    }
-
-    fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, KeyUseBlocker> {
-        let CachedKeyLookup(keys, point) = self;
-        let index = point.view.index();
-        let key = keys.lookup(&keys.tables.keys, &id, index, |state| {
-            State(state).key(id).map(KeyRecord::without_texts)
-        })?;
-        let Some(key) = key else { return Ok(None) };
-        if key.changed_at > index {
-            return Err(KeyUseBlocker::Behind);
-        }
-        // A lifecycle timer, such as expiry, may be due although no log entry reflects it yet.
-        match timers::is_behind(&key, point.now.at_ms) {
-            false => Ok(Some(key)),
-            true => Ok(timers::as_of(&key, point.now.at_ms).map(Arc::new)),
-        }
-    }
 }
 
 impl KeyUseAuthorizer {
@@ -537,51 +474,6 @@ impl KeyUseAuthorizer {
             batch.remember(action, selector, &usable);
         }
         Ok(usable)
-    }
-
-    fn version(
-        &self,
-        key: KeyId,
-        version: u32,
-        index: u64,
-        missing: impl FnOnce() -> ApiError,
-    ) -> Result<Arc<VersionRecord>, KeyUseBlocker> {
-        let found = self.lookup(&self.tables.versions, &(key, version), index, |state| {
-            State(state).version(key, version)
-        })?;
-        let found = found.ok_or_else(missing)?;
-        if found.changed_at > index { Err(KeyUseBlocker::Behind) } else { Ok(found) }
-    }
-
-    /// Returns a record as it is in the state of the view at `index`. This is correct because:
-    ///
-    /// - Cache hit: applying an entry invalidates every record that it touches before the view of that index is stored,
-    ///   and the caller loaded the view before this call. A cached record is therefore as of some index >= `index`.
-    /// - Cache miss: only a state at or above `index` is read, so the same holds.
-    /// - Record newer than the view: callers reject a record whose `changed_at` is above `index`, and retry with a
-    ///   newer view. A record that is neither older than `index` nor changed above it is exactly the record at `index`.
-    ///
-    /// Aliases have no `changed_at`. Adding or removing an alias changes its key, and that key is checked, so an alias
-    /// created above `index` leads to a key that changed above `index`.
-    fn lookup<K: crate::keyring::record_cache::RecordCacheKey, V>(
-        &self,
-        table: &RecordCache<K, V>,
-        key: &K,
-        index: u64,
-        read: impl FnOnce(&dyn conclave_core::state::record_store::RecordsRead) -> Option<V>,
-    ) -> Result<Option<Arc<V>>, KeyUseBlocker> {
-        if let Some(found) = table.get(key) {
-            return Ok(Some(found));
-        }
-        let state = self.ctx.replica().state();
-        let as_of = AppliedStateRecords::applied_index(&*state);
-        if as_of < index {
-            return Err(KeyUseBlocker::Behind);
-        }
-        let Some(record) = read(&*state) else { return Ok(None) };
-        let record = Arc::new(record);
-        table.insert(key, record.clone(), as_of);
-        Ok(Some(record))
     }
 }
 

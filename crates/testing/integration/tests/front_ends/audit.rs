@@ -1,6 +1,6 @@
 //! The audit records of refused requests, and of the settings of keys.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::Node;
 use conclave_api::testing::{FakeCluster, TestCaller};
 use conclave_core::machine::command::{Command, RaiseFeatureLevel};
@@ -77,7 +77,7 @@ async fn another_tenants_signature_is_recorded_as_an_attempt_to_sign() {
     let tess = node.admin.in_instance("shop").create_access_key(request).await.unwrap();
     let key = node.admin.key_of("ecdsa-p256").await.unwrap();
     let body = json!({"KeyId": key, "Message": "aGVsbG8=", "SigningAlgorithm": "ECDSA_SHA_256"});
-    aws_kms::send(&node, &tess, "Sign", body).await.is(400).has("NotFoundException");
+    aws_client::send(&node, &tess, "Sign", body).await.is(400).has("NotFoundException");
     assert_eq!(refusals(&node).await, ["tess Sign NOT_FOUND key"]);
 }
 

@@ -1,6 +1,6 @@
 //! Details in which the AWS KMS front end agrees with AWS, and the requests that only Conclave accepts.
 
-use crate::front_ends::aws_kms::send;
+use crate::front_ends::aws_client::send;
 use crate::front_ends::fixture::Node;
 use conclave_api::testing::{DAY, FakeCluster, reason};
 use conclave_core::machine::command::{Command, RaiseFeatureLevel};

@@ -1,6 +1,6 @@
 //! Grants and key policies through the AWS KMS front end.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::feature_levels;
@@ -43,7 +43,7 @@ impl User {
     }
 
     async fn send(&self, operation: &str, body: Value) -> Reply {
-        aws_kms::send(&self.node, &self.credentials, operation, body).await
+        aws_client::send(&self.node, &self.credentials, operation, body).await
     }
 
     async fn ok(&self, operation: &str, body: Value) -> Value {

@@ -1,6 +1,6 @@
 //! Imported material that expires and is imported again, through the AWS KMS front end.
 
-use crate::front_ends::aws_kms::send;
+use crate::front_ends::aws_client::send;
 use crate::front_ends::fixture::Node;
 use crate::front_ends::wrapping::{import_params, material, wrap};
 use conclave_api::testing::fact;

@@ -1,6 +1,6 @@
 //! Key IDs, tags, aliases and descriptions at the limits of AWS KMS.
 
-use crate::front_ends::aws_kms::send;
+use crate::front_ends::aws_client::send;
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::{FakeCluster, HOUR, request_id};
 use conclave_core::feature_levels::AWS_METADATA;

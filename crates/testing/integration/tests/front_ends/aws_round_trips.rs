@@ -1,6 +1,6 @@
 //! Random attributes, from the whole range that AWS KMS allows, read back as they were written.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::Node;
 use crate::front_ends::random_values::{RandomValues, TEXT, WORD, assert_has, seeds};
 use conclave_formats::access_key::AccessKeyId;
@@ -208,7 +208,7 @@ impl Api {
     }
 
     async fn call(&self, operation: &str, body: Value) -> Value {
-        aws_kms::send(&self.node, &self.credentials, operation, body).await.is(200).json()
+        aws_client::send(&self.node, &self.credentials, operation, body).await.is(200).json()
     }
 
     /// Reads a list in small pages.

@@ -1,7 +1,7 @@
 //! The operation that a front end's client has asked for, in audit records and under a quota. `least_privilege/one_request.rs`
 //! goes through all operations.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::{FakeCluster, TestCaller, reason};
 use conclave_core::machine::command::{Command, RaiseFeatureLevel};
@@ -122,8 +122,8 @@ async fn a_search_finds_a_change_by_its_action_and_by_the_clients_operation() {
     let who = node.admin.create_access_key(request).await.unwrap();
     let key = node.admin.key("orders").await;
     let tags = json!({"KeyId": key, "Tags": [{"TagKey": "team", "TagValue": "a"}]});
-    aws_kms::send(&node, &who, "TagResource", tags).await.is(200);
-    aws_kms::send(&node, &who, "UntagResource", json!({"KeyId": key, "TagKeys": ["team"]}))
+    aws_client::send(&node, &who, "TagResource", tags).await.is(200);
+    aws_client::send(&node, &who, "UntagResource", json!({"KeyId": key, "TagKeys": ["team"]}))
         .await
         .is(200);
     assert_eq!(changes(&node, "UpdateKey").await.unwrap().len(), 2);

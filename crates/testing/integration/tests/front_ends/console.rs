@@ -1,65 +1,15 @@
 //! The web console. JSON is disabled throughout, because the console must not depend on it.
 
-use crate::front_ends::fixture::{Node, Reply};
+use crate::front_ends::browser::Browser;
+use crate::front_ends::fixture::Node;
 use conclave_api::testing::{DAY, SlowEraser, TestCaller, request_id};
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_proto::v1::{self, KeyState};
-use http::{Request, request};
+use http::Request;
 use std::sync::atomic::Ordering;
 
 async fn node() -> Node {
     Node::without(&["json.enabled"]).await
-}
-
-/// A browser, which has at most a session cookie.
-pub(super) struct Browser<'a> {
-    node: &'a Node,
-    cookie: String,
-}
-
-impl<'a> Browser<'a> {
-    fn new(node: &'a Node) -> Browser<'a> {
-        Browser { node, cookie: String::new() }
-    }
-
-    pub(super) async fn signed_in(node: &'a Node, who: &TestCaller) -> Browser<'a> {
-        let reply = Browser::new(node).submit("/sign-in", &[("token", who.secret())]).await.is(303);
-        Browser { node, cookie: reply.header("set-cookie").split(';').next().unwrap().to_owned() }
-    }
-
-    async fn send(&self, request: request::Builder, body: &str) -> Reply {
-        self.node.send(&self.node.nobody, request.header("cookie", &self.cookie), body).await
-    }
-
-    pub(super) async fn get(&self, path: &str) -> Reply {
-        self.send(Request::get(format!("/console{path}")), "").await
-    }
-
-    /// Encodes a form with `fields` and the hidden fields of a newly loaded page.
-    async fn form(&self, fields: &[(&str, &str)]) -> String {
-        let page = self.get(if self.cookie.is_empty() { "/sign-in" } else { "" }).await.is(200);
-        let hidden = ["request_id", "session"].into_iter().filter_map(|name| {
-            let (_, rest) = page.text().split_once(&format!("name=\"{name}\" value=\""))?;
-            Some((name, rest.split_once('"')?.0))
-        });
-        let mut form = form_urlencoded::Serializer::new(String::new());
-        form.extend_pairs(hidden).extend_pairs(fields).finish()
-    }
-
-    async fn post(&self, path: &str, form: &str) -> Reply {
-        let request = Request::post(format!("/console{path}"));
-        self.send(request.header("sec-fetch-site", "same-origin"), form).await
-    }
-
-    pub(super) async fn submit(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
-        self.post(path, &self.form(fields).await).await
-    }
-
-    /// Submits a form and follows the redirect.
-    pub(super) async fn complete(&self, path: &str, fields: &[(&str, &str)]) -> Reply {
-        let reply = self.submit(path, fields).await.is(303);
-        self.get(reply.header("location").strip_prefix("/console").unwrap()).await.is(200)
-    }
 }
 
 async fn state(node: &Node, key: &str) -> KeyState {
@@ -682,7 +632,7 @@ async fn a_description_from_the_aws_api_is_shown_safely_and_survives_an_edit_of_
     let credentials = node.admin.create_access_key(request).await.unwrap();
     let text = format!("first\r\nsec\u{202e}ond {} ", "𠮷".repeat(8_000));
     let body = serde_json::json!({"Description": text});
-    let made = super::aws_kms::send(&node, &credentials, "CreateKey", body).await.json();
+    let made = super::aws_client::send(&node, &credentials, "CreateKey", body).await.json();
     let key = made["KeyMetadata"]["KeyId"].as_str().unwrap();
     let browser = Browser::signed_in(&node, &node.admin).await;
     browser.get("/keys").await.has("first…").lacks("𠮷");

@@ -1,6 +1,6 @@
 //! What the console offers and states, given the viewer's roles. `tests/console` crawls all pages in a browser.
 
-use super::console::Browser;
+use super::browser::Browser;
 use crate::front_ends::fixture::Node;
 use conclave_api::testing::{DAY, TestCaller, fact};
 use conclave_proto::v1;

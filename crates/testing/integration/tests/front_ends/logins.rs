@@ -1,6 +1,6 @@
 //! Logins that the cluster does not store: Vault's login and child tokens, and temporary AWS credentials.
 
-use super::aws_kms::send_in_session;
+use super::aws_client::send_in_session;
 use super::fixture::{Node, Reply};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_api::testing::{FakeCluster, TestCaller, reason};

@@ -1,12 +1,14 @@
 //! Tests of all HTTP front ends, through the router, on a fake cluster in this process.
 
 mod audit;
+mod aws_client;
 mod aws_details;
 mod aws_grants;
 mod aws_imports;
 mod aws_kms;
 mod aws_metadata;
 mod aws_round_trips;
+mod browser;
 mod client_operations;
 mod connect;
 mod console;

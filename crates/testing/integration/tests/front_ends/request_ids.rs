@@ -1,6 +1,6 @@
 //! The request ID that a client sees is in the audit records of its changes, key uses and refusals.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_api::testing::FakeJournal;
 use conclave_core::audit::journal::DataPlaneRecord;
@@ -35,7 +35,7 @@ async fn records_have_the_request_id_and_the_access_key_of_aws() {
     let access_key = node.admin.create_access_key(request).await.unwrap();
     let (key, token) = (node.admin.key("orders").await, access_key.token.clone().unwrap().id);
     let id = |reply: Reply| reply.header("x-amzn-requestid").to_owned();
-    let send = async |operation, body| aws_kms::send(&node, &access_key, operation, body).await;
+    let send = async |operation, body| aws_client::send(&node, &access_key, operation, body).await;
     let hello = json!({"KeyId": key, "Plaintext": "aGVsbG8="});
 
     let used = id(send("Encrypt", hello.clone()).await.is(200));

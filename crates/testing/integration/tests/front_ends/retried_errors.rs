@@ -1,6 +1,6 @@
 //! Each front end reports a temporary error in a way that its clients retry, and a permanent one in a way that they do not.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::{Node, Reply};
 use conclave_aws_kms::AwsKms;
 use conclave_formats::Reason;
@@ -141,7 +141,7 @@ async fn clients_retry_an_error_exactly_if_it_is_temporary() {
             }
         };
         for (operation, body) in &aws {
-            let reply = aws_kms::send(&node, &credentials, operation, body.clone()).await;
+            let reply = aws_client::send(&node, &credentials, operation, body.clone()).await;
             check(operation, &reply, is_retried_by_aws(&reply));
         }
         for (line, body) in &others {

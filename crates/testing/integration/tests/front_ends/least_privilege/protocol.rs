@@ -1,6 +1,6 @@
 //! How a request is sent in each protocol, and how its response is read.
 
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::Node;
 use conclave_proto::{PUBLIC_DESCRIPTORS, v1};
 use prost::Message;
@@ -61,7 +61,7 @@ impl Protocol {
             Self::AwsKms => {
                 let (access_key_id, secret) = (who.id.clone(), who.secret.clone());
                 let who = v1::CreateAccessKeyAnswer { access_key_id, secret, ..Default::default() };
-                aws_kms::send(node, &who, line, serde_json::from_str(body).unwrap()).await
+                aws_client::send(node, &who, line, serde_json::from_str(body).unwrap()).await
             }
             Self::KeyProtect => {
                 let head = head.uri(if path.starts_with('/') {

@@ -1,7 +1,7 @@
 //! How a generated request is sent in each protocol, and how its response is read.
 
 use super::world::World;
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::fixture::Reply;
 use conclave_api::testing::request_id;
 use conclave_proto::{rpc, v1};
@@ -110,7 +110,7 @@ impl Protocol {
                     secret: secret.clone(),
                     ..Default::default()
                 };
-                return aws_kms::send(node, &who, path, body).await;
+                return aws_client::send(node, &who, path, body).await;
             }
             Self::Transit => (to("/v1/").header("x-vault-token", secret), body.to_string()),
             Self::KeyProtect => {

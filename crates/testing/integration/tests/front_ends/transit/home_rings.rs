@@ -1,7 +1,7 @@
 //! A role on one key ring or one key is enough for a Vault or AWS client.
 
 use super::*;
-use crate::front_ends::aws_kms;
+use crate::front_ends::aws_client;
 use crate::front_ends::wrapping::{import_params, material, wrap};
 use conclave_api::testing::{FakeCluster, reason, request_id};
 use tonic::Status;
@@ -86,7 +86,7 @@ async fn an_aws_client_creates_keys_in_its_home_ring_and_learns_what_is_missing(
     let request = v1::CreateAccessKeyRequest { principal: "app".into(), ..Default::default() };
     let credentials = admin.create_access_key(request).await.unwrap();
     let send =
-        async |operation: &str, body| aws_kms::send(&api.0, &credentials, operation, body).await;
+        async |operation: &str, body| aws_client::send(&api.0, &credentials, operation, body).await;
     send("CreateKey", json!({}))
         .await
         .has("AccessDeniedException")
@@ -115,7 +115,7 @@ async fn a_role_on_one_key_imports_its_material_through_aws() {
     let request = v1::CreateAccessKeyRequest { principal: "app".into(), ..Default::default() };
     let credentials = api.0.admin.create_access_key(request).await.unwrap();
     let send = async |operation: &str, body| {
-        aws_kms::send(&api.0, &credentials, operation, body).await.is(200).json()
+        aws_client::send(&api.0, &credentials, operation, body).await.is(200).json()
     };
     let wanted = json!({"KeyId": key, "WrappingAlgorithm": "RSA_AES_KEY_WRAP_SHA_256", "WrappingKeySpec": "RSA_4096"});
     let params = send("GetParametersForImport", wanted).await;

@@ -1,0 +1,241 @@
+//! Assembles and starts a simulated node, with its background tasks.
+
+use super::audit_journal::CountingAuditJournal;
+use super::byzantine::ByzantinePeerHandler;
+use super::entropy::SeededEntropy;
+use super::host::{NodeIncarnation, SimHost, initial_member, peer_address};
+use super::revocation_log::SimRevocationObserver;
+use super::services_link::ServicesLink;
+use super::{CLUSTER, ELECTION, HEARTBEAT, SimCluster, retire};
+use crate::evidence::IncarnationRecord;
+use crate::net::RunningFlag;
+use crate::plan::SimulationPlan;
+use conclave_core::ports::BoxFuture;
+use conclave_core::ports::eraser::ErasureProgress;
+use conclave_core::ports::replica::ApplyObserver;
+use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
+use conclave_service::config::ApiConfig;
+use conclave_service::erasure::{OtherFiles, OtherFilesReport};
+use conclave_service::node::{NodeComponents, Services};
+use conclave_storage::{AuditLogFiles, JournalConfig, OpenError, WorkerAuditJournal};
+use conclave_testkit::trace::TraceEventKind;
+use conclave_testkit::{SMALL_LOG, SeededRng, TaskSpawner};
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// How long the wall clocks must agree before a clock jump is accepted after a full cluster outage.
+const SETTLE: Duration = Duration::from_secs(5);
+
+/// Daily limit on peer-assisted unseals, set higher than the number of restarts of a node in any run.
+const READMISSIONS: u32 = 1_000;
+
+/// The minimum time between two erasure passes, in runs that have them.
+const ERASURE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Size limit of the data-plane audit log, small enough that segments fill up and are deleted during a run.
+const KEEP_BYTES: u64 = 64 * 1024;
+
+impl SimCluster {
+    /// Starts a node unless it is already running or starting. If startup fails, the node stays down and its
+    /// `IncarnationRecord` holds the reason.
+    pub async fn start(&self, node: u32) {
+        if self.seat(node, |seat| seat.alive.as_ref().is_some_and(RunningFlag::is)) {
+            return;
+        }
+        let (config, seams, alive, shared) = self.prepare(node);
+        let seams = match seams {
+            Ok(seams) => seams,
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
+        };
+        let journal = CountingAuditJournal::new(
+            keep_synced(&seams.audit, &alive),
+            self.0.uses_of_keys.clone(),
+        );
+        let journal = Arc::new(journal);
+        let (changes, alarms) = (seams.audit.changes.clone(), seams.alarms.clone());
+        let opened = RaftNode::open(config, seams).await;
+        let raft = match opened {
+            Ok(raft) if alive.is() => raft,
+            Ok(raft) => return retire(raft),
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
+        };
+        let services = Services::new(shared, Arc::new(raft.clone()));
+        let routes = conclave_api::routes(&services, journal.clone());
+        let (lives, replica) = (alive.clone(), raft.clone());
+        let life = NodeIncarnation {
+            node,
+            alive: lives,
+            raft: replica,
+            services,
+            alarms,
+            journal,
+            changes,
+            routes,
+        };
+        keep_rotating(&life, self.0.plan.maintenance.erasure.is_some());
+        self.seat(node, |seat| seat.life = Some(Arc::new(life)));
+        let lies = self.seat(node, |seat| seat.lies.clone());
+        let side = Arc::new(ByzantinePeerHandler { side: raft.peer_handler(), lies });
+        self.0.net.attach(node, peer_address(node), raft.clone(), side, alive.clone());
+        raft.run(self.0.net.transport(node, alive));
+    }
+
+    /// Registers a new incarnation of `node` and builds the configuration and dependencies to start it.
+    fn prepare(
+        &self,
+        node: u32,
+    ) -> (RaftConfig, Result<RaftDependencies, OpenError>, RunningFlag, NodeComponents) {
+        let inner = &self.0;
+        inner.trace.note(TraceEventKind::Node, (node, 0), b"start");
+        inner.trace.tell(|| format!("node {node} starts"));
+        let alive = RunningFlag::new();
+        let record = {
+            let mut lives = inner.lives.lock().unwrap();
+            lives.push(IncarnationRecord { node, started: inner.trace.stamp(), ended: None });
+            lives.len() - 1
+        };
+        let mut seats = self.seats();
+        let seat = seats.get_mut(&node).expect("a node of the plan");
+        seat.lives += 1;
+        seat.record = record;
+        seat.alive = Some(alive.clone());
+        let mut dice = SeededRng::new(inner.plan.seed ^ u64::from(node) << 32 ^ seat.lives);
+        let is_voter = node <= inner.plan.voters;
+        let mut initial: Vec<_> = self.voters().into_iter().map(initial_member).collect();
+        initial.extend((!is_voter).then(|| initial_member(node)));
+        let config = RaftConfig {
+            cluster_name: CLUSTER.to_owned(),
+            cluster_id: seat.cluster_id,
+            new_cluster_id: Uuid::from_u64_pair(dice.roll(), dice.roll()),
+            member: seat.as_member(is_voter),
+            initial_members: initial,
+            joins: seat.joins,
+            is_forced_new: std::mem::take(&mut seat.is_restored),
+            lost_state: seat.lost_state,
+            join_secret: seat.join_secret.clone(),
+            heartbeat: HEARTBEAT,
+            election: ELECTION,
+            log_kept: inner.plan.log_kept,
+            log: SMALL_LOG,
+            seed: dice.roll(),
+            version: "simulated".to_owned(),
+            clock_rate: ClockRate::Real,
+            settle: SETTLE,
+            feature_level: conclave_core::feature_levels::SUPPORTED,
+            state_cache_bytes: conclave_storage::limits::STATE_CACHE_BYTES,
+            keep_changes: Duration::MAX,
+        };
+        let clock = Arc::new(seat.clock.clone());
+        let entropy = Arc::new(SeededEntropy::new(dice.roll()));
+        let shared = NodeComponents::new(
+            api_config(seat, &inner.plan),
+            clock.clone(),
+            entropy,
+            seat.node_key(),
+        );
+        let above =
+            ServicesLink::new(self.with_ledger(seat, shared.observer()), shared.peer_seal());
+        inner.aboves.lock().unwrap().push(above.clone());
+        let (disk, fatal) = (Arc::new(seat.disk.clone()), self.fatal_hook(node, alive.clone()));
+        let journals = JournalConfig {
+            cluster: config.cluster_name.clone(),
+            node,
+            member: config.member.member,
+            workers: 1..=1,
+            records_copies: false,
+            keep_bytes: KEEP_BYTES,
+            answers_wait: false,
+        };
+        let audit = AuditLogFiles::open(disk.clone(), clock.clone(), journals, fatal.clone());
+        let seams = audit.map(|audit| RaftDependencies {
+            disk,
+            spawner: Arc::new(TaskSpawner),
+            fatal,
+            clock,
+            observer: Arc::new(above.clone()),
+            seal: Arc::new(above),
+            alarms: Arc::default(),
+            certificate_over_ms: Arc::default(),
+            audit,
+            on_cluster_id: self.node_file(node),
+        });
+        (config, seams, alive, shared)
+    }
+
+    /// Wraps `observer` to write the revocation log, but only in runs that restore a backup.
+    fn with_ledger(
+        &self,
+        seat: &SimHost,
+        observer: Arc<dyn ApplyObserver>,
+    ) -> Arc<dyn ApplyObserver> {
+        if self.0.plan.maintenance.backups.is_none() {
+            return observer;
+        }
+        let (cluster, node) = (self.clone(), seat.node);
+        let cluster_id = move || cluster.seats().get(&node)?.cluster_id;
+        Arc::new(SimRevocationObserver::new(observer, seat.disk.clone(), cluster_id))
+    }
+
+    /// Returns the callback that persists the cluster ID, which a real node stores in `node.json`.
+    fn node_file(&self, node: u32) -> Arc<dyn Fn(Uuid) -> std::io::Result<()> + Send + Sync> {
+        let cluster = self.clone();
+        Arc::new(move |id| {
+            cluster.seat(node, |seat| seat.cluster_id = Some(id));
+            Ok(())
+        })
+    }
+}
+
+/// Returns the audit journal of the node's only worker, and spawns a task that syncs it while the node runs.
+fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJournal> {
+    let (journals, alive) = (files.uses.clone(), alive.clone());
+    let journal = journals.all()[0].clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            () = alive.ended() => {}
+            () = journals.keep_synced() => {}
+        }
+    });
+    journal
+}
+
+/// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
+fn keep_rotating(life: &NodeIncarnation, erases: bool) {
+    let (services, alive) = (life.services.clone(), life.alive.clone());
+    let alarms = life.alarms.clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = alive.ended() => {}
+            () = services.keep_rotating() => {}
+            () = services.run_peer_assisted_unseal() => {}
+            () = services.keep_reporting_uses() => {}
+            () = services.keep_advancing_ceremonies() => {}
+            () = services.keep_erasing(&NoOtherFiles, &alarms), if erases => {}
+        }
+    });
+}
+
+/// A simulated node keeps no backups or quarantined files.
+struct NoOtherFiles;
+
+impl OtherFiles for NoOtherFiles {
+    fn erase(
+        &self,
+        _: Arc<dyn ErasureProgress>,
+    ) -> BoxFuture<'_, std::io::Result<OtherFilesReport>> {
+        Box::pin(async { Ok(OtherFilesReport::default()) })
+    }
+}
+
+fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
+    ApiConfig {
+        version: "simulated".to_owned(),
+        readmissions_per_day: if plan.readmission { READMISSIONS } else { 0 },
+        refused: seat.refused.clone(),
+        notices: seat.notices.clone(),
+        erasure_interval: ERASURE_INTERVAL,
+        ..ApiConfig::new(CLUSTER, seat.node)
+    }
+}
