@@ -417,7 +417,7 @@ pub const SECTIONS: &[Section] = &[
             count("Levels of nesting", kmip::MAX_DEPTH, KMIP_TESTS),
             count("Operations in a batch", kmip::MAX_BATCH_ITEMS, KMIP_TESTS),
             size("Results in a response", kmip::MAX_RESPONSE_BYTES, KMIP_TESTS),
-            count("Results of one Locate", kmip::MAX_LOCATED, In("tests/programs/kmip_cost.py")),
+            count("Results of one Locate", kmip::MAX_LOCATED, KMIP_TESTS),
             count("Attribute values per object", state::ATTRIBUTES_PER_OBJECT, KMIP_TESTS),
             size("Names and values of an object's attributes", state::ATTRIBUTE_BYTES, KMIP_TESTS),
             size("Message of a revocation", state::REVOCATION_MESSAGE_BYTES, KMIP_TESTS),

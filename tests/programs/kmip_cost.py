@@ -14,7 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kmip_support import PORT, SYMMETRIC, Client, attribute, creation, field, named, refuses, request, start
+from kmip_support import PORT, SYMMETRIC, Client, attribute, create_many, creation, field, named, request, start
 from support import Site, listens, read, wait
 
 ROUNDS, SECONDS, PYKMIP = 5, 2, 100
@@ -79,18 +79,9 @@ def gets(site, node, connections):
 
 
 def searches(site, leader, count):
-    def create(first):
-        with Client(site, node=leader).socket as connection:
-            connection.sendall(request([creation(named(f"disk {it}")) for it in range(first, first + 100)]))
-            connection.recv(1 << 16)
-
-    with ThreadPoolExecutor(32) as pool:
-        list(pool.map(create, range(0, count, 100)))
+    create_many(site, leader, count)
     client, kind = Client(site, node=leader), attribute("Object Type", SYMMETRIC)
     assert len(client.locate(offset_items=count - 1)) == len(client.locate(kind, named("disk 0"))) == 1
-    if count > 10_000:
-        refuses("RESPONSE_TOO_LARGE", client.locate)
-        assert len(set(client.locate(maximum_items=10_000))) == 10_000
     names = (named(f"disk {it * 7919 % count}") for it in range(20_000))
     return site.nodes.values(), [client], [request([("locate", kind, it)]) for it in names]
 

@@ -4,6 +4,7 @@ import enum
 import socket
 import ssl
 import struct
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kmip.core import enums
@@ -232,3 +233,15 @@ def refuses(pattern, call, *arguments, **more):
     with pytest.raises(Refused, match=pattern) as raised:
         call(*arguments, **more)
     return str(raised.value)
+
+
+def create_many(site, leader, count):
+    """Creates the objects "disk 0", "disk 1" and so on. The count is a multiple of 100."""
+
+    def create(first):
+        with Client(site, node=leader).socket as connection:
+            connection.sendall(request([creation(named(f"disk {it}")) for it in range(first, first + 100)]))
+            connection.recv(1 << 16)
+
+    with ThreadPoolExecutor(32) as pool:
+        list(pool.map(create, range(0, count, 100)))

@@ -4,8 +4,10 @@ import contextlib
 import re
 from pathlib import Path
 
+import pytest
 from kmip_support import (
     Client,
+    create_many,
     creation,
     field,
     named,
@@ -74,3 +76,13 @@ def test_idle_and_surplus_connections_are_closed(site):
     third = Client(site)
     assert third.locate() == third.locate() == []
     wait("the cause is logged", lambda: "kmip.max_connections" in read(site.directory / "node-1.log"))
+
+
+@pytest.mark.skipif(not FULL, reason="creates ten thousand objects")
+def test_a_search_with_too_many_results_must_be_paged(site):
+    start(site)
+    create_many(site, 1, 10_100)
+    client = Client(site)
+    refuses("RESPONSE_TOO_LARGE", client.locate)
+    first, rest = client.locate(maximum_items=10_000), client.locate(offset_items=10_000)
+    assert (len(first), len({*first, *rest})) == (10_000, 10_100)
