@@ -45,6 +45,8 @@ pub(crate) struct LocalMember {
     pub(crate) disk_full: AtomicBool,
     /// Whether a log write has been hanging for at least an election timeout.
     pub(crate) disk_hangs: AtomicBool,
+    /// Notified repeatedly while this member [is stuck](Self::is_stuck), so that waiting requests can go to another one.
+    pub(crate) stuck: Notify,
     pub(crate) stopping: AtomicBool,
     pub(crate) stopped: Notify,
 }

@@ -75,6 +75,10 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceContext>, raft: Raft) {
         raft.runtime_config().heartbeat(busy < 2 * patience);
         // Count checks rather than elapsed time, so that time spent suspended does not count as a hang.
         looks = if hangs { looks + 1 } else { 0 };
+        // Not at the first check, because the followers can still commit most of the requests in flight.
+        if looks > 1 && local.is_stuck() {
+            local.stuck.notify_waiters();
+        }
         let is_given_up = patience / CHECKS_PER_ELECTION_TIMEOUT * looks >= MAX_DISK_HANG;
         if is_given_up
             && !local.disk_full.load(Ordering::Relaxed)

@@ -71,7 +71,11 @@ impl ReadBarrier {
     async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
         self.enqueue(waiter);
-        waiting.await.map_err(|_| Unavailable::Stopping)
+        tokio::select! {
+            biased;
+            barrier = waiting => barrier.map_err(|_| Unavailable::Stopping),
+            () = self.local.stuck.notified() => Err(Unavailable::Disk),
+        }
     }
 
     fn enqueue(self: &Arc<Self>, waiter: BarrierWaiter) {

@@ -47,8 +47,12 @@ impl Proposer {
         };
         let payload = LogPayload::command(Entry { stamp, proposal });
         let proposed = self.batches.propose(raft, payload);
-        // After a timeout the outcome is unknown: the entry may still be committed.
-        tokio::time::timeout_at(deadline, proposed).await.unwrap_or(ProposalOutcome::Unknown)
+        // If the wait ends early, the outcome is unknown: the entry may still be committed.
+        tokio::select! {
+            biased;
+            outcome = tokio::time::timeout_at(deadline, proposed) => outcome.unwrap_or(ProposalOutcome::Unknown),
+            () = self.local.stuck.notified() => ProposalOutcome::Unknown,
+        }
     }
 
     /// Returns a refusal if the command needs a higher feature level than the one this node has applied.

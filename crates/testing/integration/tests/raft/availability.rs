@@ -1,8 +1,8 @@
 //! Availability tests: the cluster keeps serving despite a hung disk, a dead leader or a truncated read index.
 
-use crate::raft::test_cluster::{RaftTestCluster, TestMember, barrier, digests, propose};
+use crate::raft::test_cluster::{RaftTestCluster, TestMember, barrier, digests, proposal, propose};
 use crate::raft::{is_leader, wait_until};
-use conclave_core::ports::replica::{Replica, Unavailable};
+use conclave_core::ports::replica::{ProposeError, Replica, Unavailable};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -44,6 +44,23 @@ async fn a_leader_whose_disk_hangs_holds_nothing_up() {
     let all = digests(&members).await;
     assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
     assert_eq!(members[first].fatal.reason(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_disk_hangs_releases_the_requests_that_it_has_accepted() {
+    let world = RaftTestCluster::new(3);
+    let members = world.form().await;
+    let first = leader_of(&members).unwrap();
+    let TestMember { node, disk, .. } = &members[first];
+    disk.set_commit_delay(Duration::from_secs(20));
+    // The followers' responses no longer arrive, as when the Raft task waits for the disk.
+    world.cut(first as u32 + 1, true);
+    let (limit, expected) = (10 * ELECTION, ELECTION * 3 / 2);
+    let results = tokio::join!(
+        timeout(expected, node.propose(proposal(1), limit)),
+        timeout(expected, node.read_barrier(limit)),
+    );
+    assert_eq!(results, (Ok(Err(ProposeError::Unknown)), Ok(Err(Unavailable::Disk))));
 }
 
 #[tokio::test(start_paused = true)]
