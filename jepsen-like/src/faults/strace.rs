@@ -85,6 +85,9 @@ impl StraceInjector {
     ) -> Result<StraceInjector> {
         preflight()?;
         let record = dir.join("strace.out");
+        if record.exists() {
+            fs::remove_file(&record)?;
+        }
         let SyscallFault { call, how } = injection;
         let mut command = Command::new("strace");
         command
@@ -119,6 +122,10 @@ impl StraceInjector {
     fn wait_attached(&self, pid: u32) -> Result<()> {
         let path = format!("/proc/{pid}/status");
         wait_until(Duration::from_secs(20), "strace to attach", || {
+            // An injected kill can end the process, and the tracing with it, before the first look.
+            if fs::read_to_string(&self.record).is_ok_and(|it| it.contains("killed by SIGKILL")) {
+                return Ok(());
+            }
             let text = fs::read_to_string(&path).map_err(|error| error.to_string())?;
             let line = text.lines().find(|line| line.starts_with("TracerPid:")).unwrap_or("");
             let tracer: u32 = line.trim_start_matches("TracerPid:").trim().parse().unwrap_or(0);
