@@ -275,22 +275,10 @@ impl AsyncWrite for ReadLimitedStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
     use tokio::net::TcpListener;
 
-    /// A server that never finishes its first line must not exhaust the node's memory.
-    #[tokio::test]
-    async fn a_mail_server_that_says_too_much_is_left() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let talk = tokio::spawn(async move {
-            let (mut client, _) = listener.accept().await.unwrap();
-            let mut said = 0;
-            while client.write_all(&[b'2'; 4096]).await.is_ok() {
-                said += 4096;
-            }
-            said
-        });
+    async fn send_to(port: u16) -> Result<(), DeliveryError> {
         let smtp = SmtpConfig {
             host: Some("127.0.0.1".to_owned()),
             port,
@@ -306,7 +294,40 @@ mod tests {
             id: "1@x".to_owned(),
             is_test: false,
         };
-        let sent = MailServer::new(smtp, "kms:1").send(mail).await;
+        MailServer::new(smtp, "kms:1").send(mail).await
+    }
+
+    /// A panic would end the node, and then each leader that tries the same mail.
+    #[tokio::test]
+    async fn a_blank_line_among_the_servers_extensions_is_ignored() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            let mut client = BufReader::new(listener.accept().await.unwrap().0);
+            for reply in ["220 mail\r\n", "250-mail\r\n250- \r\n250 8BITMIME\r\n", "451 later\r\n"]
+            {
+                client.write_all(reply.as_bytes()).await.unwrap();
+                client.read_line(&mut String::new()).await.unwrap();
+            }
+        });
+        let error = send_to(port).await.unwrap_err();
+        assert!(error.why.contains("451"), "{error:?}");
+    }
+
+    /// A server that never finishes its first line must not exhaust the node's memory.
+    #[tokio::test]
+    async fn a_mail_server_that_says_too_much_is_left() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let talk = tokio::spawn(async move {
+            let (mut client, _) = listener.accept().await.unwrap();
+            let mut said = 0;
+            while client.write_all(&[b'2'; 4096]).await.is_ok() {
+                said += 4096;
+            }
+            said
+        });
+        let sent = send_to(port).await;
         assert_eq!(sent, Err("mail server: the connection failed".to_owned().into()));
         let said = talk.await.unwrap();
         assert!(said < 64 << 20, "{said} bytes");
