@@ -195,7 +195,8 @@ impl Workload {
         };
         let mut first = workload.client(0, dice);
         for key in 0..cluster.plan().keys - 1 {
-            first.mutate(Action::Create(key)).await;
+            // The client may choose a learner that has not started yet, and give up.
+            while first.change(Action::Create(key)).await.is_none() {}
         }
         workload
     }

@@ -48,9 +48,9 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 15] = [
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
 /// ineffective, the search continues with the usual seeds.
 const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 12] = [
-    (Mutant::ConfirmBlindly, 8),
-    (Mutant::ClaimNeverEnds, 16),
-    (Mutant::KeepCacheOnInstall, 8),
+    (Mutant::ConfirmBlindly, 5),
+    (Mutant::ClaimNeverEnds, 33),
+    (Mutant::KeepCacheOnInstall, 7),
     (Mutant::StateOfAnyAge, 34),
     (Mutant::ForgetsItsWord, 13),
     (Mutant::AcceptedTwice, 23),
