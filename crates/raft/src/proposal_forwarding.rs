@@ -112,6 +112,7 @@ impl ProposalForwarder {
             },
             // Stop waiting when the leader changes: a paused leader would block the request until its deadline.
             () = self.local.leader_other_than(leader) => return ProposalOutcome::Unknown,
+            () = self.local.stuck.notified() => return ProposalOutcome::Unknown,
         };
         match answer {
             Ok(PeerResponse::Proposed(proposed)) => proposed,

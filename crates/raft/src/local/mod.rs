@@ -45,6 +45,8 @@ pub(crate) struct LocalMember {
     pub(crate) disk_full: AtomicBool,
     /// Whether a log write has been hanging for at least an election timeout.
     pub(crate) disk_hangs: AtomicBool,
+    /// Whether a newer vote waits for the hung disk. The Raft task waits with it, and keeps reporting the previous leader.
+    pub(crate) vote_hangs: AtomicBool,
     /// Notified repeatedly while this member [is stuck](Self::is_stuck), so that waiting requests can go to another one.
     pub(crate) stuck: Notify,
     pub(crate) stopping: AtomicBool,
@@ -140,10 +142,11 @@ impl LocalMember {
         *self.applier.applied.borrow()
     }
 
-    /// Returns whether this member cannot serve requests: its disk hangs, and it is the leader or knows no leader.
+    /// Returns whether this member cannot serve requests: its disk hangs, and it is the leader or knows no current leader.
     pub(crate) fn is_stuck(&self) -> bool {
         let leads = || self.leader().is_none_or(|(leader, _)| leader == self.id());
-        self.disk_hangs.load(Ordering::Relaxed) && leads()
+        self.disk_hangs.load(Ordering::Relaxed)
+            && (self.vote_hangs.load(Ordering::Relaxed) || leads())
     }
 
     /// Returns whether this member may accept proposals: its disk is neither hung nor full.

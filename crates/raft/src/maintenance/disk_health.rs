@@ -9,6 +9,7 @@
 use super::MaintenanceContext;
 use crate::apply::Raft;
 use crate::membership::leadership_transfer::transfer_leadership;
+use crate::transport::messages::LeaderTerm;
 use conclave_core::health::alarms::AlarmKind;
 use futures::future::join_all;
 use std::collections::BTreeSet;
@@ -25,6 +26,12 @@ const MAX_DISK_HANG: Duration = Duration::from_secs(30);
 const PEER_REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl MaintenanceContext {
+    /// Returns whether the Raft task has begun to store a newer vote than the one that it reports.
+    fn is_storing_vote(&self) -> bool {
+        let reported = self.local.server(|now| LeaderTerm::of(&now.vote));
+        reported.is_some_and(|vote| vote.is_surpassed(self.replication.last_vote.newest()))
+    }
+
     /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
     /// help the cluster, and the node would have to be unsealed again.
     async fn peers_have_healthy_quorum(&self) -> bool {
@@ -59,6 +66,7 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceContext>, raft: Raft) {
         if local.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
             changed(&tasks, hangs);
         }
+        local.vote_hangs.store(hangs && tasks.is_storing_vote(), Ordering::Relaxed);
         let leads = local.is_leader();
         if leads
             && !local.accepts_proposals()

@@ -83,6 +83,7 @@ impl RaftNode {
             heard_commit: Arc::default(),
             disk_full: AtomicBool::new(false),
             disk_hangs: AtomicBool::new(false),
+            vote_hangs: AtomicBool::new(false),
             stuck: Notify::new(),
             stopping: AtomicBool::new(false),
             stopped: Notify::new(),

@@ -64,6 +64,30 @@ async fn a_leader_whose_disk_hangs_releases_the_requests_that_it_has_accepted() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_whose_disk_hangs_releases_its_requests_when_the_leader_changes() {
+    let world = RaftTestCluster::new(5);
+    let members = world.form().await;
+    let first = leader_of(&members).unwrap();
+    let TestMember { node, disk, .. } = &members[(first + 1) % 5];
+    disk.set_commit_delay(Duration::from_secs(25));
+    propose(node, 1).await.unwrap();
+    tokio::time::sleep(4 * ELECTION).await;
+    node.read_barrier(AT_ONCE).await.expect("it serves requests while it hears the leader");
+
+    // The leader fails with both requests in flight. The follower cannot store a vote, so it cannot follow the next one.
+    world.silence(first as u32 + 1, true);
+    let (write, read, ()) = tokio::join!(
+        timeout(ELECTION, node.propose(proposal(2), 10 * ELECTION)),
+        timeout(ELECTION, node.read_barrier(10 * ELECTION)),
+        async {
+            tokio::time::sleep(AT_ONCE).await;
+            world.cut(first as u32 + 1, true);
+        },
+    );
+    assert_eq!((write, read), (Ok(Err(ProposeError::Unknown)), Ok(Err(Unavailable::Disk))));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_false_term_in_a_pre_vote_response_does_not_prevent_later_elections() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
