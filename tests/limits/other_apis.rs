@@ -62,6 +62,16 @@ pub const SECTION: Section = Section {
             transit::MAX_JSON_VALUES,
             Size(|node, n| node.http("/v1/transit/random", &[], values(n))),
         ),
+        count(
+            "Transit: fields in a form",
+            transit::MAX_JSON_VALUES,
+            Size(|node, n| node.http("/v1/transit/random", &[], vec!["bytes=1"; n].join("&"))),
+        ),
+        size(
+            "Transit: request to restore a key",
+            transit::MAX_RESTORE_BYTES,
+            Size(|node, n| node.http("/v1/transit/restore/copy", &[], padded("{}", n))),
+        ),
         size("AWS: request", aws::MAX_BODY, Size(|node, n| node.aws("ListKeys", padded("{}", n)))),
         count(
             "AWS: JSON values in a request",

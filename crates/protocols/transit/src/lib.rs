@@ -155,6 +155,15 @@ fn operation_at(verb: Verb, path: &[&str]) -> Option<ClientOperation> {
     MountOperation::at(route).or_else(|| KeyOperation::at(route))
 }
 
+/// Returns the size of the largest body that `path` accepts.
+fn body_limit(path: &[&str]) -> usize {
+    let is_restore = |it: ClientOperation| it.name == KeyOperation::Restore.audited().name;
+    match path.contains(&"restore") && operation_at(Write, path).is_some_and(is_restore) {
+        true => limits::MAX_RESTORE_BYTES,
+        false => MAX_MESSAGE,
+    }
+}
+
 /// Splits a path into that of a mount and what follows it.
 fn split_mount<'a>(verb: Verb, path: &'a [&'a str]) -> Option<(&'a [&'a str], &'a [&'a str])> {
     (1..path.len()).find(|at| is_endpoint(verb, &path[*at..])).map(|at| path.split_at(at))
@@ -221,11 +230,11 @@ impl FrontEnd for Transit {
         Box::pin(async move {
             let id = client.new_request_id();
             let answer = async {
-                let body = read_body(body, MAX_MESSAGE).await?;
-                let mut request = TransitRequest::new(&parts, client)?;
-                request.set_request_id(id.into());
                 let segments = path_segments(parts.uri.path());
                 let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
+                let body = read_body(body, body_limit(&path)).await?;
+                let mut request = TransitRequest::new(&parts, client)?;
+                request.set_request_id(id.into());
                 let answer = match self.route(&path, &mut request, &body).await {
                     // As in Vault, a caller learns what is wrong with a request only if its token is valid.
                     Err(failure)

@@ -8,6 +8,9 @@ pub const MAX_NAME: usize = 200;
 /// Vault's limit on the random bytes of one request.
 pub const MAX_RANDOM_BYTES: u32 = 128 * 1024;
 
+/// The largest body of a restore, whose backup holds every version of a key twice.
+pub const MAX_RESTORE_BYTES: usize = 16 << 20;
+
 /// The most JSON values in a body: a full batch whose items have every field.
 pub const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
 

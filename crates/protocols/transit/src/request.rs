@@ -101,18 +101,21 @@ impl TransitRequest {
         if self.verb != Verb::Write {
             return Ok(());
         }
-        // `curl -d name=value` sends a form.
-        if body.first().is_some_and(u8::is_ascii_lowercase) && body.contains(&b'=') {
-            self.caller().await?;
-            self.params = of_form(body);
-            return Ok(());
-        }
         let malformed = |error| match error {
             JsonBodyError::TooManyValues(_) => Failure::bad(format!(
                 "the body has more than {MAX_JSON_VALUES} values; a batch has at most {MAX_ITEMS} items"
             )),
             JsonBodyError::NoObject => Failure::bad(format!("failed to parse JSON input: {error}")),
         };
+        // `curl -d name=value` sends a form.
+        if body.first().is_some_and(u8::is_ascii_lowercase) && body.contains(&b'=') {
+            self.caller().await?;
+            if body.split(|it| *it == b'&').count() > MAX_JSON_VALUES {
+                return Err(malformed(JsonBodyError::TooManyValues(MAX_JSON_VALUES)));
+            }
+            self.params = of_form(body);
+            return Ok(());
+        }
         self.params = self.parse_json(body, MAX_JSON_VALUES, malformed).await?;
         Ok(())
     }

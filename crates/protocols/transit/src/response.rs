@@ -20,6 +20,8 @@ pub(crate) type TransitResult<T = Reply> = Result<T, Failure>;
 pub(crate) enum Reply {
     /// The `data` of Vault's envelope, as JSON text. A batch with failed items can have any status.
     Data(StatusCode, String),
+    /// The `data` of the envelope, and a warning about it.
+    DataWithWarning(Value, String),
     /// The `auth` of the envelope.
     Auth(Value),
     /// A body without the envelope.
@@ -39,7 +41,10 @@ impl Reply {
         Self::Bare(StatusCode::OK, body)
     }
 
-    pub(crate) fn into_http(self, id: &dyn Display, warnings: Vec<String>) -> Response<Body> {
+    pub(crate) fn into_http(self, id: &dyn Display, mut warnings: Vec<String>) -> Response<Body> {
+        if let Self::DataWithWarning(_, warning) = &self {
+            warnings.push(warning.clone());
+        }
         let warnings = if warnings.is_empty() { Value::Null } else { warnings.into() };
         let envelope = |data: &dyn Display, auth: &dyn Display| {
             format!(
@@ -48,6 +53,9 @@ impl Reply {
         };
         match self {
             Self::Data(status, data) => response(status, JSON, envelope(&data, &"null")),
+            Self::DataWithWarning(data, _) => {
+                response(StatusCode::OK, JSON, envelope(&data, &"null"))
+            }
             Self::Auth(auth) => response(StatusCode::OK, JSON, envelope(&"null", &auth)),
             Self::Bare(status, body) => response(status, JSON, body.to_string()),
             Self::Empty => response(StatusCode::NO_CONTENT, JSON, ""),

@@ -2,6 +2,7 @@
 
 use super::describe::{selected_versions, was_imported};
 use super::{NamedKey, check_period, is_transit_key, request_deletion};
+use crate::limits::MAX_RESTORE_BYTES;
 use crate::mounts;
 use crate::portable::{
     PortableKey, PortableVersion, Remark, backup, public_key_import, supported_period_s, type_of,
@@ -204,8 +205,23 @@ impl NamedKey<'_> {
                 "Vault's backups cannot hold this algorithm, or versions with gaps; use export",
             )
         })?;
-        Ok(Reply::data(&json!({ "backup": text })))
+        Ok(backup_reply(&text))
     }
+}
+
+/// A backup that is too large for `restore` is still returned, because Vault accepts larger requests.
+fn backup_reply(backup: &str) -> Reply {
+    /// Space for the other parameters of a restore.
+    const OTHER_BYTES: usize = 1_024;
+    let data = json!({ "backup": backup });
+    if backup.len() + OTHER_BYTES <= MAX_RESTORE_BYTES {
+        return Reply::data(&data);
+    }
+    let warning = format!(
+        "Conclave cannot restore this backup, because a restore has at most {MAX_RESTORE_BYTES} bytes; \
+         trim the key first, or back up the cluster with `conclave operator snapshot`"
+    );
+    Reply::DataWithWarning(data, warning)
 }
 
 /// Refuses to export versions of which none has a private key.
@@ -371,7 +387,7 @@ pub(super) async fn restore(
 ) -> TransitResult {
     mounts::require(request).await?;
     let (mut key, versions) =
-        backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
+        backup::read(&request.params().text("backup")?).await.map_err(Failure::bad)?;
     if key.rotate_every_s > 0 {
         let level = request.caller().await?.feature_level;
         key.rotate_every_s = supported_period_s(key.rotate_every_s, level);
@@ -431,4 +447,22 @@ pub(super) async fn restore(
         message: format!("{}; the incomplete key {id} remains", failure.message),
         ..failure
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use conclave_front::http_helpers::read_body;
+    use futures::FutureExt;
+
+    #[test]
+    fn a_backup_that_is_too_large_to_restore_comes_with_a_warning() {
+        for (size, is_too_large) in [(2 << 20, false), (MAX_RESTORE_BYTES, true)] {
+            let response = backup_reply(&"A".repeat(size)).into_http(&1, Vec::new());
+            let body = read_body(response.into_body(), usize::MAX).now_or_never().unwrap().unwrap();
+            let body: serde_json::Value = serde_json::from_slice(&body).unwrap();
+            assert_eq!(body["data"]["backup"].as_str().unwrap().len(), size);
+            assert_eq!(body["warnings"].to_string().contains("cannot restore"), is_too_large);
+        }
+    }
 }

@@ -233,11 +233,12 @@ fn with_public_numbers(entry: Entry, algorithm: Algorithm, public: &[u8]) -> Opt
 }
 
 /// Reads a backup. The error holds no part of it.
-pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), String> {
+pub(crate) async fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), String> {
     let damaged = || "the backup is damaged, or lacks a key".to_owned();
     let json = json_in(text)?;
-    // Each entry takes far more memory than `{}` takes bytes.
-    if json.iter().filter(|it| **it == b'{').count() > 3 * MAX_VERSIONS_PER_KEY as usize {
+    // Each entry takes far more memory than `{}` or `[]` takes bytes.
+    let count = |bracket: u8| json.iter().filter(|it| **it == bracket).count();
+    if count(b'{').max(count(b'[')) > 3 * MAX_VERSIONS_PER_KEY as usize {
         return Err(too_many_versions());
     }
     let Backup { policy, archived_keys } = serde_json::from_slice(&json).map_err(|_| damaged())?;
@@ -275,11 +276,12 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
     if policy.soft_deleted {
         return Err("the key is soft-deleted; restore it in its source first".to_owned());
     }
-    let versions = entries
-        .iter()
-        .map(|(version, entry)| secrets(algorithm, *version, entry))
-        .collect::<Option<_>>()
-        .ok_or_else(damaged)?;
+    let mut versions = Vec::with_capacity(entries.len());
+    for (version, entry) in &entries {
+        versions.push(secrets(algorithm, *version, entry).ok_or_else(damaged)?);
+        // Converting many RSA keys takes seconds, and other requests share this thread.
+        tokio::task::yield_now().await;
+    }
     let mut key = PortableKey {
         name: policy.name,
         algorithm,

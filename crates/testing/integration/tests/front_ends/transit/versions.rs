@@ -134,6 +134,28 @@ async fn every_version_is_listed_exported_and_restored() {
 }
 
 #[tokio::test]
+async fn only_a_restore_may_be_larger_than_other_requests() {
+    let api = Api::new().await;
+    let settings = json!({"exportable": true, "allow_plaintext_backup": true});
+    api.data("PUT transit/keys/restore", settings).await;
+    let mut backup = api.data("GET transit/backup/restore", Value::Null).await;
+    backup["padding"] = "x".repeat(conclave_formats::limits::MAX_MESSAGE).into();
+    api.send("PUT transit/restore/copy", backup.clone()).await.is(204);
+    api.send("PUT transit/encrypt/restore", backup).await.is(413);
+}
+
+#[tokio::test]
+async fn a_backup_with_too_many_entries_is_refused_before_it_is_parsed() {
+    let api = Api::new().await;
+    for entry in ["{},", "[],"] {
+        let json = format!(r#"{{"archived_keys":{{"keys":[{}{{}}]}}}}"#, entry.repeat(40_000));
+        let backup = json!({"backup": data_encoding::BASE64.encode(json.as_bytes())});
+        let refusal = api.send("PUT transit/restore/copy", backup).await;
+        assert!(refusal.text().contains("more than 10000 versions"), "{refusal:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_old_version_counts_the_uses_of_all_later_ones() {
     let api = Api::new().await;
     api.data("PUT transit/keys/orders", Value::Null).await;
