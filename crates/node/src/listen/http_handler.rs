@@ -32,6 +32,7 @@ use crate::limits::{
 pub struct HttpHandler {
     router: Router,
     http: Builder<TokioExecutor>,
+    body_limit: fn(&str) -> usize,
 }
 
 impl ProtocolHandler for HttpHandler {
@@ -57,7 +58,13 @@ impl ProtocolHandler for HttpHandler {
 impl HttpHandler {
     /// Creates a handler whose `router` finds the client's [`PeerIdentity`] in the extensions of each request.
     pub fn new(router: Router) -> Self {
-        Self { router, http: http() }
+        Self { router, http: http(), body_limit: |_| MAX_MESSAGE }
+    }
+
+    /// Sets the function that returns the size of the largest request body for a URL path.
+    #[must_use]
+    pub fn with_body_limit(self, body_limit: fn(&str) -> usize) -> Self {
+        Self { body_limit, ..self }
     }
 
     fn respond(
@@ -77,14 +84,9 @@ impl HttpHandler {
             true => BufferingUnit::Message,
             false => BufferingUnit::Request,
         };
+        let limit = (self.body_limit)(request.uri().path());
         let mut request = request.map(|body| MeteredBody {
-            body: BufferedBody::new(
-                body,
-                unit,
-                control.budget(),
-                MAX_MESSAGE,
-                MESSAGE_RECEIVE_TIMEOUT,
-            ),
+            body: BufferedBody::new(body, unit, control.budget(), limit, MESSAGE_RECEIVE_TIMEOUT),
             unauthenticated: reservation.clone(),
         });
         request.extensions_mut().insert(identity.clone());

@@ -133,7 +133,8 @@ async fn live(
     let routes = |journal| conclave_api::routes(&services, journal);
     let handlers = journals.of_workers().map(|journal| -> Arc<dyn ProtocolHandler> {
         let router = front_ends::api(routes(journal), on, services.clone(), sso.clone());
-        Arc::new(HttpHandler::new(listen::behind_proxies(router, &config.api.trusted_proxies)))
+        let router = listen::behind_proxies(router, &config.api.trusted_proxies);
+        Arc::new(HttpHandler::new(router).with_body_limit(conclave_transit::body_limit))
     });
     let trusted_proxies = config.api.trusted_proxies.clone();
     let api = Listener { socket: api, tls: api_tls, trusted_proxies, handlers: handlers.collect() };

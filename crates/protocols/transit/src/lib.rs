@@ -155,12 +155,17 @@ fn operation_at(verb: Verb, path: &[&str]) -> Option<ClientOperation> {
     MountOperation::at(route).or_else(|| KeyOperation::at(route))
 }
 
-/// Returns the size of the largest body that `path` accepts.
-fn body_limit(path: &[&str]) -> usize {
-    let is_restore = |it: ClientOperation| it.name == KeyOperation::Restore.audited().name;
-    match path.contains(&"restore") && operation_at(Write, path).is_some_and(is_restore) {
-        true => limits::MAX_RESTORE_BYTES,
-        false => MAX_MESSAGE,
+/// Returns the size of the largest body for the URL path `path`. Only a restore may exceed the limit of all other requests.
+pub fn body_limit(path: &str) -> usize {
+    // Every request passes here, so most paths are not parsed.
+    let Some(path) = path.strip_prefix("/v1/").filter(|it| it.contains("restore")) else {
+        return MAX_MESSAGE;
+    };
+    let segments = path_segments(path);
+    let path: Vec<&str> = segments.iter().map(String::as_str).collect();
+    match operation_at(Write, &path) {
+        Some(it) if it.name == KeyOperation::Restore.audited().name => limits::MAX_RESTORE_BYTES,
+        _ => MAX_MESSAGE,
     }
 }
 
@@ -230,11 +235,11 @@ impl FrontEnd for Transit {
         Box::pin(async move {
             let id = client.new_request_id();
             let answer = async {
-                let segments = path_segments(parts.uri.path());
-                let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
-                let body = read_body(body, body_limit(&path)).await?;
+                let body = read_body(body, body_limit(parts.uri.path())).await?;
                 let mut request = TransitRequest::new(&parts, client)?;
                 request.set_request_id(id.into());
+                let segments = path_segments(parts.uri.path());
+                let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
                 let answer = match self.route(&path, &mut request, &body).await {
                     // As in Vault, a caller learns what is wrong with a request only if its token is valid.
                     Err(failure)
