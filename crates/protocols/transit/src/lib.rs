@@ -20,17 +20,20 @@ pub use keys::KeyOperation;
 pub use status::{NodeHealth, NodeHealthProbe};
 
 use conclave_core::ports::platform::Clock;
+use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::http_helpers::{path_segments, read_body};
 use conclave_front::{ClientOperation, FrontEnd, InProcessClient, ResponseFuture};
 use conclave_proto::v1::TransitOperation::{Decrypt, Encrypt, Rewrap};
 use futures::future::BoxFuture;
+use http::StatusCode;
 use http::request::Parts;
 use mounts::{configure, describe, remount};
 use request::Verb::{Delete, Read, Write};
 use request::{TransitRequest, Verb};
 use response::{Failure, TransitResult};
 use std::sync::Arc;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::body::Body;
 
 /// The first path segments after a mount. A mount's own path can have several segments.
@@ -59,12 +62,24 @@ const ENDPOINTS: [&str; 18] = [
 pub struct Transit {
     clock: Arc<dyn Clock>,
     health: NodeHealthProbe,
+    /// Admits one body above [`MAX_MESSAGE`] at a time, because its restore holds several times that much memory.
+    large_request: Semaphore,
 }
 
 impl Transit {
     /// Creates the front end. `health` reports the state of this node.
     pub fn new(clock: Arc<dyn Clock>, health: NodeHealthProbe) -> Self {
-        Self { clock, health }
+        Self { clock, health, large_request: Semaphore::new(1) }
+    }
+
+    /// Refuses instead of waiting, because a waiting request would keep its body.
+    async fn admit_large(&self, request: &TransitRequest) -> TransitResult<SemaphorePermit<'_>> {
+        request.caller().await?;
+        self.large_request.try_acquire().map_err(|_| {
+            let problem =
+                "another large backup is being restored; retry when that restore has finished";
+            Failure::new(StatusCode::TOO_MANY_REQUESTS, problem).because(Reason::RateLimited)
+        })
     }
 
     async fn route(
@@ -84,6 +99,10 @@ impl Transit {
         if !is_public && !request.has_token() {
             return Err(Failure::denied("the request has no token; send one in X-Vault-Token"));
         }
+        let _permit = match body.len() > MAX_MESSAGE {
+            true => Some(Box::pin(self.admit_large(request)).await?),
+            false => None,
+        };
         request.parse_body(body).await?;
         let now_ms = self.clock.wall_ms();
         match (request.verb, path) {

@@ -4,6 +4,7 @@ use super::{PortableKey, PortableVersion, Remark, TYPES, algorithm_of, row_of};
 use crate::params::base64;
 use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 use conclave_crypto::transit::encoding;
+use conclave_formats::limits::MAX_MESSAGE;
 use conclave_formats::text::InputText;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1;
@@ -17,6 +18,8 @@ use zeroize::Zeroizing;
 const HKDF: i32 = 1;
 const CONVERGENT: i32 = 3;
 const NANOS: u64 = 1_000_000_000;
+/// The first characters of any JSON object in base64.
+const ENCODED_OBJECT: &str = "eyJ";
 
 /// A number that is too large for `serde_json::Value`.
 type BigNumber = Box<RawValue>;
@@ -315,18 +318,29 @@ fn json_in(text: &str) -> Result<Zeroizing<Vec<u8>>, String> {
     if let Some(json) = base64(text).map(Zeroizing::new).filter(|json| is_object(json)) {
         return Ok(json);
     }
+    let truncated = || "the backup is truncated; copy all of the field `backup` again".to_owned();
+    if text.len() > MAX_MESSAGE {
+        return first_encoded_object(text).filter(|json| is_object(json)).ok_or_else(truncated);
+    }
     let text = InputText::from(text);
     let found = text.find_encoded("backup", &["backup"], is_object);
     found.map_err(|error| error.to_string())?.ok_or_else(|| {
-        // These are the first characters of any JSON object in base64.
-        match text.parse(|text| Ok::<_, ()>(text.contains("eyJ"))) {
-            Ok(true) => "the backup is truncated; copy all of the field `backup` again".to_owned(),
+        match text.parse(|text| Ok::<_, ()>(text.contains(ENCODED_OBJECT))) {
+            Ok(true) => truncated(),
             _ => format!(
                 "{}; pass the base64 in the field `backup`, as `vault read -field=backup` prints it",
                 text.missing("backup")
             ),
         }
     })
+}
+
+/// Decodes the first JSON object in base64. Unlike the search of [`InputText`], this makes only one copy of the text.
+fn first_encoded_object(text: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let mut joined = Zeroizing::new(String::with_capacity(text.len()));
+    joined.extend(text.chars().filter(|it| it.is_ascii_graphic() && *it != '>'));
+    let is_outside = |it: char| !it.is_ascii_alphanumeric() && !matches!(it, '+' | '/' | '=');
+    base64(joined[joined.find(ENCODED_OBJECT)?..].split(is_outside).next()?).map(Zeroizing::new)
 }
 
 fn too_many_versions() -> String {
@@ -383,6 +397,8 @@ mod tests {
             format!(r#"{{"lease_id": "", "data": {{"backup": "{text}"}}}}"#),
         ] {
             assert_eq!(json_in(&saved).unwrap()[..], json[..], "{saved}");
+            let large = " ".repeat(MAX_MESSAGE) + &saved;
+            assert_eq!(json_in(&large).unwrap()[..], json[..], "{saved}");
         }
         assert!(json_in(&text[..40]).unwrap_err().contains("truncated"));
         assert!(json_in("orders").unwrap_err().starts_with("no backup was found"));

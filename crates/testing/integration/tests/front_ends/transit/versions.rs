@@ -140,6 +140,13 @@ async fn only_a_restore_may_be_larger_than_other_requests() {
     api.data("PUT transit/keys/restore", settings).await;
     let mut backup = api.data("GET transit/backup/restore", Value::Null).await;
     backup["padding"] = "x".repeat(conclave_formats::limits::MAX_MESSAGE).into();
+    let (one, other) = tokio::join!(
+        api.send("PUT transit/restore/one", backup.clone()),
+        api.send("PUT transit/restore/other", backup.clone()),
+    );
+    let mut statuses = [one, other].map(|it| it.0.status().as_u16());
+    statuses.sort_unstable();
+    assert_eq!(statuses, [204, 429], "large restores run one at a time");
     api.send("PUT transit/restore/copy", backup.clone()).await.is(204);
     api.send("PUT transit/encrypt/restore", backup).await.is(413);
 }
