@@ -8,7 +8,7 @@ pub const MAX_PLAINTEXT: usize = 64 * 1024;
 pub const MAX_ASSOCIATED_DATA: usize = 64 * 1024;
 
 /// Maximum size of a message on the wire, in bytes. Leaves room for batches, and bounds the memory that one connection
-/// can make a node allocate.
+/// can make a node allocate. Only a restore through the transit API may be larger.
 pub const MAX_MESSAGE: usize = 1024 * 1024;
 /// The largest JSON request body whose encoding and punctuation are repaired: the largest `Encrypt` in UTF-16. Repairing is
 /// slower than parsing, and happens before authentication.

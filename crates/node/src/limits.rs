@@ -29,7 +29,8 @@ pub const SOURCE_BYTES: usize = 2 * CONNECTION_BYTES;
 /// Bytes of unfinished requests on a node, from all sources.
 pub const NODE_BYTES: usize = 128 * 1024 * 1024;
 
-/// The timeout for receiving one request message: enough for the largest message over a slow link.
+/// The timeout for receiving one request message: enough for 1 MiB over a slow link. The largest transit restore needs
+/// 7 Mbit/s.
 pub const MESSAGE_RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The HTTP/2 flow control window: how many bytes a client may send ahead of what the node has read.

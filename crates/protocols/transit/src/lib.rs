@@ -33,7 +33,7 @@ use request::Verb::{Delete, Read, Write};
 use request::{TransitRequest, Verb};
 use response::{Failure, TransitResult};
 use std::sync::Arc;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::body::Body;
 
 /// The first path segments after a mount. A mount's own path can have several segments.
@@ -59,27 +59,45 @@ const ENDPOINTS: [&str; 18] = [
 ];
 
 /// The transit front end.
+#[derive(Clone)]
 pub struct Transit {
     clock: Arc<dyn Clock>,
-    health: NodeHealthProbe,
+    health: Arc<NodeHealthProbe>,
     /// Admits one body above [`MAX_MESSAGE`] at a time, because its restore holds several times that much memory.
-    large_request: Semaphore,
+    large_request: Arc<Semaphore>,
+    /// Bounds the smaller requests that can outlive their connection, whose own limits no longer cover them.
+    detached_requests: Arc<Semaphore>,
 }
 
 impl Transit {
     /// Creates the front end. `health` reports the state of this node.
     pub fn new(clock: Arc<dyn Clock>, health: NodeHealthProbe) -> Self {
-        Self { clock, health, large_request: Semaphore::new(1) }
+        Self {
+            clock,
+            health: Arc::new(health),
+            large_request: Arc::new(Semaphore::new(1)),
+            detached_requests: Arc::new(Semaphore::new(limits::MAX_DETACHED_REQUESTS)),
+        }
     }
 
     /// Refuses instead of waiting, because a waiting request would keep its body.
-    async fn admit_large(&self, request: &TransitRequest) -> TransitResult<SemaphorePermit<'_>> {
+    async fn admit_large(&self, request: &TransitRequest) -> TransitResult<OwnedSemaphorePermit> {
         request.caller().await?;
-        self.large_request.try_acquire().map_err(|_| {
+        self.large_request.clone().try_acquire_owned().map_err(|_| {
             let problem =
                 "another large backup is being restored; retry when that restore has finished";
             Failure::new(StatusCode::TOO_MANY_REQUESTS, problem).because(Reason::RateLimited)
         })
+    }
+
+    async fn respond(
+        &self,
+        path: &[&str],
+        request: &mut TransitRequest,
+        body: &[u8],
+    ) -> TransitResult {
+        let result = self.route(path, request, body).await;
+        record_refusal(path, request, result).await
     }
 
     async fn route(
@@ -88,7 +106,6 @@ impl Transit {
         request: &mut TransitRequest,
         body: &[u8],
     ) -> TransitResult {
-        request.set_operation(operation_at(request.verb, path));
         let is_public = matches!(
             path,
             ["sys", "health" | "seal-status" | "leader" | "init"]
@@ -99,10 +116,6 @@ impl Transit {
         if !is_public && !request.has_token() {
             return Err(Failure::denied("the request has no token; send one in X-Vault-Token"));
         }
-        let _permit = match body.len() > MAX_MESSAGE {
-            true => Some(Box::pin(self.admit_large(request)).await?),
-            false => None,
-        };
         request.parse_body(body).await?;
         let now_ms = self.clock.wall_ms();
         match (request.verb, path) {
@@ -125,6 +138,27 @@ impl Transit {
             }
         }
     }
+}
+
+/// Records `result` in the audit log if it is a refusal, and returns what the caller may learn of it.
+async fn record_refusal<T>(
+    path: &[&str],
+    request: &TransitRequest,
+    result: TransitResult<T>,
+) -> TransitResult<T> {
+    let result = match result {
+        // As in Vault, a caller learns what is wrong with a request only if its token is valid.
+        Err(failure)
+            if failure.is_local() && request.has_token() && path.last() != Some(&"login") =>
+        {
+            request.caller().await.and(Err(failure))
+        }
+        result => result,
+    };
+    if let Some(reason) = result.as_ref().err().and_then(Failure::audit_reason) {
+        request.record_refusal(reason).await;
+    }
+    result
 }
 
 conclave_front::routes! {
@@ -172,6 +206,22 @@ fn operation_at(verb: Verb, path: &[&str]) -> Option<ClientOperation> {
     }
     let route = (verb, split_mount(verb, path)?.1);
     MountOperation::at(route).or_else(|| KeyOperation::at(route))
+}
+
+/// Whether an operation can make several changes, which it first checks in a dry run.
+fn has_several_steps(operation: ClientOperation) -> bool {
+    [
+        KeyOperation::Restore.audited(),
+        KeyOperation::Import.audited(),
+        SystemOperation::Unmount.audited(),
+    ]
+    .iter()
+    .any(|it| it.name == operation.name)
+}
+
+/// Returns the segments of a path that follow `v1`.
+fn without_version(segments: &[String]) -> Vec<&str> {
+    segments.iter().skip(1).map(String::as_str).collect()
 }
 
 /// Returns the size of the largest body for the URL path `path`. Only a restore may exceed the limit of all other requests.
@@ -258,22 +308,30 @@ impl FrontEnd for Transit {
                 let mut request = TransitRequest::new(&parts, client)?;
                 request.set_request_id(id.into());
                 let segments = path_segments(parts.uri.path());
-                let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
-                let answer = match self.route(&path, &mut request, &body).await {
-                    // As in Vault, a caller learns what is wrong with a request only if its token is valid.
-                    Err(failure)
-                        if failure.is_local()
-                            && request.has_token()
-                            && path.last() != Some(&"login") =>
-                    {
-                        request.caller().await.and(Err(failure))
-                    }
-                    answer => answer,
+                let path = without_version(&segments);
+                let operation = operation_at(request.verb, &path);
+                request.set_operation(operation);
+                let permit = if body.len() > MAX_MESSAGE && request.has_token() {
+                    let admitted = Box::pin(self.admit_large(&request)).await;
+                    Some(record_refusal(&path, &request, admitted).await?)
+                } else if operation.is_some_and(has_several_steps) {
+                    self.detached_requests.clone().try_acquire_owned().ok()
+                } else {
+                    None
                 };
-                if let Some(reason) = answer.as_ref().err().and_then(Failure::audit_reason) {
-                    request.record_refusal(reason).await;
+                if permit.is_none() {
+                    let reply = self.respond(&path, &mut request, &body).await?;
+                    return Ok(reply.into_http(&id, request.warnings));
                 }
-                answer.map(|reply| reply.into_http(&id, request.warnings))
+                // This future is dropped when the client disconnects, which would leave the change half done.
+                let transit = self.clone();
+                let task = tokio::spawn(async move {
+                    let (_permit, path) = (permit, without_version(&segments));
+                    let reply = transit.respond(&path, &mut request, &body).await?;
+                    Ok(reply.into_http(&id, request.warnings))
+                });
+                let problem = "the request was interrupted; check its result before you repeat it";
+                task.await.map_err(|_| Failure::internal(problem))?
             };
             answer.await.unwrap_or_else(Failure::into_http)
         })

@@ -11,6 +11,10 @@ pub const MAX_RANDOM_BYTES: u32 = 128 * 1024;
 /// The largest body of a restore, whose backup holds every version of a key twice.
 pub const MAX_RESTORE_BYTES: usize = 16 << 20;
 
+/// How many requests of one worker thread are completed even if their clients disconnect. Further ones end with their
+/// connection, because making them wait would let one client's restores block everybody else's.
+pub const MAX_DETACHED_REQUESTS: usize = 16;
+
 /// The most JSON values in a body: a full batch whose items have every field.
 pub const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
 

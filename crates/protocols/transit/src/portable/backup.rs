@@ -4,8 +4,6 @@ use super::{PortableKey, PortableVersion, Remark, TYPES, algorithm_of, row_of};
 use crate::params::base64;
 use conclave_core::limits::MAX_VERSIONS_PER_KEY;
 use conclave_crypto::transit::encoding;
-use conclave_formats::limits::MAX_MESSAGE;
-use conclave_formats::text::InputText;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1;
 use data_encoding::BASE64;
@@ -18,8 +16,6 @@ use zeroize::Zeroizing;
 const HKDF: i32 = 1;
 const CONVERGENT: i32 = 3;
 const NANOS: u64 = 1_000_000_000;
-/// The first characters of any JSON object in base64.
-const ENCODED_OBJECT: &str = "eyJ";
 
 /// A number that is too large for `serde_json::Value`.
 type BigNumber = Box<RawValue>;
@@ -238,7 +234,7 @@ fn with_public_numbers(entry: Entry, algorithm: Algorithm, public: &[u8]) -> Opt
 /// Reads a backup. The error holds no part of it.
 pub(crate) async fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), String> {
     let damaged = || "the backup is damaged, or lacks a key".to_owned();
-    let json = json_in(text)?;
+    let json = super::backup_text::decode(text).await?;
     // Each entry takes far more memory than `{}` or `[]` takes bytes.
     let count = |bracket: u8| json.iter().filter(|it| **it == bracket).count();
     if count(b'{').max(count(b'[')) > 3 * MAX_VERSIONS_PER_KEY as usize {
@@ -312,37 +308,6 @@ pub(crate) async fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion
     Ok((key, versions))
 }
 
-/// Decodes a backup, also one that was saved by an editor or with the rest of a command's output.
-fn json_in(text: &str) -> Result<Zeroizing<Vec<u8>>, String> {
-    let is_object = |it: &[u8]| matches!(it.trim_ascii(), [b'{', .., b'}']);
-    if let Some(json) = base64(text).map(Zeroizing::new).filter(|json| is_object(json)) {
-        return Ok(json);
-    }
-    let truncated = || "the backup is truncated; copy all of the field `backup` again".to_owned();
-    if text.len() > MAX_MESSAGE {
-        return first_encoded_object(text).filter(|json| is_object(json)).ok_or_else(truncated);
-    }
-    let text = InputText::from(text);
-    let found = text.find_encoded("backup", &["backup"], is_object);
-    found.map_err(|error| error.to_string())?.ok_or_else(|| {
-        match text.parse(|text| Ok::<_, ()>(text.contains(ENCODED_OBJECT))) {
-            Ok(true) => truncated(),
-            _ => format!(
-                "{}; pass the base64 in the field `backup`, as `vault read -field=backup` prints it",
-                text.missing("backup")
-            ),
-        }
-    })
-}
-
-/// Decodes the first JSON object in base64. Unlike the search of [`InputText`], this makes only one copy of the text.
-fn first_encoded_object(text: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let mut joined = Zeroizing::new(String::with_capacity(text.len()));
-    joined.extend(text.chars().filter(|it| it.is_ascii_graphic() && *it != '>'));
-    let is_outside = |it: char| !it.is_ascii_alphanumeric() && !matches!(it, '+' | '/' | '=');
-    base64(joined[joined.find(ENCODED_OBJECT)?..].split(is_outside).next()?).map(Zeroizing::new)
-}
-
 fn too_many_versions() -> String {
     format!("the key has more than {MAX_VERSIONS_PER_KEY} versions; trim it in its source first")
 }
@@ -375,32 +340,4 @@ fn secrets(algorithm: Algorithm, version: u32, entry: &Entry) -> Option<Portable
         is_public,
         mac_key: Zeroizing::new(base64(mac_key)?),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_backup_is_found_as_editors_and_commands_save_it() {
-        let json =
-            br#"{"policy":{"name":"orders","keys":{"1":{"key":"c2VjcmV0IG9mIHRoZSB0ZXN0"}}}}"#;
-        let text = BASE64.encode(json);
-        let utf16: Vec<u8> =
-            format!("\u{feff}{text}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for saved in [
-            format!("\u{feff}{text}\r\n"),
-            // The Vault CLI sends a file as UTF-8, and replaces the bytes that are not.
-            String::from_utf8_lossy(&utf16).into_owned(),
-            format!("> {}\n> {}\n", &text[..64], &text[64..]),
-            format!("Key       Value\n---       -----\nbackup    {text}\n"),
-            format!(r#"{{"lease_id": "", "data": {{"backup": "{text}"}}}}"#),
-        ] {
-            assert_eq!(json_in(&saved).unwrap()[..], json[..], "{saved}");
-            let large = " ".repeat(MAX_MESSAGE) + &saved;
-            assert_eq!(json_in(&large).unwrap()[..], json[..], "{saved}");
-        }
-        assert!(json_in(&text[..40]).unwrap_err().contains("truncated"));
-        assert!(json_in("orders").unwrap_err().starts_with("no backup was found"));
-    }
 }

@@ -1,6 +1,7 @@
 //! Transit keys as Vault describes them, and the API requests that create them here. `conclave migrate vault` shares this.
 
 pub(crate) mod backup;
+mod backup_text;
 mod names;
 mod remark;
 

@@ -54,6 +54,47 @@ fn race(cluster: &Arc<FakeCluster>, commands: u32, action: BoxFuture<'static, ()
     });
 }
 
+/// Sends a request, and drops it during its first change, as the listener does when a client disconnects.
+async fn send_and_disconnect(api: &Api, line: &str, body: Value) {
+    let (changed, has_changed) = tokio::sync::oneshot::channel();
+    let (_connection, is_closed) = tokio::sync::oneshot::channel::<()>();
+    *api.0.cluster.after_next_commit.lock() = Some(Box::pin(async move {
+        changed.send(()).unwrap();
+        is_closed.await.unwrap_err();
+    }));
+    tokio::select! {
+        _ = api.send(line, body) => panic!("{line} changed nothing"),
+        _ = has_changed => {}
+    }
+}
+
+/// Waits until the request `line` gets a response that satisfies `is_expected`.
+async fn wait_for(api: &Api, line: &str, is_expected: impl Fn(Reply) -> bool) {
+    let poll = async {
+        while !is_expected(api.send(line, Value::Null).await) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(30), poll).await.expect(line);
+}
+
+#[tokio::test]
+async fn a_restore_and_an_unmount_continue_when_their_client_disconnects() {
+    let api = Api::new().await;
+    let (admin, _) = shop(&api).await;
+    let settings = json!({"exportable": true, "allow_plaintext_backup": true});
+    api.data("PUT shop/keys/one/config", settings).await;
+    api.data("PUT shop/keys/one/rotate", Value::Null).await;
+    let backup = api.data("GET shop/backup/one", Value::Null).await;
+
+    send_and_disconnect(&api, "PUT shop/restore/copy", backup).await;
+    wait_for(&api, "GET shop/keys/copy", |it| it.json()["data"]["latest_version"] == 2).await;
+
+    send_and_disconnect(&api, UNMOUNT, Value::Null).await;
+    wait_for(&api, "GET sys/mounts", |it| it.is(200).json()["data"]["shop/"].is_null()).await;
+    assert_eq!(keys(&admin).await, vec![(String::new(), KeyState::PendingDeletion); 4]);
+}
+
 #[tokio::test]
 async fn a_refused_unmount_deletes_no_key_and_opens_no_approval_request() {
     for (scope, action) in [
