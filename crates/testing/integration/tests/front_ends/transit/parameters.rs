@@ -134,3 +134,15 @@ async fn a_restored_key_tells_when_it_was_backed_up_and_restored() {
     assert!(saved["time"].as_str().unwrap() < restored["time"].as_str().unwrap());
     api.send("GET transit/backup/absent", Value::Null).await.is(404);
 }
+
+#[tokio::test]
+async fn a_form_has_at_most_as_many_fields_as_json_has_values() {
+    let api = Api::new().await;
+    let send = async |fields: usize| {
+        let request =
+            Request::put("/v1/transit/random").header("x-vault-token", api.0.admin.secret());
+        api.0.send(&api.0.nobody, request, &vec!["bytes=1"; fields].join("&")).await
+    };
+    send(8_000).await.is(200);
+    send(8_001).await.is(400).has("more than 8000 values");
+}
