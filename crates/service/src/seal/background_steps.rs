@@ -100,7 +100,7 @@ impl CeremonyCoordinator {
             RenewalPhase::Collecting | RenewalPhase::Proving { .. } => return Ok(()),
             _ if self.is_storing_next_key(seal) => return Ok(()),
             _ if !drove && waited_ms < self.ctx.stagger_delay_ms().await => return Ok(()),
-            RenewalPhase::Distributing(_) => match self.ready().await {
+            RenewalPhase::Distributing(_) => match self.ready(seal).await {
                 NextKeyReadiness::Majority if waited_ms < KEY_DISTRIBUTION_TIMEOUT_MS => {
                     return Ok(());
                 }

@@ -80,15 +80,20 @@ impl CeremonyCoordinator {
             .map_err(failed)
     }
 
-    /// Polls the other members to find how many have the next wrapping key or are sealed anyway.
-    pub(super) async fn ready(&self) -> NextKeyReadiness {
+    /// Polls the other members to find how many have the next wrapping key or are sealed anyway. `seal` is the record from
+    /// before the poll.
+    pub(super) async fn ready(&self, seal: &SealRecord) -> NextKeyReadiness {
         let mut others: Vec<_> = self.ask_others(&SealPeerRequest::LacksNextKey).collect().await;
         others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
         // With a witness, one site would be a majority, and its loss would leave no node with the key.
         others.retain(|(member, _)| !self.ctx.is_witness(member.node_id));
         let voters = self.ctx.key_holders().iter().filter(|it| it.voter).count();
+        // A member that responded while sealed may be receiving the old keys, and the switch would seal it again.
+        let point = self.ctx.local();
+        let may_be_unsealing = seal.ceremony_at(point.now.rights_ms()).is_some()
+            || point.view.seal().is_none_or(|now| **now != *seal);
         match others.iter().filter(|(member, _)| member.voter).count() {
-            _ if others.is_empty() => NextKeyReadiness::All,
+            _ if others.is_empty() && !may_be_unsealing => NextKeyReadiness::All,
             missing if 2 * missing < voters => NextKeyReadiness::Majority,
             _ => NextKeyReadiness::TooFew,
         }

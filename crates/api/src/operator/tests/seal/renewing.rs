@@ -103,6 +103,26 @@ async fn nodes_that_have_lost_the_new_key_serve_on_and_ask_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_switch_waits_a_limited_time_for_an_unseal_in_progress() {
+    for is_abandoned in [false, true] {
+        let (cluster, admin, shares, _) = in_use().await;
+        admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
+        cluster.nodes[2].restart();
+        for share in &shares[..2] {
+            cluster.submit(1, share).await.unwrap();
+        }
+        cluster.work_for_ms(8_000).await;
+        assert_eq!(cluster.generations(), [1], "the old key may be on its way to the sealed node");
+        if !is_abandoned {
+            cluster.submit(1, &shares[2]).await.unwrap();
+        }
+        cluster.work_for_ms(ENOUGH_MS).await;
+        assert_eq!(cluster.generations(), [2]);
+        assert_eq!(sealed_nodes(&cluster), [false, false, is_abandoned]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_cut_off_comes_back_sealed() {
     let (cluster, admin, shares, ciphertext) = in_use().await;
     cluster.nodes[2].set_up(false);
