@@ -7,7 +7,7 @@ use conclave_transit::limits as transit;
 use serde_json::json;
 
 use super::Section;
-use super::probe::Probe::{In, Size};
+use super::probe::Probe::{In, NoRefusal, Size};
 use super::table::{bytes, count, padded, size, text, values};
 
 const KEY_PROTECT: [(&str, &str); 1] = [("bluemix-instance", "default")];
@@ -71,6 +71,11 @@ pub const SECTION: Section = Section {
             "Transit: request to restore a key",
             transit::MAX_RESTORE_BYTES,
             Size(|node, n| node.http("/v1/transit/restore/copy", &[], padded("{}", n))),
+        ),
+        count(
+            "Transit: restores, imports and unmounts per worker thread that continue after their clients disconnect",
+            transit::MAX_DETACHED_REQUESTS,
+            NoRefusal,
         ),
         size("AWS: request", aws::MAX_BODY, Size(|node, n| node.aws("ListKeys", padded("{}", n)))),
         count(
