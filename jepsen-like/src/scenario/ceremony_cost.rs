@@ -1,5 +1,6 @@
 //! Measures the cost of ceremonies with many keys: a rewrap with and without client load, and an unseal.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use conclave_bench::load::{LoadPacing, measure, measure_beside};
@@ -9,6 +10,7 @@ use conclave_client::Client;
 use tokio::time::sleep;
 
 use super::catch_up::{P99_ALLOWANCE_US, connect, failed};
+use super::erasure::{ATTESTED_WITHIN, attested_passes};
 use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure};
@@ -27,10 +29,17 @@ pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let pids =
         cluster.ids().into_iter().map(|id| cluster.node(id).pid()).collect::<Result<Vec<_>>>()?;
-    block_on(figures(&cluster, &pids, context.scale)).map_err(|failure| cluster.with_logs(failure))
+    let logs: Vec<_> = cluster.ids().into_iter().map(|id| cluster.node(id).log_file()).collect();
+    block_on(figures(&cluster, &pids, &logs, context.scale))
+        .map_err(|failure| cluster.with_logs(failure))
 }
 
-async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<ScenarioReport> {
+async fn figures(
+    cluster: &Cluster,
+    pids: &[u32],
+    logs: &[PathBuf],
+    scale: Scale,
+) -> Result<ScenarioReport> {
     let (versions, keys) = scale.pick((500, 1_000), (100_000, 1_000_000));
     let span = Duration::from_millis(scale.pick(200, 5_000));
     let (target, wires) = connect(cluster).await?;
@@ -59,6 +68,8 @@ async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Scenar
     cluster.rotate_wrapping_key("shares")?;
     let beside = p99().await?;
     rewrapped(&target.client).await?;
+    // Retiring the old key starts an erasure pass, which would add its CPU time to the next rewrap's. `erasure-cost` measures passes.
+    erased(logs).await?;
 
     let ticks = || pids.iter().map(|pid| cpu_ticks(*pid)).sum::<Result<u64>>();
     let (begun, before) = (Instant::now(), ticks()?);
@@ -103,6 +114,16 @@ async fn rewrapped(client: &Client) -> Result<()> {
     {
         ensure(begun.elapsed() < REWRAPS_WITHIN, || format!("the rewrap does not end: {seal:?}"))?;
         sleep(Duration::from_millis(500)).await;
+    }
+    Ok(())
+}
+
+/// Waits until every node has completed its first erasure pass.
+async fn erased(logs: &[PathBuf]) -> Result<()> {
+    let begun = Instant::now();
+    while attested_passes(logs)? < logs.len() {
+        ensure(begun.elapsed() < ATTESTED_WITHIN, || "the erasure passes do not end".to_owned())?;
+        sleep(Duration::from_millis(50)).await;
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ use crate::secret_scan::files_below;
 use crate::workload::block_on;
 
 const CONFIG: &str = "\n[erasure]\nevery_s = 1\n";
-const ATTESTED_WITHIN: Duration = Duration::from_secs(900);
+pub(super) const ATTESTED_WITHIN: Duration = Duration::from_secs(900);
 /// Ten times the keys may cost this many times the time and space. The excess allows for noise.
 const LINEAR_BOUND: f64 = 13.0;
 
@@ -155,11 +155,7 @@ impl Passes<'_> {
 
     /// Purges a key. The future completes when all nodes have attested that.
     fn begin(&self) -> Result<impl Future<Output = Result<PassCost>>> {
-        let attested = || {
-            let count =
-                |log: &PathBuf| Ok(fs::read_to_string(log)?.matches("erasure attested").count());
-            self.logs.iter().map(count).sum::<Result<usize>>()
-        };
+        let attested = || attested_passes(&self.logs);
         let ticks = || self.pids.iter().map(|pid| cpu_ticks(*pid)).sum::<Result<u64>>();
         let (admin, goal) = (self.cluster.cli(), attested()? + self.logs.len());
         purge(&admin, &create(&admin, "none")?)?;
@@ -182,6 +178,11 @@ impl Passes<'_> {
             })
         })
     }
+}
+
+/// Counts the completed passes in the nodes' log files.
+pub(super) fn attested_passes(logs: &[PathBuf]) -> Result<usize> {
+    logs.iter().map(|log| Ok(fs::read_to_string(log)?.matches("erasure attested").count())).sum()
 }
 
 fn data_dir(cluster: &Cluster, node: u32) -> PathBuf {
