@@ -83,6 +83,8 @@ impl CeremonyCoordinator {
     /// Polls the other members to find how many have the next wrapping key or are sealed anyway. `seal` is the record from
     /// before the poll.
     pub(super) async fn ready(&self, seal: &SealRecord) -> NextKeyReadiness {
+        // Ask this first: a member that is unsealed by now reports in the poll whether it lacks the key.
+        let may_be_readmitted = self.has_readmission_candidate().await;
         let mut others: Vec<_> = self.ask_others(&SealPeerRequest::LacksNextKey).collect().await;
         others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
         // With a witness, one site would be a majority, and its loss would leave no node with the key.
@@ -90,7 +92,8 @@ impl CeremonyCoordinator {
         let voters = self.ctx.key_holders().iter().filter(|it| it.voter).count();
         // A member that responded while sealed may be receiving the old keys, and the switch would seal it again.
         let point = self.ctx.local();
-        let may_be_unsealing = seal.ceremony_at(point.now.rights_ms()).is_some()
+        let may_be_unsealing = may_be_readmitted
+            || seal.ceremony_at(point.now.rights_ms()).is_some()
             || point.view.seal().is_none_or(|now| **now != *seal);
         match others.iter().filter(|(member, _)| member.voter).count() {
             _ if others.is_empty() && !may_be_unsealing => NextKeyReadiness::All,

@@ -61,6 +61,18 @@ impl CeremonyCoordinator {
         }
     }
 
+    /// Whether readmission is enabled and a voter could be using it, because it is sealed or does not respond yet.
+    pub(super) async fn has_readmission_candidate(&self) -> bool {
+        if self.ctx.config.readmissions_per_day == 0 {
+            return false;
+        }
+        let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
+        reports
+            .iter()
+            .filter(|(member, _)| member.voter && !self.ctx.is_witness(member.node_id))
+            .any(|(_, report)| !report.as_ref().is_ok_and(|report| !report.sealed))
+    }
+
     /// Tries each unsealed peer. Returns false if there is none, init is unconfirmed or this node is not a voter.
     async fn request_readmission(&self, key: &HandoverReceiverKeyPair) -> Result<bool, ApiError> {
         let replica = self.ctx.replica();

@@ -54,6 +54,28 @@ async fn readmission_is_off_unless_the_configuration_says_so() {
     assert!(asks(&cluster, 3).await);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_new_wrapping_key_waits_a_limited_time_for_a_node_that_may_be_readmitted() {
+    for (is_enabled, is_readmitted) in [(true, true), (true, false), (false, false)] {
+        let cluster = match is_enabled {
+            true => FakeCluster::of(3, |config| config.readmissions_per_day = 2),
+            false => FakeCluster::new(3),
+        };
+        cluster.upgrade();
+        let (cluster, admin, shares) = cluster.opened().await;
+        admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
+        cluster.nodes[2].restart();
+        cluster.work_for_ms(8_000).await;
+        assert_eq!(cluster.seal().wrapping_generation(), if is_enabled { 1 } else { 2 });
+        if is_readmitted {
+            assert!(!asks(&cluster, 3).await);
+        }
+        cluster.work_for_ms(50_000).await;
+        assert_eq!(cluster.generations(), [2]);
+        assert_eq!(sealed_nodes(&cluster), [false, false, !is_readmitted]);
+    }
+}
+
 /// Returns whether a restarted node can use a key although the first peer it contacts sends forged wrapping keys.
 #[cfg(debug_assertions)]
 async fn works_beside_a_liar() -> bool {
