@@ -33,6 +33,9 @@ use tokio::sync::{Semaphore, oneshot};
 /// A snapshot transfer fails after this long without progress, regardless of its total duration.
 pub(crate) const SNAPSHOT_IDLE: Duration = Duration::from_secs(10);
 
+/// Timeout for the probe that precedes a snapshot. It is short because a lost probe delays a peer that a quorum may need.
+const SNAPSHOT_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Delay after a failed snapshot transfer, so that a peer that cannot accept one is not flooded with retries.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -77,7 +80,7 @@ impl RaftPeerClient {
     ) -> Result<SnapshotResponse<TypeConfig>, TransportError> {
         // Probe the peer first, to avoid writing a snapshot for one that is unreachable.
         let asked = PeerRequest::Report(None, 0);
-        self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
+        self.network.transport.call(self.target.clone(), asked, SNAPSHOT_PROBE_TIMEOUT).await?;
         let head = SnapshotHeaderFrame { vote, meta: snapshot.meta };
         let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
         let out = prepared.map_err(|error| TransportError::NotSent(error.to_string()))?;
