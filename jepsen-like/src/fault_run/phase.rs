@@ -23,6 +23,8 @@ use crate::wait::{sleep_for, wait_until};
 
 /// The calls that must be answered before each round of faults, so that there is something to lose.
 const CALLS_BETWEEN_ROUNDS: u64 = 150;
+/// A short phase continues for up to this many rounds until a fault takes effect, because it proves nothing without one.
+const MAX_ROUNDS_WITHOUT_EFFECT: u64 = 10;
 
 /// Runs a phase and writes its history to `file`. What goes wrong in the phase is part of the history.
 pub(super) fn run(phase: &Phase, file: &Path) -> Result<()> {
@@ -89,9 +91,14 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
         begun.elapsed() * of >= phase.duration * part
             && recorder.answered() * u64::from(of) >= phase.operations * u64::from(part)
     };
+    let mut had_effect = false;
     for round in 0.. {
         serve(testbed, recorder)?;
-        if round >= phase.rounds.max(1) && has_reached(1, 1) && testbed.not_upgraded.is_empty() {
+        let min_rounds = if had_effect { 1 } else { MAX_ROUNDS_WITHOUT_EFFECT };
+        if round >= phase.rounds.max(min_rounds)
+            && has_reached(1, 1)
+            && testbed.not_upgraded.is_empty()
+        {
             break;
         }
         // Each step of an upgrade gets an equal part of the phase, so that most calls meet a mixed cluster.
@@ -103,7 +110,7 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
             serve(testbed, recorder)?;
         }
         sleep_for(Duration::from_millis(dice.random_range(0..300)));
-        nemesis::round(testbed, recorder, &mut dice)?;
+        had_effect |= nemesis::round(testbed, recorder, &mut dice)?;
     }
     Ok(())
 }

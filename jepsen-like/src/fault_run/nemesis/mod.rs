@@ -30,11 +30,12 @@ struct ActiveFault {
 }
 
 /// Injects one of the phase's faults, or up to three that overlap, and waits until the cluster has recovered.
+/// Returns whether any took effect: a sync error does so only if the node syncs meanwhile.
 pub(super) fn round(
     testbed: &mut Testbed<'_>,
     recorder: &Recorder,
     dice: &mut StdRng,
-) -> Result<()> {
+) -> Result<bool> {
     let mut chosen: Vec<_> = testbed.phase.kind.nemeses.sample(dice, 3).copied().collect();
     // In this order, each fault finds the processes that it needs.
     chosen.sort();
@@ -47,14 +48,14 @@ pub(super) fn round(
     }
     sleep_for(Duration::from_millis(hold_ms));
     active.shuffle(dice);
-    let mut changes = Vec::new();
+    let (mut changes, mut without_effect) = (Vec::new(), 0);
     while let Some(ActiveFault { fault, tracer, change }) = active.pop() {
         match change {
             Some(change) => changes.push((fault, change)),
             None if end(testbed, &fault, tracer, &active)? => {
                 recorder.add(&Record::Fault(Fault { ended: recorder.now(), ..fault }))
             }
-            None => {}
+            None => without_effect += 1,
         }
         sleep_for(Duration::from_millis(dice.random_range(0..300) * active.len().min(1) as u64));
     }
@@ -63,7 +64,10 @@ pub(super) fn round(
         recorder.add(&Record::Fault(Fault { ended: recorder.now(), ..fault }));
     }
     testbed.recover()?;
-    if testbed.not_upgraded.is_empty() { testbed.use_current_features() } else { Ok(()) }
+    if testbed.not_upgraded.is_empty() {
+        testbed.use_current_features()?;
+    }
+    Ok(without_effect < chosen.len())
 }
 
 /// Some faults end before an election does, and some after.
