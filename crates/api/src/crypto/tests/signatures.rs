@@ -104,15 +104,21 @@ async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
     let (key_use, threads) =
         (cluster.nodes[0].shared().key_use, std::thread::available_parallelism().unwrap().get());
     let released = std::sync::Arc::new(std::sync::Barrier::new(threads + 1));
+    let started = std::sync::Arc::new(tokio::sync::Semaphore::new(0));
     let block = |released: std::sync::Arc<std::sync::Barrier>| {
-        key_use
-            .operations
-            .run(conclave_core::ids::InstanceId(uuid::Uuid::max()), move || released.wait())
+        let started = started.clone();
+        key_use.operations.run(conclave_core::ids::InstanceId(uuid::Uuid::max()), move || {
+            started.add_permits(1);
+            released.wait()
+        })
     };
     let mut blockers =
         pin!(futures::future::join_all(vec![released.clone(); threads].into_iter().map(block)));
+    assert!(poll!(&mut blockers).is_pending());
+    // Instances take turns, so the signature would overtake a blocker that is still in the queue.
+    started.acquire_many(threads as u32).await.unwrap().forget();
     let mut queued = pin!(admin.sign(message(&key, b"late")));
-    assert!(poll!(&mut blockers).is_pending() && poll!(&mut queued).is_pending());
+    assert!(poll!(&mut queued).is_pending());
     // Fast calls do not wait for the queue.
     admin.encrypt_bytes(&admin.key("orders").await, b"").await.unwrap();
     assert!(poll!(&mut queued).is_pending());
