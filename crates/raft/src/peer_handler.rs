@@ -143,7 +143,7 @@ impl PeerHandler for PeerRequestHandler {
                 self.validator.report_suspect(from.node_id, what);
                 return Err(rejection(UNKNOWN_STATE));
             }
-            self.validator.committed().check_snapshot(&head.vote, head.meta.last_log_id)?;
+            PeerValidator::check_snapshot(raft, head.vote, head.meta.last_log_id).await?;
             let index = head.meta.last_log_id.map(|id| id.index);
             let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotData::New(arrived.state) };
             let marked = self.validator.mark_snapshot_unconfirmed(from.node_id, index).await;

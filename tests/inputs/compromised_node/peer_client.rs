@@ -222,12 +222,22 @@ impl<'a> CompromisedNode<'a> {
     ) -> Result<AttackerLeadership> {
         for _ in 0..50 {
             let (reign, append) = self.coup(proposals, Duration::ZERO).await?;
-            if send(append).await? {
+            if self.depose_leader(&append).await? && send(append).await? {
                 return Ok(reign);
             }
             self.wait_for_an_honest_leader().await?;
         }
         Err(Failure::violation("the others never took the thief for their leader"))
+    }
+
+    /// Claims the term of `append`, and returns whether both honest logs still end where `append` starts. Otherwise it
+    /// could replace an entry that one node has committed, and followers have no defense against that divergence.
+    async fn depose_leader(&self, append: &WireAppendEntries) -> Result<bool> {
+        let vote = append.vote;
+        let empty = WireAppendEntries { vote, follows: None, entries: Vec::new(), committed: None };
+        let expected = (vote.0, append.follows.map_or(0, |last| last.1));
+        Ok(self.append(empty).await?
+            && self.reports().await?.iter().all(|it| (it.term, it.last_log_index) == expected))
     }
 
     /// Waits until both honest nodes follow one of them and have committed the same log. `coup` assumes that the last

@@ -1,6 +1,7 @@
 //! Rejects entries and snapshots that no correct leader would send. openraft trusts peers and would crash on some.
 
 use super::PeerValidator;
+use super::log_consistency::fence_earlier_leaders;
 use crate::adapter::types::{AppendRequest, LogId, Vote};
 use crate::apply::Raft;
 use crate::replication::log_store::is_plausible_term;
@@ -10,14 +11,9 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::atomic::Ordering;
 
 /// The last log id that this member knows to be committed. No leader may overwrite entries up to it.
-pub(crate) struct CommittedLogId(Option<LogId>);
+struct CommittedLogId(Option<LogId>);
 
 impl PeerValidator {
-    pub(crate) fn committed(&self) -> CommittedLogId {
-        let raft = self.local.raft.get();
-        CommittedLogId(raft.and_then(|raft| raft.metrics().borrow_watched().local_committed))
-    }
-
     /// Validates an append request, and returns the part of it that may be passed to Raft now.
     pub(crate) async fn check_append(
         &self,
@@ -25,7 +21,8 @@ impl PeerValidator {
         from: &PeerHeader,
         append: AppendRequest,
     ) -> Result<AppendRequest, PeerRejection> {
-        self.committed().check_entries(&append)?;
+        let own = CommittedLogId(raft.metrics().borrow_watched().local_committed);
+        own.check_entries(&append)?;
         let committed = append.leader_commit.map_or(0, |id| id.index);
         self.local.heard_commit.store(committed, Ordering::Relaxed);
         if !self.timestamps_are_past(&append.entries).await {
@@ -35,6 +32,18 @@ impl PeerValidator {
         }
         let append = self.validate_membership_changes(raft, from.node_id, append).await?;
         self.log_consistency.check(raft, append).await
+    }
+
+    /// Checks that a snapshot which ends at `last` agrees with this member's committed entries.
+    pub(crate) async fn check_snapshot(
+        raft: &Raft,
+        vote: Vote,
+        last: Option<LogId>,
+    ) -> Result<(), PeerRejection> {
+        fence_earlier_leaders(raft, vote).await?;
+        // The metrics may not show the previous leader's last commit yet.
+        let own = raft.with_raft_state(|state| state.local_committed().copied()).await;
+        CommittedLogId(own.map_err(rejection)?).check_snapshot(&vote, last)
     }
 
     /// Checks that a Raft request carries a valid vote for the sender itself, not for another member.
@@ -77,7 +86,7 @@ impl PeerValidator {
 
 impl CommittedLogId {
     /// Checks that the request's entries are consecutive, and that each could have come from this leader.
-    pub(crate) fn check_entries(&self, append: &AppendRequest) -> Result<(), PeerRejection> {
+    fn check_entries(&self, append: &AppendRequest) -> Result<(), PeerRejection> {
         let mut last = append.prev_log_id;
         self.check_last(&append.vote, last)?;
         for entry in &append.entries {
@@ -93,11 +102,7 @@ impl CommittedLogId {
 
     /// Checks a snapshot that ends at `last`. It contains committed entries only, so it cannot be longer than this
     /// member's committed log and yet end in an earlier term.
-    pub(crate) fn check_snapshot(
-        &self,
-        vote: &Vote,
-        last: Option<LogId>,
-    ) -> Result<(), PeerRejection> {
+    fn check_snapshot(&self, vote: &Vote, last: Option<LogId>) -> Result<(), PeerRejection> {
         if last.zip(self.0).is_some_and(|(last, own)| last < own && last.index > own.index) {
             return Err(rejection("the snapshot conflicts with a committed entry"));
         }

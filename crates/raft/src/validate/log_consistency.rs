@@ -3,7 +3,7 @@
 //! openraft records a request's commit id even if it rejects the request, and never looks the id up. An id that names
 //! no entry crashes it, or makes this member refuse the next leader's entry at that index.
 
-use crate::adapter::types::{AppendRequest, LogId, TypeConfig, last_of};
+use crate::adapter::types::{AppendRequest, LogId, TypeConfig, Vote, last_of};
 use crate::apply::Raft;
 use crate::transport::{PeerRejection, rejection};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -28,10 +28,25 @@ impl LogConsistency {
         if stays_within_current_term(&raft.metrics().borrow_watched(), &append) {
             return Ok(append);
         }
+        fence_earlier_leaders(raft, append.vote).await?;
         let matched = self.0.clone();
         let check = move |state: &RaftState<TypeConfig>| check(state, &mut matched.lock(), append);
         raft.with_raft_state(check).await.map_err(rejection)?
     }
+}
+
+/// Makes Raft adopt a new leader's `vote` through an empty request. Call it before comparing that leader's request with
+/// the log. Otherwise the previous leader could commit a conflicting entry between the check and Raft's handling of the
+/// request, which crashes openraft.
+pub(super) async fn fence_earlier_leaders(raft: &Raft, vote: Vote) -> Result<(), PeerRejection> {
+    let is_new = vote > raft.metrics().borrow_watched().vote;
+    if is_new {
+        let empty =
+            AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        // If Raft has a higher vote by now, it also rejects the request that follows.
+        let _response = raft.append_entries(empty).await.map_err(rejection)?;
+    }
+    Ok(())
 }
 
 /// The part of the local log that the leader of `term` has declared to be in its own log.
@@ -83,7 +98,6 @@ fn check(
     let conflicts = |id: &LogId| state.log_ids.get(id.index).is_some_and(|own| own != *id);
     let conflict = append.prev_log_id.into_iter().chain(entries).find(conflicts);
     let conflicts_within = |last: Option<u64>| conflict.is_some_and(|id| Some(id.index) <= last);
-    // This comes first, so that a request which never reaches Raft cannot start a new term in `matched`.
     if conflicts_within(state.local_committed().map(|id| id.index)) {
         return Err(rejection("the entry conflicts with a committed entry"));
     }

@@ -1,6 +1,7 @@
 //! Tests with a Byzantine member, which has a valid identity but sends arbitrary messages.
 
 mod log_ids;
+mod takeover;
 
 use crate::raft::test_cluster::{
     PATIENCE, RaftTestCluster, SentSnapshot, TestMember, barrier, propose,
@@ -233,20 +234,30 @@ async fn entries_that_no_leader_would_send_are_refused() {
     assert!(answers.iter().all(Result::is_ok), "both go on: {answers:?}");
 }
 
-/// Captures a snapshot sent between two members of a different cluster.
+/// Returns a different cluster's snapshot with the vote of the malicious leader.
 async fn foreign_state(coup: &ByzantineLeaderCluster) -> SentSnapshot {
+    let mut sent = foreign_state_after(0).await;
+    sent.head.vote = coup.vote();
+    sent
+}
+
+/// Captures a snapshot sent between two members of a different cluster, whose leader has changed `elections` times.
+async fn foreign_state_after(elections: u32) -> SentSnapshot {
     let mut elsewhere = RaftTestCluster::new(3);
     (elsewhere.hosts, elsewhere.member_ids, elsewhere.log_kept) = ("elsewhere", 100, 50);
     let theirs = elsewhere.form().await;
+    for _ in 0..elections {
+        barrier(&theirs[0].node).await;
+        let leader = theirs[0].node.report(None, Duration::ZERO).await.leader.unwrap();
+        theirs[leader as usize - 1].node.transfer_leadership_away(PATIENCE).await.unwrap();
+    }
     elsewhere.cut(3, true);
     for number in 0..400 {
         propose(&theirs[0].node, number).await.unwrap();
     }
     elsewhere.cut(3, false);
     barrier(&theirs[2].node).await;
-    let mut sent = elsewhere.sent_snapshot().expect("it caught up by a snapshot");
-    sent.head.vote = coup.vote();
-    sent
+    elsewhere.sent_snapshot().expect("it caught up by a snapshot")
 }
 
 /// Returns whether a member installs a snapshot from another cluster. With `others_have_the_entry`, the voters hold the
