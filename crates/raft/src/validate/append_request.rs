@@ -34,7 +34,7 @@ impl PeerValidator {
         self.log_consistency.check(raft, append).await
     }
 
-    /// Checks that a snapshot which ends at `last` agrees with this member's committed entries.
+    /// Adopts the sender's `vote`, and checks that its snapshot, which ends at `last`, agrees with the committed entries.
     pub(crate) async fn check_snapshot(
         raft: &Raft,
         vote: Vote,

@@ -17,7 +17,7 @@ pub(super) struct LogConsistency(Arc<Mutex<MatchedLog>>);
 
 impl LogConsistency {
     /// Rejects a request that would remove entries which its sender cannot replace, and limits the commit id of any
-    /// other request to an entry that the log will hold.
+    /// other request to an entry that the log will hold. A new leader's vote is adopted in either case.
     ///
     /// A false commit id is dropped instead of rejected, because a correct leader can repeat one that it received.
     pub(super) async fn check(

@@ -29,7 +29,8 @@ const STEP_RETRY_DELAY: Duration = Duration::from_secs(2);
 const STEP_PAUSE_FACTOR: u32 = 9;
 /// Maximum pause between steps. With a longer one, the next node would take over the work.
 const MAX_STEP_PAUSE: Duration = Duration::from_secs(1);
-/// How long activation of a new wrapping key waits for members that lack it. Those members are then sealed.
+/// How long activation of a new wrapping key waits for members that lack it or may be unsealing. Members without the key
+/// are then sealed.
 const KEY_DISTRIBUTION_TIMEOUT_MS: u64 = 10_000;
 /// How long the old wrapping key is kept after rewrapping, for in-flight calls that have read an old record.
 const OLD_KEY_GRACE_MS: u64 = 500;

@@ -80,8 +80,8 @@ impl CeremonyCoordinator {
             .map_err(failed)
     }
 
-    /// Polls the other members to find how many have the next wrapping key or are sealed anyway. `seal` is the record from
-    /// before the poll.
+    /// Polls the other members to find how many have the next wrapping key or are sealed anyway. The result is never `All`
+    /// while a member may be unsealing. `seal` is the record from before the poll.
     pub(super) async fn ready(&self, seal: &SealRecord) -> NextKeyReadiness {
         // Ask this first: a member that is unsealed by now reports in the poll whether it lacks the key.
         let may_be_readmitted = self.has_readmission_candidate().await;
