@@ -300,7 +300,8 @@ impl SimCluster {
         let seat = seats.get_mut(&node).expect("a node of the plan");
         seat.disk = next_disk(&seat.disk);
         seat.disk.set_commit_delay(COMMIT);
-        seat.excused = false;
+        // An injected disk fault outlasts a killed process, and stops the next one too.
+        seat.excused = seat.disk.is_faulty();
         let life = seat.life.take();
         drop(seats);
         if let Some(life) = life {

@@ -163,6 +163,12 @@ impl SimDisk {
         self.state().full = full;
     }
 
+    /// Returns whether the disk is full or set to fail syncs.
+    pub fn is_faulty(&self) -> bool {
+        let state = self.state();
+        state.full || state.fail_syncs_from.is_some()
+    }
+
     /// Sets how long the log writer waits before a commit, in simulated time.
     pub fn set_commit_delay(&self, delay: Duration) {
         self.state().commit_delay = delay;
