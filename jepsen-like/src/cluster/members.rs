@@ -12,6 +12,9 @@ use crate::failure::Result;
 
 /// Time allowed for a node to start, catch up and become a voter, with a debug build on a busy machine.
 const CHANGES_WITHIN: Duration = Duration::from_secs(60);
+/// Additional time for a member to replay the log. Under load, the leader paces it to gain 4,000 entries per second,
+/// and the log holds up to 281,250 entries before it is purged.
+const PACED_REPLAY: Duration = Duration::from_secs(70);
 
 impl Cluster {
     /// Writes a 300-day token for principal `of` to `file`, long enough to survive the tests' clock shifts.
@@ -62,7 +65,7 @@ impl Cluster {
 
     /// Waits until a node has this role and lags by fewer than 100 entries.
     pub fn wait_member(&self, operator: &CliRunner, id: u32, role: &str) -> Result<()> {
-        self.wait(CHANGES_WITHIN, &format!("node {id} is a {role}"), || {
+        self.wait(CHANGES_WITHIN + PACED_REPLAY, &format!("node {id} is a {role}"), || {
             let members = self.members(operator).map_err(|failure| failure.to_string())?;
             let is_near = |it: &Value| it["behind"].as_u64().is_some_and(|behind| behind < 100);
             let is_it = |it: &Value| it["id"] == id && it["role"] == role && is_near(it);
