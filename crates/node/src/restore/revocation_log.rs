@@ -21,10 +21,13 @@ use conclave_raft::RaftNode;
 use conclave_storage::{AppendOnlyFile, Disk};
 use uuid::Uuid;
 
+use super::ledger_compaction::LedgerCompaction;
 use crate::node::data_dir::IdentityFile;
 
-/// The file is rewritten when it has grown by this many bytes and has also doubled.
+/// The file is compacted when it has grown by this many bytes and has also doubled.
 const REWRITE_GROWTH_BYTES: u64 = 64 << 20;
+/// A compaction holds the file in memory, so a longer file is rewritten from the state instead.
+const MAX_COMPACTION_BYTES: u64 = 160 << 20;
 /// How often a timestamp line is appended to record that the revocation log is still current.
 const MARK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long to batch lines before an fsync. Each fsync competes with the Raft log, for which clients wait. Unsynced
@@ -51,8 +54,9 @@ type RevocationLogSyncJob = (AppendOnlyFile, Arc<AtomicBool>);
 struct RevocationLogFile {
     file: AppendOnlyFile,
     writer: LedgerWriter,
-    /// The length at which the file is rewritten.
+    /// The length at which the file is compacted.
     most_bytes: u64,
+    compaction: Option<LedgerCompaction>,
     is_unsynced: Arc<AtomicBool>,
 }
 
@@ -115,7 +119,10 @@ impl RevocationLogObserver {
         let open = ledger.take();
         let file = AppendOnlyFile::replace(&*self.disk, LEDGER_FILE, text)?;
         file.put_in_place(&*self.disk)?;
-        *ledger = open.map(|open| RevocationLogFile { file, is_unsynced: Arc::default(), ..open });
+        *ledger = open.map(|open| RevocationLogFile {
+            most_bytes: open.most_bytes,
+            ..RevocationLogFile::new(file, open.writer)
+        });
         Ok(true)
     }
 
@@ -138,9 +145,15 @@ impl RevocationLogObserver {
         let mut ledger = self.ledger.lock();
         let updated = match (ledger.take(), touched) {
             (Some(open), _) if index <= open.writer.index() => Ok(Some(open)),
-            (Some(mut open), Some(touched)) if open.file.length() <= open.most_bytes => {
+            (Some(mut open), Some(touched)) if !open.is_too_long_to_compact() => {
                 let batch = open.writer.applied(records, index, touched);
-                self.append(&mut open, &batch.text, batch.needs_sync).map(|()| Some(open))
+                let repair = |error: io::Error| {
+                    tracing::warn!(%error, "cannot compact the revocation ledger; rewriting it");
+                    RevocationLogFile::rewrite(&*self.disk, cluster, records, index)
+                };
+                self.append(&mut open, &batch.text, batch.needs_sync)
+                    .and_then(|()| open.compact_if_due(&*self.disk, cluster).or_else(repair))
+                    .map(Some)
             }
             (Some(_), _) => {
                 RevocationLogFile::rewrite(&*self.disk, cluster, records, index).map(Some)
@@ -171,6 +184,27 @@ impl RevocationLogObserver {
 }
 
 impl RevocationLogFile {
+    fn new(file: AppendOnlyFile, writer: LedgerWriter) -> Self {
+        let most_bytes = file.length() + file.length().max(REWRITE_GROWTH_BYTES);
+        Self { file, writer, most_bytes, compaction: None, is_unsynced: Arc::default() }
+    }
+
+    fn is_too_long_to_compact(&self) -> bool {
+        self.file.length() > self.most_bytes.max(MAX_COMPACTION_BYTES)
+    }
+
+    /// Starts a compaction if the file has grown enough, or switches to the result of one that has finished.
+    fn compact_if_due(mut self, disk: &dyn Disk, cluster: Uuid) -> io::Result<Self> {
+        if let Some(compaction) = &mut self.compaction {
+            if let Some(file) = compaction.try_install(disk, &self.file)? {
+                return Ok(Self::new(file, self.writer));
+            }
+        } else if self.file.length() > self.most_bytes && !self.is_too_long_to_compact() {
+            self.compaction = Some(LedgerCompaction::start(self.file.clone(), cluster)?);
+        }
+        Ok(self)
+    }
+
     /// Resumes or rewrites the file. Returns `None` if it is ahead of the state: keep it until the node catches up.
     fn open(
         disk: &dyn Disk,
@@ -187,8 +221,7 @@ impl RevocationLogFile {
                 {
                     let (writer, most_bytes) =
                         (LedgerWriter::resume(end), 2 * REWRITE_GROWTH_BYTES);
-                    let is_unsynced = Arc::default();
-                    return Ok(Some(Self { file, writer, most_bytes, is_unsynced }));
+                    return Ok(Some(Self { most_bytes, ..Self::new(file, writer) }));
                 }
                 ExistingLedgerAction::Keep => return Ok(None),
                 ExistingLedgerAction::Resume(_) | ExistingLedgerAction::Replace => {}
@@ -206,8 +239,7 @@ impl RevocationLogFile {
         let mut file = AppendOnlyFile::replace(disk, LEDGER_FILE, "")?;
         let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
         file.put_in_place(disk)?;
-        let most_bytes = file.length() + file.length().max(REWRITE_GROWTH_BYTES);
-        Ok(Self { file, writer, most_bytes, is_unsynced: Arc::default() })
+        Ok(Self::new(file, writer))
     }
 }
 
@@ -238,6 +270,7 @@ impl ApplyObserver for RevocationLogObserver {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
 
     use conclave_core::ids::InstanceId;
     use conclave_core::keys::history::Tombstone;
@@ -331,5 +364,83 @@ mod tests {
         assert_at(9);
         watch.mark(7_000);
         assert_eq!(read(&fs::read(&file).unwrap()).until_ms(), 7_000);
+    }
+
+    /// Starts a compaction at index 3, of a ledger that has 100 timestamp lines and then `extra`.
+    fn start_compaction(data: &Path, extra: &str) -> RevocationLogObserver {
+        let disk = Arc::new(FsDisk::open(data).unwrap());
+        let identity = Arc::new(DataDir::identity_for_tests(data));
+        identity.learn(Some(CLUSTER), None).unwrap();
+        let watch =
+            RevocationLogObserver::new(Arc::new(NoopApplyObserver), disk, identity).unwrap();
+        watch.installed(&state(2), 2);
+        (0..100).for_each(|_| watch.mark(0));
+        if let Some(open) = watch.ledger.lock().as_mut() {
+            open.file.append(extra).unwrap();
+            open.most_bytes = 0;
+        }
+        apply(&watch, 3);
+        assert!(fs::read_to_string(data.join(LEDGER_FILE)).unwrap().lines().count() > 100);
+        watch
+    }
+
+    /// Purges a fourth key, and then applies entries that leave `records` unchanged until the compaction has ended.
+    /// Checks that the file is short and has all four keys.
+    fn finish_compaction(watch: &RevocationLogObserver, data: &Path, records: &MemoryRecords) {
+        let key = Uuid::from_u128(4).as_bytes().to_vec();
+        watch.applied(records, 4, &[TouchedRecordKey { table: Table::Tombstones, key }]);
+        let mut index = 4;
+        while watch.ledger.lock().as_ref().unwrap().compaction.is_some() {
+            index += 1;
+            watch.applied(records, index, &[]);
+            std::thread::yield_now();
+        }
+        watch.mark(0);
+        let mut expected = String::new();
+        let write = |part: &str| std::fmt::Write::write_str(&mut expected, part);
+        LedgerWriter::start(&state(4), index, CLUSTER, write).unwrap();
+        let found = fs::read_to_string(data.join(LEDGER_FILE)).unwrap();
+        assert!(found.lines().count() < 10, "{found}");
+        assert_eq!(conclave_core::restore::ledger::compacted(&found, CLUSTER), Some(expected));
+    }
+
+    #[test]
+    fn a_compaction_keeps_later_lines_and_does_not_scan_the_state() {
+        let parent = tempfile::tempdir().unwrap();
+        let data = parent.path().join("data");
+        // A scan would find a fifth key.
+        finish_compaction(&start_compaction(&data, ""), &data, &state(5));
+    }
+
+    #[test]
+    fn a_ledger_that_cannot_be_compacted_is_written_from_the_state() {
+        for damage in ["damaged\n", "\0\0\0\n"] {
+            let parent = tempfile::tempdir().unwrap();
+            let data = parent.path().join("data");
+            finish_compaction(&start_compaction(&data, damage), &data, &state(4));
+        }
+    }
+
+    #[test]
+    fn a_very_long_ledger_is_written_from_the_state() {
+        let parent = tempfile::tempdir().unwrap();
+        let data = parent.path().join("data");
+        let watch = start_compaction(&data, "");
+        if let Some(open) = watch.ledger.lock().as_mut() {
+            open.file.append(vec![b'\n'; MAX_COMPACTION_BYTES as usize]).unwrap();
+        }
+        apply(&watch, 4);
+        assert!(fs::metadata(data.join(LEDGER_FILE)).unwrap().len() < 1_000);
+    }
+
+    #[test]
+    fn an_erasure_restarts_a_running_compaction() {
+        let parent = tempfile::tempdir().unwrap();
+        let data = parent.path().join("data");
+        let removed = [TouchedRecordKey { table: Table::Registrations, key: vec![7; 20] }];
+        let lines = LedgerWriter::at(&state(1), 1).applied(&state(2), 2, &removed).text;
+        let watch = start_compaction(&data, &lines);
+        assert!(watch.erase_removed_registrations().unwrap());
+        finish_compaction(&watch, &data, &state(4));
     }
 }

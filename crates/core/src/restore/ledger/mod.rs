@@ -4,11 +4,13 @@
 //! Reading up to a position yields the facts of the state at that log index, so all nodes' ledgers agree, whether a
 //! node followed the log or installed a snapshot.
 
+mod compact;
 mod erase;
 mod line;
 pub(super) mod v1;
 mod writer;
 
+pub use compact::compacted;
 pub use erase::without_removed_registrations;
 pub use line::{HEADING_START, LedgerPosition};
 pub use writer::{ExistingLedgerAction, LedgerBatch, LedgerWriter};

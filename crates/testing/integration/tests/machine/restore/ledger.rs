@@ -5,7 +5,7 @@ use crate::machine::script::*;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::restore::LedgerGapPolicy;
-use conclave_core::restore::ledger::{LedgerError, LedgerSet};
+use conclave_core::restore::ledger::{LedgerError, LedgerSet, compacted};
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::record_store::Table;
 use uuid::Uuid;
@@ -31,6 +31,23 @@ fn a_flipped_bit_is_refused_and_a_torn_end_is_dropped() {
     }
     assert_eq!(dropped(&whole[..first.len() - 1]), Err(LedgerError::Incomplete));
     assert_eq!(LedgerSet::default().read(&whole, Uuid::nil()), Err(LedgerError::OtherCluster));
+}
+
+#[test]
+fn a_compacted_ledger_equals_one_that_is_written_from_the_state() {
+    let mut s = with_keys(&["orders"]);
+    let (mut writer, mut text) = ledger_of(&s.machine);
+    let touched = [TouchedRecordKey { table: Table::Keys, key: key_id("orders").bytes().to_vec() }];
+    for is_enabled in [false, true, false] {
+        let changed =
+            if is_enabled { s.admin().enable("orders") } else { s.admin().disable("orders") };
+        changed.unwrap();
+        text += &writer.applied(&s.machine.records, s.machine.index, &touched).text;
+        let (short, fresh) = (compacted(&text, CLUSTER).unwrap(), ledger_of(&s.machine).1);
+        assert_eq!((short.len(), read(&[&short])), (fresh.len(), read(&[&fresh])));
+    }
+    assert_eq!(compacted(&text[..text.len() - 1], CLUSTER), None);
+    assert_eq!(compacted(&text, Uuid::nil()), None);
 }
 
 #[test]
