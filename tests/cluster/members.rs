@@ -149,6 +149,32 @@ fn only_what_is_safe_is_done(cluster: &mut Cluster, token: &Path) -> Result<()> 
     cluster.cli_at(other).stdin(b"late").ok(&["encrypt", "orders"]).map(drop)
 }
 
+#[test]
+fn a_node_joins_with_a_token_that_needed_approval() -> Result<()> {
+    let mut cluster = Cluster::unsealed(&binary()?)?;
+    let (admin, olga) = (cluster.cli(), cluster.cli().token(&cluster.create_operator()?));
+    admin.ok(&["role", "bind", "Manager", "--principal", "olga"])?;
+    admin.ok(&["policy", "set", "cluster", "--preset", "dual-destructive", "--yes"])?;
+    let invite = |file| {
+        let id = "0b5e4f2a-6c1d-4e7b-9a3f-2d8c5b1e7f40";
+        olga.run(&["operator", "members", "add", "4", "--token-out", file, "--request-id", id])
+    };
+    let (first, token) = (invite("join")?, cluster.dir().join("join"));
+    ensure(first.code == 4 && token.exists(), || first.describe())?;
+    let retry = invite("again")?;
+    ensure(retry.code == 4 && retry.describe().contains("withdraw the request"), || {
+        retry.describe()
+    })?;
+    ensure(!cluster.dir().join("again").exists(), || retry.describe())?;
+
+    let open = admin.json(&["approval", "list", "--state", "open"])?["requests"].take();
+    ensure(open[1].is_null(), || open.to_string())?;
+    admin.ok(&["approval", "approve", open[0]["id"].as_str().unwrap_or_default(), "--yes"])?;
+    let id = cluster.prepare_next(1, &token)?;
+    cluster.node(id).start()?;
+    cluster.wait_member(&olga, id, "learner")
+}
+
 /// Wipes each node in turn, until no founding member remains, and checks that no data is lost.
 #[test]
 fn every_node_loses_its_data_one_after_the_other() -> Result<()> {

@@ -75,6 +75,10 @@ pub struct GlobalArgs {
     #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_timeout, default_value = "10s")]
     pub timeout: Duration,
 
+    /// Whether `request_id` was generated for this run, rather than passed by the user.
+    #[arg(skip)]
+    pub(crate) is_request_id_generated: bool,
+
     /// The client, once a verb has asked for it.
     #[arg(skip)]
     made: OnceLock<Client>,
@@ -98,6 +102,12 @@ impl GlobalArgs {
     /// Whether the output format is JSON.
     pub(crate) fn json(&self) -> bool {
         self.output == OutputFormat::Json
+    }
+
+    /// Generates the request ID unless the user has passed one, and returns it.
+    pub(crate) fn ensure_request_id(&mut self) -> RequestId {
+        self.is_request_id_generated |= self.request_id.is_none();
+        *self.request_id.get_or_insert_with(RequestId::fresh)
     }
 
     /// Returns the request id (idempotency key) for a mutation. If it is empty, the client generates one.

@@ -21,6 +21,7 @@ mod instances;
 mod io;
 mod keys;
 pub mod kmip;
+mod lost_secret;
 pub mod manual;
 pub mod pki;
 

@@ -52,7 +52,7 @@ async fn run_verb(
     build: Build,
 ) -> u8 {
     // Generate the request id up front, so that the error after an interruption can include it.
-    let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
+    let id = globals.ensure_request_id();
     let of_verb = match &verb {
         CliCommand::Operator(verb) => operator::interruption(verb),
         CliCommand::Migrate(verb) => Some(migrate::interruption(verb)),

@@ -15002,6 +15002,10 @@ pub struct InviteMemberAnswer {
     /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "5")]
     pub replayed: bool,
+    /// ID of the approval request, if adding a node requires approval. In that case `expires_at` is unset, and the token
+    /// works only after the request is approved.
+    #[prost(string, tag = "6")]
+    pub approval: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMemberRequest {

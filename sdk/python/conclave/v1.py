@@ -3479,6 +3479,8 @@ class InviteMemberAnswer:
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
+    approval: str = ""
+    """ID of the approval request, if adding a node requires approval. In that case `expires_at` is unset, and the token works only after the request is approved."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -84,7 +84,7 @@ impl MembershipHandler {
         let invite = checked.map(|()| InviteMember { node_id, hash });
         let done = match is_witness {
             true => {
-                self.change_members::<rpc::InviteWitness>(
+                self.change_or_wait::<rpc::InviteWitness>(
                     call,
                     request,
                     invite.and_then(|it| self.witness_invitation(it)),
@@ -92,7 +92,7 @@ impl MembershipHandler {
                 .await?
             }
             false => {
-                self.change_members::<rpc::InviteMember>(
+                self.change_or_wait::<rpc::InviteMember>(
                     call,
                     request,
                     invite.map(Command::InviteMember),
@@ -101,10 +101,16 @@ impl MembershipHandler {
             }
         };
         let shown = if done.replayed { String::new() } else { token.encode().to_string() };
+        // Only this response can carry the token, so it is returned even if the request still needs approval.
+        let (approval, expires_at) = match done.effect {
+            Effect::Waits { approval } => (approval.to_string(), None),
+            _ => (String::new(), Some(timestamp(self.ctx.local().now.rights_ms() + JOIN_TOKEN_MS))),
+        };
         Ok(v1::InviteMemberAnswer {
             node: node_id,
             token: shown,
-            expires_at: Some(timestamp(self.ctx.local().now.rights_ms() + JOIN_TOKEN_MS)),
+            expires_at,
+            approval,
             log_index: done.index,
             replayed: done.replayed,
         })
@@ -225,12 +231,22 @@ impl MembershipHandler {
         request: &R::Request,
         command: Result<Command, ApiError>,
     ) -> Result<AppliedMutation, ApiError> {
+        self.change_or_wait::<R>(call, request, command).await?.executed()
+    }
+
+    /// Like [`Self::change_members`], but the result may be a pending approval request.
+    async fn change_or_wait<R: Rpc<Request: Change>>(
+        &self,
+        call: &CallContext,
+        request: &R::Request,
+        command: Result<Command, ApiError>,
+    ) -> Result<AppliedMutation, ApiError> {
         let (asked, action) = (call.asked::<R>(request)?, Action::ManageMembers);
         match command {
             Ok(command) => {
                 let mutation = Mutation { call, asked, action, on: AccessTarget::Cluster };
                 self.mutations
-                    .run(mutation, &mut |_: &PrepareContext<'_>| Ok(command.clone()))
+                    .run_or_wait(mutation, &mut |_: &PrepareContext<'_>| Ok(command.clone()))
                     .await
             }
             Err(error) => self.mutations.replay_or(call, asked, action, error).await,

@@ -122,9 +122,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
     if secret.is_empty() {
-        output::note(
-            "This request was made before, and its secret is shown only once. If you lack it, withdraw the request.",
-        );
+        output::note(crate::lost_secret::PENDING_WITHOUT_SECRET);
     } else {
         let profile = [
             "[default]\naws_access_key_id = ",

@@ -9,6 +9,7 @@ use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
 use crate::io::value_formats::{parse_duration, text_json, time_json, time_text};
+use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use conclave_client::{Client, Error, Reason, v1};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -131,6 +132,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() && !answer.approval.is_empty() {
+        output::note(PENDING_WITHOUT_SECRET);
         return approvals::show_waiting(&answer.approval, globals).await;
     }
     if secret.is_empty() {
@@ -154,16 +156,23 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
     let file = OutputFile::create_to_keep(&args.token_out, existing)?;
     // A service must still be able to read a token that root has renewed for it.
     file.keep_owner();
-    let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
-    let answer = client
-        .renew_token(v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() })
-        .await?;
+    let ttl_s = args.ttl.as_secs();
+    let send = async |request_id| {
+        client.renew_token(v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() }).await
+    };
+    let answer = replace_if_lost(globals, send, |answer| answer.secret.is_empty()).await;
+    let next = "within a minute, renew again without --request-id; after that, ask for a new token";
+    let answer = answer.map_err(|mut error| {
+        // The usual advice, to retry with the same ID, would not return the new secret.
+        if error.reason == Reason::OutcomeUnknown {
+            error.next = next.into();
+        }
+        error
+    })?;
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() {
         let text = "this request has already renewed the token, and a token is shown only once";
-        let next =
-            "within a minute, renew again without --request-id; after that, ask for a new token";
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
     let path = file.finish_with_line(&secret, existing).map_err(|failure| {

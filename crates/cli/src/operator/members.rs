@@ -2,12 +2,14 @@
 
 use std::path::PathBuf;
 
+use crate::approvals;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
+use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use crate::status;
 use clap::Subcommand;
 use conclave_client::{Client, v1};
@@ -169,13 +171,30 @@ async fn invite(
     client: &Client,
 ) -> CliResult {
     let file = OutputFile::create_to_keep(&path, OverwritePolicy::Keep)?;
-    let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
-    let answer = if is_witness {
-        client.invite_witness(request).await?
-    } else {
-        client.invite_member(request).await?
+    let send = async |request_id| {
+        let request = v1::InviteMemberRequest { request_id, node };
+        if is_witness {
+            client.invite_witness(request).await
+        } else {
+            client.invite_member(request).await
+        }
     };
+    // A new request would not replace one that is waiting for approval.
+    let answer =
+        replace_if_lost(globals, send, |it| it.token.is_empty() && it.approval.is_empty()).await?;
     let token = Zeroizing::new(answer.token);
+    if !answer.approval.is_empty() {
+        if token.is_empty() {
+            output::note(PENDING_WITHOUT_SECRET);
+        } else {
+            let path = file.finish_with_line(&token, OverwritePolicy::Keep)?;
+            output::note(&format!(
+                "The join token is in {}; it will work once the request is approved",
+                path.display()
+            ));
+        }
+        return approvals::show_waiting(&answer.approval, globals).await;
+    }
     if token.is_empty() {
         return Err(super::shown_once("join token").into());
     }

@@ -7,6 +7,7 @@ mod deletion;
 mod fake;
 mod instances;
 mod keys;
+mod lost_secret;
 mod operator;
 
 use std::path::PathBuf;
@@ -67,8 +68,9 @@ impl CliTestEnv {
             None => word.to_owned(),
         });
         let args = ["conclave".to_owned()].into_iter().chain(self.flags.clone()).chain(words);
-        let ScenarioCli { globals, verb } =
+        let ScenarioCli { mut globals, verb } =
             ScenarioCli::try_parse_from(args).unwrap_or_else(|error| panic!("{line}: {error}"));
+        globals.ensure_request_id();
         let format = globals.output;
         match crate::run::dispatch(
             verb,

@@ -27,8 +27,10 @@ const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// The mutations that return a secret only to their first attempt.
-const SECRET_ONLY_ONCE: [&str; 5] = [
+const SECRET_ONLY_ONCE: [&str; 7] = [
+    rpc::SignIn::PATH,
     rpc::CreateToken::PATH,
+    rpc::CreateLimitedToken::PATH,
     rpc::CreateAccessKey::PATH,
     rpc::RenewToken::PATH,
     rpc::InviteMember::PATH,

@@ -53,6 +53,13 @@ impl FakeGrpcNode {
             replayed,
         }))
     }
+    async fn renew_token(
+        &self,
+        r: Request<v1::RenewTokenRequest>,
+    ) -> RpcResult<v1::CreateTokenAnswer> {
+        let secret = self.issue_secret(r.into_inner().request_id)?;
+        Ok(Response::new(v1::CreateTokenAnswer { secret, ..Default::default() }))
+    }
     async fn bind_role(&self, r: Request<v1::BindRoleRequest>) -> RpcResult<v1::BindingAnswer> {
         use v1::bind_role_request::Subject;
         self.count();

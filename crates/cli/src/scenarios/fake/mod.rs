@@ -40,6 +40,10 @@ pub(super) struct FakeNodeState {
     pub(super) submitted: Vec<String>,
     pub(super) calls: usize,
     pub(super) principals: u32,
+    /// The IDs of the requests that have created a secret.
+    pub(super) secret_requests: Vec<String>,
+    /// How many of those requests lose their first response.
+    pub(super) lost_secrets: usize,
     /// The `x-conclave-instance` header of each call received, in order.
     pub(super) named: Vec<Option<String>>,
 }
@@ -86,6 +90,19 @@ impl FakeGrpcNode {
         let name = call.metadata().get("x-conclave-instance");
         self.state().named.push(name.map(|name| name.to_str().unwrap().to_owned()));
         Ok(call)
+    }
+
+    /// Creates a secret for a new request ID. A retry gets an empty one.
+    fn issue_secret(&self, request_id: String) -> Result<String, Status> {
+        let mut state = self.called();
+        if state.secret_requests.contains(&request_id) {
+            return Ok(String::new());
+        }
+        state.secret_requests.push(request_id);
+        match state.secret_requests.len() {
+            number if number <= state.lost_secrets => Err(Status::unavailable("connection reset")),
+            number => Ok(format!("secret-{number}")),
+        }
     }
 
     fn called(&self) -> MutexGuard<'_, FakeNodeState> {

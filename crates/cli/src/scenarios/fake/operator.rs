@@ -60,6 +60,19 @@ impl FakeGrpcNode {
         let (node, member_id) = (r.into_inner().node, "00000000000000ab".to_owned());
         Ok(Response::new(v1::AddMemberAnswer { node, member_id, log_index: 10, replayed: false }))
     }
+    async fn invite_member(
+        &self,
+        r: Request<v1::InviteMemberRequest>,
+    ) -> RpcResult<v1::InviteMemberAnswer> {
+        let token = self.issue_secret(r.into_inner().request_id)?;
+        Ok(Response::new(v1::InviteMemberAnswer { token, ..Default::default() }))
+    }
+    async fn invite_witness(
+        &self,
+        r: Request<v1::InviteMemberRequest>,
+    ) -> RpcResult<v1::InviteMemberAnswer> {
+        self.invite_member(r).await
+    }
     async fn status(&self, r: Request<v1::StatusRequest>) -> RpcResult<v1::StatusAnswer> {
         self.count();
         let cluster = v1::ClusterStatus {
