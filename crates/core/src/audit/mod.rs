@@ -15,6 +15,7 @@ pub mod removal_check;
 use crate::feature_levels::AUDIT_FILES;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
+use crate::machine::command_name::CommandName;
 use crate::machine::model::{MachineRecord, RetainedAuditRange};
 use crate::state::StateMut;
 use crate::state::changes::ChangeParts;
@@ -23,7 +24,7 @@ use attributes::AuditFacts;
 pub use model::{AuditFileProgress, AuditRecord, WorkerAuditLogHead};
 
 /// The action name of anchor records, which store the chain heads of the data-plane audit logs.
-pub const ANCHOR: &str = "AnchorAudit";
+pub const ANCHOR: &str = CommandName::AnchorAudit.as_str();
 
 /// The content of a new audit record, without its position in the hash chain.
 pub(crate) struct AuditRecordDraft<'a> {
@@ -76,7 +77,7 @@ fn extend_chain(
 ) -> AuditRecord {
     debug_assert!(
         actions::names().any(|name| name == draft.action),
-        "{} is not in actions.rs",
+        "{} is not a `CommandName`",
         draft.action
     );
     // Members of older releases do not store the attributes.

@@ -6,10 +6,11 @@
 
 use super::attributes::AuditFacts;
 use super::model::JournalId;
+use crate::machine::command_name::CommandName;
 use minicbor::{Decode, Encode};
 
 /// The action name of the change record that documents a removal.
-pub const DROP_HISTORY: &str = "DropHistory";
+pub const DROP_HISTORY: &str = CommandName::DropHistory.as_str();
 
 /// The name of the attribute that lists the runs. It is too long to show to people.
 pub const RUNS_FACT: &str = "runs";

@@ -13,6 +13,7 @@ use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::model::KeyRecord;
+use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::state::StateMut;
@@ -140,7 +141,7 @@ pub(crate) fn purge_closed(step: &mut ApplyContext) -> u32 {
             let draft = AuditRecordDraft {
                 index: step.index,
                 principal: PrincipalId::NOBODY,
-                action: "PurgeClosed",
+                action: CommandName::PurgeClosed.as_str(),
                 key: Some(id),
                 refused: None,
                 request: RequestId::NONE,

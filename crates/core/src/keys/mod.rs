@@ -35,6 +35,7 @@ pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::instances::check_open;
+use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
 use crate::machine::rules::{CommandRules, RequiredCaller};
@@ -61,7 +62,7 @@ pub(crate) fn on_key(
         Ok(next) => next,
         Err(refusal) => {
             if refusal.is_remembered() {
-                note_refusal(step, before, command.about().name, refusal.reason());
+                note_refusal(step, before, command.about().name.as_str(), refusal.reason());
             }
             return Err(refusal);
         }
@@ -71,7 +72,7 @@ pub(crate) fn on_key(
         return Ok(Effect::Purged { key: before.id });
     }
     timers::enter(&mut after, next, step.now_ms);
-    Ok(changed(step, &before, after, command.about().name))
+    Ok(changed(step, &before, after, command.about().name.as_str()))
 }
 
 /// Sets a key's approval policy as part of a command on its instance.
@@ -80,7 +81,12 @@ pub(crate) fn set_approval_policy(
     key: &KeyRecord,
     policy: ApprovalPolicy,
 ) {
-    changed(step, key, KeyRecord { approvals: Some(policy), ..key.clone() }, "SetApprovalPolicy");
+    changed(
+        step,
+        key,
+        KeyRecord { approvals: Some(policy), ..key.clone() },
+        CommandName::SetApprovalPolicy.as_str(),
+    );
 }
 
 /// Writes a key that a command has changed, with an entry in its history.

@@ -204,6 +204,64 @@ pub struct ImportExportFlags {
 impl Encodable for KeyRecord {}
 
 impl KeyRecord {
+    /// Returns an enabled key at its first version and revision, with the default deletion policy and no optional field set.
+    /// The caller sets the usage limit if the algorithm has one.
+    pub fn new(
+        id: KeyId,
+        instance: InstanceId,
+        ring: RingId,
+        algorithm: Algorithm,
+        created_at_ms: u64,
+        created_by: PrincipalId,
+    ) -> Self {
+        Self {
+            id,
+            instance,
+            ring,
+            aliases: Vec::new(),
+            algorithm,
+            state: KeyState::Enabled,
+            description: String::new(),
+            labels: BTreeMap::new(),
+            primary_version: 1,
+            created_at_ms,
+            created_by,
+            expires_at_ms: None,
+            policy: DeletionPolicy::default(),
+            rotation: None,
+            rotated_at_ms: None,
+            disabled_at_ms: None,
+            deletion: None,
+            registrations: 0,
+            protecting: 0,
+            history: 0,
+            revision: 1,
+            changed_at: 0,
+            approvals: None,
+            turned_at: None,
+            origin: None,
+            updated_at_ms: None,
+            told_end_ms: None,
+            usage_limit: None,
+            skipped_versions: None,
+            annotations: None,
+            transit: None,
+            awaits_import: None,
+            latest_change: None,
+            lost_versions: None,
+            holds_copy: None,
+            trims: None,
+            export_locked: None,
+            max_versions: None,
+            alias_dates: None,
+            material_expires: None,
+            publication: None,
+            outgoing_versions: None,
+            max_cache_age_s: None,
+            object: None,
+        }
+    }
+
     /// Returns when the restore window would end if the key were deleted at `now_ms`.
     pub(crate) fn restorable_until_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_add(self.policy.grace_ms).saturating_add(self.policy.restore_window_ms)

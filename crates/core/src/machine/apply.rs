@@ -270,7 +270,8 @@ fn wait(
     if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
         return Ok(None);
     }
-    let asked = would_work.and_then(|()| approvals::ask(step, who, name, guarded, &needs, encoded));
+    let asked = would_work
+        .and_then(|()| approvals::ask(step, who, name.as_str(), guarded, &needs, encoded));
     let is_noted = asked.as_ref().map_or_else(Refusal::is_remembered, |_| true);
     // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
     if command.key().is_some()
@@ -279,7 +280,7 @@ fn wait(
         && let Some(key) = step.key.take()
     {
         let why = asked.as_ref().map_or_else(Refusal::reason, |_| Reason::ApprovalRequired);
-        keys::note_refusal(step, key, name, why);
+        keys::note_refusal(step, key, name.as_str(), why);
     }
     asked.map(Some)
 }

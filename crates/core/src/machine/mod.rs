@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod command;
+pub mod command_name;
 pub mod command_signature;
 pub(crate) mod commands;
 pub(crate) mod context;

@@ -1,14 +1,19 @@
-//! The trait that every command implements: its metadata and its effect on the state.
+//! The trait that every command implements: its metadata, its effect on the state, its texts for approvers and its
+//! rule for restores.
 
 use super::command::{Command, payload};
+use super::command_name::CommandName;
 use super::context::ApplyContext;
 use super::outcome::{Effect, Refusal};
 use crate::access::Authenticated;
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
+use crate::approvals::description::CommandDescriber;
+use crate::approvals::description::irreversible::EffectDescriber;
 use crate::approvals::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use crate::audit::attributes::AuditFacts;
 use crate::ids::{ApprovalId, KeyId};
+use crate::restore::command_rules::RestoreRule;
 use std::fmt;
 
 /// The interface through which the state machine authorizes, audits and applies a command.
@@ -64,12 +69,26 @@ pub(crate) trait CommandRules {
     /// # Errors
     /// Returns a refusal, which is the same on every replica.
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal>;
+
+    /// Describes the command for approvers, as [`describe`](crate::approvals::description::describe) specifies.
+    /// Destructure `self` without `..`, so that a new field does not compile until it is described.
+    fn describe(&self, words: &CommandDescriber) -> String;
+
+    /// Tells approvers, in whole sentences without user input, what the command does that no later command can undo.
+    ///
+    /// An effect counts if it loses or discloses key material, loses records or backups, removes or restricts something
+    /// permanently, or shortens the time in which such a loss can be prevented. Returns `None` if another command reverses
+    /// this one or replaces what it removes, such as a token, or if the command never waits for approvers.
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String>;
+
+    /// Returns how a restore treats the command if the restored state predates it.
+    fn on_restore(&self) -> RestoreRule;
 }
 
 /// The metadata of a command that is needed before applying it: name, permitted callers and target.
 pub(crate) struct CommandSpec {
     /// The command's name in audit records and key histories.
-    pub(crate) name: &'static str,
+    pub(crate) name: CommandName,
     pub(crate) given_by: RequiredCaller,
     /// The resource on which the caller's permission is checked.
     pub(crate) acts_on: CommandTarget,
@@ -77,12 +96,12 @@ pub(crate) struct CommandSpec {
 
 impl CommandSpec {
     /// Describes a command that a principal submits on a key.
-    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> Self {
+    pub(crate) fn of_key(name: CommandName, action: Action, key: KeyId) -> Self {
         Self { name, given_by: RequiredCaller::Principal(action), acts_on: CommandTarget::Key(key) }
     }
 
     /// Describes a command that custodians authorize with their shares.
-    pub(crate) fn of_custodian(name: &'static str) -> Self {
+    pub(crate) fn of_custodian(name: CommandName) -> Self {
         Self {
             name,
             given_by: RequiredCaller::Custodian,
@@ -91,7 +110,7 @@ impl CommandSpec {
     }
 
     /// Describes a command that the cluster proposes itself and that targets no key.
-    pub(crate) fn of_cluster(name: &'static str) -> Self {
+    pub(crate) fn of_cluster(name: CommandName) -> Self {
         Self {
             name,
             given_by: RequiredCaller::Cluster,
@@ -100,7 +119,7 @@ impl CommandSpec {
     }
 
     /// Describes a command that a principal submits on the scope `place`.
-    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> Self {
+    pub(crate) fn of_place(name: CommandName, action: Action, place: Scope) -> Self {
         Self {
             name,
             given_by: RequiredCaller::Principal(action),
@@ -177,7 +196,7 @@ impl Command {
 
     /// The command's name in audit records.
     pub fn name(&self) -> &'static str {
-        self.rules().about().name
+        self.rules().about().name.as_str()
     }
 
     /// The action that the caller's roles must permit; `None` for commands that are not authorized by role.
@@ -188,6 +207,11 @@ impl Command {
                 None
             }
         }
+    }
+
+    /// Returns how a restore treats this command if the restored state predates it.
+    pub fn on_restore(&self) -> RestoreRule {
+        self.rules().on_restore()
     }
 
     /// The key that the command acts on, if any.

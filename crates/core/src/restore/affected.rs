@@ -14,7 +14,7 @@ pub struct AffectedObject {
     pub id: Option<Uuid>,
 }
 
-super::described_enum! {
+super::described_enum::described_enum! {
     /// Why a restore names an object.
     RestoreProblem;
     Purged = "purged": "Keys that stay purged",

@@ -6,6 +6,7 @@
 use crate::ids::KeyId;
 use crate::instances::model::{InstanceClosure, InstanceRecord};
 use crate::keys::model::DeletionTimerHold;
+use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 use crate::state::State;
 use crate::{feature_levels, instances, keys, limits};
@@ -74,7 +75,7 @@ pub(crate) fn release_keys(step: &mut ApplyContext) -> u32 {
         if let Some(deletion) = &mut key.deletion {
             deletion.hold = Some(DeletionTimerHold::ReleasedAt(step.now_ms));
         }
-        keys::changed(step, &before, key, "ConfirmRestore");
+        keys::changed(step, &before, key, CommandName::ConfirmRestore.as_str());
         released += 1;
     }
     released

@@ -236,7 +236,15 @@ impl DeletionWindows {
             delete_now,
             drops_history,
             locks_grants,
-            ..
+            // Changes of these are lost. None of them delays a destruction.
+            rotate_while_disabled: _,
+            rotate_while_pending: _,
+            restore_to: _,
+            disable_deactivated: _,
+            enable_cooldown_ms: _,
+            restore_cooldown_ms: _,
+            rotate_cooldown_ms: _,
+            rotation_restarts: _,
         } = *policy;
         Self {
             grace_ms,
@@ -406,34 +414,101 @@ fn meta(name: &[u8], value: &[u8]) -> Option<LedgerFact> {
 }
 
 /// Returns a key's fact, or `None` if it never changed, so that any backup has it as is. Never reverts to `None`.
+///
+/// The pattern has no `..`, so a new field does not compile until it has a rule for restores. A field that revokes a right or
+/// protects the key belongs in [`KeyLedgerFact`], and in `reapply_keys`.
 fn key(key: &KeyRecord) -> Option<LedgerFact> {
-    if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
+    let KeyRecord {
+        // Recorded, so that a restore reapplies the revocations and protections among them.
+        state,
+        expires_at_ms,
+        material_expires,
+        policy,
+        rotation,
+        approvals,
+        usage_limit,
+        transit,
+        lost_versions,
+        export_locked,
+        max_versions,
+        publication,
+        max_cache_age_s,
+        // A move is lost, but a key that left a ring with role bindings is disabled.
+        ring,
+        // Recorded as `last_version`, so that no version number is used twice.
+        primary_version: _,
+        skipped_versions,
+        // Recorded as `erased`. A restore cancels pending deletions, and holds the timers of destroyed keys.
+        deletion: _,
+        // Recorded as `has_trim`, for the report. A restore cancels pending trims.
+        trims: _,
+        // The status is recorded. Changed attributes are lost.
+        object: _,
+        // A ledger is not signed, so it must not decide which key a name selects. `has_alias` is for the report.
+        aliases,
+        alias_dates: _,
+        // Each registration has a fact of its own, from which a restore updates these counts.
+        registrations: _,
+        protecting: _,
+        // Making a key exportable is a grant, and is lost. Only `export_locked` revokes it.
+        origin: _,
+        // These describe key material, and are lost with the material that the backup lacks.
+        awaits_import: _,
+        holds_copy: _,
+        outgoing_versions: _,
+        rotated_at_ms: _,
+        // Lost. It only starts the cooldown before a permitted caller can enable the key.
+        disabled_at_ms: _,
+        // Lost. They neither grant rights nor protect the key.
+        description: _,
+        labels: _,
+        annotations: _,
+        // Lost, so an expiry warning may be repeated.
+        told_end_ms: _,
+        // It invalidates approval requests, all of which a restore voids.
+        turned_at: _,
+        // Bookkeeping, which continues from the backup.
+        revision,
+        history: _,
+        latest_change: _,
+        changed_at: _,
+        updated_at_ms: _,
+        // These never change, so every backup of the key has them.
+        id: _,
+        instance: _,
+        algorithm: _,
+        created_at_ms: _,
+        created_by: _,
+    } = key;
+
+    if *revision <= 1 && approvals.is_none() && skipped_versions.is_none() {
         return None;
     }
+
+    let transit = transit.unwrap_or_default();
+    let min_versions =
+        [transit.min_encryption_version, transit.min_decryption_version, transit.erased_below];
     Some(LedgerFact::Key(KeyLedgerFact {
-        state: key.state,
+        state: *state,
         erased: key.is_erased(),
         last_version: key.next_version() - 1,
-        ring: key.ring,
-        windows: DeletionWindows::of(&key.policy),
-        approvals: key.approvals.clone(),
-        usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
-        rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
-        min_versions: key
-            .transit
-            .map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below])
-            .filter(|it| *it != [0; 3]),
-        expires_at_ms: Some(key.expires_at_ms.unwrap_or(u64::MAX)),
-        lost_versions: key.lost_versions.clone(),
-        export_locked: key.export_locked,
-        material_expires: key.material_expires,
-        publication: key.publication.clone(),
-        max_cache_age_s: key.max_cache_age_s,
+        ring: *ring,
+        windows: DeletionWindows::of(policy),
+        approvals: approvals.clone(),
+        usage_limit: usage_limit.map(|limit| (limit.uses, limit.rotates)),
+        rotate_every_ms: rotation.map(|rotation| rotation.every_ms),
+        min_versions: (min_versions != [0; 3]).then_some(min_versions),
+        expires_at_ms: Some(expires_at_ms.unwrap_or(u64::MAX)),
+        lost_versions: lost_versions.clone(),
+        export_locked: *export_locked,
+        material_expires: *material_expires,
+        publication: publication.clone(),
+        max_cache_age_s: *max_cache_age_s,
         object: key.object_status(),
-        max_versions: key.max_versions,
+        max_versions: *max_versions,
         settings: Some(KeySettings {
-            has_alias: !key.aliases.is_empty(),
-            deletion_allowed: key.transit().deletion_allowed,
+            has_alias: !aliases.is_empty(),
+            deletion_allowed: transit.deletion_allowed,
             has_trim: key.trim_due_ms().is_some(),
         }),
     }))

@@ -1,6 +1,6 @@
 //! Restores a possibly stale state: a backup, or the last replica after the quorum was lost.
 //!
-//! Both cases follow the same rules; [`command_rules`] lists their consequence for each command:
+//! Both cases follow the same rules, and each command declares their consequence for it ([`command_rules`]):
 //!
 //! * Revocations and protections recorded in a ledger (revocation log) are reapplied. Ledgers are not signed, so their
 //!   grants are ignored, except that a cancelled deletion stays cancelled and an enabled key stays enabled.
@@ -12,6 +12,7 @@ pub mod command_rules;
 pub(crate) mod commands;
 mod context;
 pub mod deletion_hold;
+mod described_enum;
 pub mod force_new_cluster;
 mod key_problems;
 pub mod ledger;
@@ -36,37 +37,6 @@ use context::RestoreContext;
 use force_new_cluster::ForceNewClusterParams;
 use ledger::LedgerSet;
 use std::ops::Bound;
-
-/// Declares an enum whose variants have a name for JSON output and a description for people.
-macro_rules! described_enum {
-    ($(#[$doc:meta])* $enum:ident; $($variant:ident = $name:literal: $text:literal,)*) => {
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum $enum {
-            $(#[doc = $text] $variant,)*
-        }
-
-        impl $enum {
-            /// All variants.
-            pub const ALL: &[$enum] = &[$($enum::$variant,)*];
-
-            /// The name in JSON output.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $($enum::$variant => $name,)*
-                }
-            }
-
-            /// A human-readable description.
-            pub const fn text(self) -> &'static str {
-                match self {
-                    $($enum::$variant => $text,)*
-                }
-            }
-        }
-    };
-}
-use described_enum;
 
 /// Records per transaction.
 const PAGE: usize = 1_000;

@@ -7,6 +7,7 @@ use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
+use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{CeremonyProblem, Refusal};
 
@@ -77,7 +78,7 @@ pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(
     let draft = AuditRecordDraft {
         index,
         principal,
-        action: "SwitchShares",
+        action: CommandName::SwitchShares.as_str(),
         key: None,
         refused: None,
         request,

@@ -5,6 +5,7 @@ use crate::key_json;
 use crate::request::RestRequest;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
+use conclave_core::machine::command_name::CommandName;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_formats::Reason;
 use conclave_front::{CallError, InProcessClient};
@@ -19,8 +20,10 @@ pub(crate) async fn awaited(
     if !keys.iter().any(|key| key.dual_auth && key_json::state(key) != 5) {
         return Ok(found);
     }
-    let is_awaited =
-        |it: &v1::Approval| it.command == "DeleteKey" && keys.iter().any(|key| key.id == it.key_id);
+    let is_awaited = |request: &v1::Approval| {
+        request.command == CommandName::DeleteKey.as_str()
+            && keys.iter().any(|key| key.id == request.key_id)
+    };
     let mut request =
         v1::ListApprovalsRequest { state: "open".into(), limit: 1_000, ..Default::default() };
     loop {

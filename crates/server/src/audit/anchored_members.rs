@@ -6,10 +6,12 @@
 use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
+use conclave_core::machine::command_name::CommandName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The actions that start a new cluster from an existing state.
-const FORCED_NEW_CLUSTER: [&str; 2] = ["RestoreBackup", "RecoverQuorum"];
+const FORCED_NEW_CLUSTER: [&str; 2] =
+    [CommandName::RestoreBackup.as_str(), CommandName::RecoverQuorum.as_str()];
 
 /// The members that an export's anchors name.
 #[derive(Default)]
@@ -41,7 +43,7 @@ impl AnchoredMembers {
         }
         // A member that is leaving is still anchored, until its removal is settled.
         self.leaving.extend(removed_node(record));
-        if record.action == "SettleMember" {
+        if record.action == CommandName::SettleMember.as_str() {
             self.present.retain(|node, _| !self.leaving.contains(node));
             self.removed.extend(&self.leaving);
         }
@@ -94,6 +96,7 @@ impl AnchoredMembers {
 
 /// Returns the node whose removal `record` starts.
 fn removed_node(record: &AuditSearchRecord) -> Option<u32> {
-    let is_removal = record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok;
+    let is_removal =
+        record.action == CommandName::RemoveMember.as_str() && record.verdict == AuditOutcome::Ok;
     record.about.as_ref().filter(|_| is_removal)?.0.get("node")?.parse().ok()
 }

@@ -11,6 +11,7 @@ mod summary;
 use backup_file::{BackupIncrementReader, CONTENTS_DIFFER, OpenedBackup};
 pub(crate) use backup_file::{inspect, verify};
 pub(crate) use backup_ledger::write_ledger;
+use conclave_core::machine::command_name::CommandName;
 use conclave_formats::values::counted;
 use conclave_node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use conclave_node::repair;
@@ -112,7 +113,7 @@ async fn build(
             "node {id} is a witness and cannot be unsealed, so start this directory as another node"
         )
     }));
-    let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;
+    let begun = files.begin(CommandName::RestoreBackup.as_str(), lineage(), &read, unknown).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
     mark_ready(disk)?;
     let summary = RestoreSummary {

@@ -8,6 +8,7 @@ use super::{
 use conclave_cli::offline::OfflineResult;
 use conclave_cli::offline::QuorumRecovery;
 use conclave_client::{Error, Reason};
+use conclave_core::machine::command_name::CommandName;
 use conclave_core::ports::platform::Clock;
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
@@ -158,7 +159,10 @@ pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
     write_mark(&disk, if gap == LedgerGapPolicy::NoGap { PROMOTING } else { UNFINISHED })?;
     let files = open_existing(&disk)?;
     files.replay().await.map_err(failed)?;
-    let begun = files.begin("RecoverQuorum", lineage(), &ledgers, gap).await.map_err(failed)?;
+    let begun = files
+        .begin(CommandName::RecoverQuorum.as_str(), lineage(), &ledgers, gap)
+        .await
+        .map_err(failed)?;
     data_dir::leave_the_cluster(&*disk, &SystemEntropy, asked.as_node).map_err(failed)?;
     mark_ready(&disk)?;
     let (report, now_ms) = (&begun.report, SystemClock.wall_ms());

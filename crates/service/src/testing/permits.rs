@@ -5,12 +5,11 @@ use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
-use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::use_permit::{ApprovalClearance, UsePermit, permit_use};
 use conclave_core::machine::command::{Algorithm, Grant, Scope, Subject, WrappedMaterial};
 use conclave_core::machine::entry::{Caller, CredentialRef};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 const SOMEBODY: PrincipalId = PrincipalId(Uuid::from_u128(1));
@@ -110,49 +109,15 @@ pub fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
 
 fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
     KeyRecord {
-        id,
-        instance: InstanceId(Uuid::from_u128(2)),
-        ring: RingId(Uuid::from_u128(3)),
-        aliases: Vec::new(),
-        algorithm: Algorithm::Aes256GcmSiv,
-        state: KeyState::Enabled,
-        description: String::new(),
-        labels: BTreeMap::new(),
         primary_version,
-        created_at_ms: 0,
-        created_by: SOMEBODY,
-        expires_at_ms: None,
-        policy: DeletionPolicy::default(),
-        rotation: None,
-        rotated_at_ms: None,
-        disabled_at_ms: None,
-        deletion: None,
-        registrations: 0,
-        protecting: 0,
-        history: 0,
-        revision: 1,
         changed_at,
-        approvals: None,
-        turned_at: None,
-        origin: None,
-        updated_at_ms: None,
-        told_end_ms: None,
-        latest_change: None,
-        trims: None,
-        usage_limit: None,
-        skipped_versions: None,
-        annotations: None,
-        transit: None,
-        awaits_import: None,
-        lost_versions: None,
-        holds_copy: None,
-        material_expires: None,
-        publication: None,
-        outgoing_versions: None,
-        max_cache_age_s: None,
-        object: None,
-        export_locked: None,
-        alias_dates: None,
-        max_versions: None,
+        ..KeyRecord::new(
+            id,
+            InstanceId(Uuid::from_u128(2)),
+            RingId(Uuid::from_u128(3)),
+            Algorithm::Aes256GcmSiv,
+            0,
+            SOMEBODY,
+        )
     }
 }

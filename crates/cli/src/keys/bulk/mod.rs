@@ -11,6 +11,7 @@ use crate::io::output::CliResult;
 use crate::io::value_formats::{parse_seconds, seconds_text};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::machine::command_name::CommandName;
 use indicatif::ProgressBar;
 use report::KeyResult;
 pub use selection::KeySelection;
@@ -158,9 +159,9 @@ async fn note_requested_rotations(keys: &mut [SelectedKey], client: &Client) -> 
         listed => listed?,
     };
     for key in keys.iter_mut().filter(|key| key.is_planned()) {
-        if let Some(request) =
-            open.iter().find(|it| it.key_id == key.id && it.command == "RotateKey")
-        {
+        if let Some(request) = open.iter().find(|request| {
+            request.key_id == key.id && request.command == CommandName::RotateKey.as_str()
+        }) {
             key.result = KeyResult::Waiting(request.id.clone());
         }
     }

@@ -4,13 +4,14 @@ use super::AddCredential;
 use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
 use crate::access::{principal_helpers, shared_logins, subject_patterns};
+use crate::approvals::description::format_values::quoted;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
 
 impl CommandRules for AddCredential {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("AddCredential", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::AddCredential, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
@@ -76,6 +77,24 @@ impl CommandRules for AddCredential {
         credentials.push(CredentialRecord { credential, since: step.index, inherited });
         step.state.put_principal(&owner);
         Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { principal, credential } = self;
+        let matches = match credential {
+            Credential::SubjectPattern { .. } => ", which accepts every subject that matches it,",
+            _ => "",
+        };
+        let credential = quoted(&credential.id());
+        format!("add the credential {credential}{matches} to {}", words.principal(principal))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

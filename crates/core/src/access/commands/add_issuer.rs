@@ -2,6 +2,7 @@
 
 use super::AddIssuer;
 use crate::access::issuers::IssuerRecord;
+use crate::approvals::description::format_values;
 use crate::approvals::{PrivilegeImpact, accepted_approvers, roster};
 use crate::machine::outcome::IssuerProblem;
 use crate::machine::prelude::*;
@@ -9,7 +10,7 @@ use crate::{feature_levels, limits, seal};
 
 impl CommandRules for AddIssuer {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("AddIssuer", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::AddIssuer, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -58,6 +59,20 @@ impl CommandRules for AddIssuer {
         let now = accepted_approvers::is_required(&step.read()).then_some(step.index);
         step.state.put_issuer(&unchanged.unwrap_or_else(|| with(now)));
         Ok(Effect::Issuer)
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { issuer } = self;
+        format_values::issuer(issuer)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // Adding an issuer again replaces its keys.
+        RestoreRule::Holds(&[ReappliedChange::Issuers])
     }
 }
 

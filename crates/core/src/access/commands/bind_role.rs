@@ -5,6 +5,7 @@ use crate::access::caller::Caller;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
+use crate::approvals::description::format_values::list;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::feature_levels::NARROWED_BINDINGS;
 use crate::ids::PrincipalId;
@@ -17,7 +18,7 @@ use crate::{limits, seal};
 
 impl CommandRules for BindRole {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("BindRole", Action::BindRole, self.grant.scope)
+        CommandSpec::of_place(CommandName::BindRole, Action::BindRole, self.grant.scope)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -60,6 +61,36 @@ impl CommandRules for BindRole {
         }
         step.state.put_binding(&binding);
         Ok(Effect::Binding(id))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { grant: Grant { role, subject, scope, source: _ }, id: _, until_ms, restriction } =
+            self;
+
+        let until =
+            until_ms.map_or_else(String::new, |at| format!(" until {}", words.names.time(at)));
+        let subject = words.subject(subject);
+        let scope = words.scope(scope);
+
+        let actions = restriction.as_ref().and_then(|restriction| restriction.actions.as_ref());
+        let context = restriction.as_ref().and_then(|restriction| restriction.context.as_ref());
+        let only = actions.map_or_else(String::new, |all| {
+            format!(", only for {}", list(all.iter().map(ToString::to_string), "nothing"))
+        });
+        let context = context.map_or_else(String::new, |condition| {
+            format!(", for key uses whose encryption context has {condition}")
+        });
+
+        format!("bind the role {role} to {subject} in {scope}{until}{only}{context}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // Binding a role again can shorten or narrow it.
+        RestoreRule::Holds(&[ReappliedChange::Roles])
     }
 }
 

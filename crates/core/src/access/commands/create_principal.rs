@@ -2,6 +2,7 @@
 
 use super::CreatePrincipal;
 use crate::access::model::PrincipalRecord;
+use crate::approvals::description::format_values::{list, quoted};
 use crate::events::commands::set_email_address::set_mail;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
@@ -9,7 +10,11 @@ use std::collections::BTreeSet;
 
 impl CommandRules for CreatePrincipal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("CreatePrincipal", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(
+            CommandName::CreatePrincipal,
+            Action::ManagePrincipals,
+            Scope::Cluster,
+        )
     }
 
     fn since(&self) -> u32 {
@@ -54,5 +59,22 @@ impl CommandRules for CreatePrincipal {
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { id: _, name, certificate, mail } = self;
+        let certificate =
+            certificate.iter().map(|uri| format!("the certificate name {}", quoted(uri)));
+        let mail = mail.iter().map(|address| format!("the email address {address}"));
+        let details = list(certificate.chain(mail), "no credential");
+        format!("create the principal {name} with {details}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

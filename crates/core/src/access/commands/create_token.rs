@@ -5,14 +5,20 @@ use crate::access::grant::Subject;
 use crate::access::model::{SessionConstraints, TokenRecord};
 use crate::access::principal_helpers;
 use crate::access::shared_logins;
+use crate::approvals::description::format_values::duration;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
+use crate::codec::hex;
 use crate::keys::rotation;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
 
 impl CommandRules for CreateToken {
     fn about(&self) -> CommandSpec {
-        let name = if self.access_key.is_some() { "CreateAccessKey" } else { "CreateToken" };
+        let name = if self.access_key.is_some() {
+            CommandName::CreateAccessKey
+        } else {
+            CommandName::CreateToken
+        };
         CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
     }
 
@@ -54,6 +60,32 @@ impl CommandRules for CreateToken {
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         shared_logins::check_new_credential(&step.read(), who, self.principal)?;
         self.create(step, who, None)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { token, principal, hash: _, ttl_ms, bound_certificate, access_key, max_ttl_ms } =
+            self;
+
+        let bound = bound_certificate.map_or_else(String::new, |sha256| {
+            format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
+        });
+        let owner = words.principal(principal);
+        let life = duration(*ttl_ms);
+        let kind = access_key.as_ref().map_or("a token".to_owned(), |access_key| {
+            format!("an access key in {}", words.scope(&Scope::Instance(access_key.instance)))
+        });
+        let most = max_ttl_ms
+            .map_or_else(String::new, |ms| format!(" and renewable up to {}", duration(ms)));
+
+        format!("create {kind} for {owner} with ID {token}, valid for {life}{most}{bound}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

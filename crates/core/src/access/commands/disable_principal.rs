@@ -7,7 +7,11 @@ use crate::seal;
 
 impl CommandRules for DisablePrincipal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("DisablePrincipal", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(
+            CommandName::DisablePrincipal,
+            Action::ManagePrincipals,
+            Scope::Cluster,
+        )
     }
 
     fn facts(&self) -> AuditFacts {
@@ -20,5 +24,18 @@ impl CommandRules for DisablePrincipal {
         record.disabled = true;
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { principal } = self;
+        format!("disable {}", words.principal(principal))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        Some("A disabled principal can never be enabled again.".to_owned())
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::DisabledPrincipals])
     }
 }

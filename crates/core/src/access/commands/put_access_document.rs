@@ -9,8 +9,8 @@ use crate::machine::prelude::*;
 impl CommandRules for PutAccessDocument {
     fn about(&self) -> CommandSpec {
         let name = match self.document.id.kind {
-            DocumentKind::Grant => "CreateGrant",
-            DocumentKind::Policy => "PutAccessPolicy",
+            DocumentKind::Grant => CommandName::CreateGrant,
+            DocumentKind::Policy => CommandName::PutAccessPolicy,
         };
         CommandSpec::of_place(name, Action::BindRole, Scope::Key(self.key))
     }
@@ -30,5 +30,23 @@ impl CommandRules for PutAccessDocument {
         let key = step.key.as_ref().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
         DocumentChange::check(step, who, key, &self.document)?.write(step);
         Ok(Effect::Binding(self.document.id.id))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, document } = self;
+        let key = words.key(key);
+        let described = words.access_document(document);
+        match document.id.kind {
+            DocumentKind::Grant => format!("give {key} the grant {described}"),
+            DocumentKind::Policy => format!("replace the access policy of {key} by {described}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Roles])
     }
 }

@@ -8,8 +8,8 @@ use crate::machine::prelude::*;
 impl CommandRules for RemoveAccessDocument {
     fn about(&self) -> CommandSpec {
         let name = match self.document.kind {
-            DocumentKind::Grant => "RevokeGrant",
-            DocumentKind::Policy => "RemoveAccessPolicy",
+            DocumentKind::Grant => CommandName::RevokeGrant,
+            DocumentKind::Policy => CommandName::RemoveAccessPolicy,
         };
         CommandSpec::of_place(name, Action::BindRole, Scope::Key(self.key))
     }
@@ -32,5 +32,18 @@ impl CommandRules for RemoveAccessDocument {
         }
         document_change::remove(step, &record);
         Ok(Effect::Binding(self.document.id))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, document } = self;
+        format!("remove {document} and its role bindings from {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Roles])
     }
 }

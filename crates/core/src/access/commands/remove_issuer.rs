@@ -6,7 +6,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for RemoveIssuer {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("RemoveIssuer", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::RemoveIssuer, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -18,5 +18,18 @@ impl CommandRules for RemoveIssuer {
         let issuer = issuer.ok_or(Refusal::NotFound { what: ObjectKind::Issuer })?;
         step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });
         Ok(Effect::Issuer)
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { name } = self;
+        format!("stop trusting OIDC issuer {name}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Issuers])
     }
 }

@@ -9,7 +9,11 @@ use crate::{feature_levels, limits};
 impl CommandRules for RenewToken {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "RenewToken", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec {
+            name: CommandName::RenewToken,
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on,
+        }
     }
 
     fn since(&self) -> u32 {
@@ -56,5 +60,17 @@ impl CommandRules for RenewToken {
         token.expires_at_ms = token.expires_at_ms.map(|end| end.max(end_ms));
         step.state.put_token(&token);
         Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Tokens])
     }
 }

@@ -15,7 +15,7 @@ impl RetireGrant {
 impl CommandRules for RetireGrant {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: "RetireGrant",
+            name: CommandName::RetireGrant,
             given_by: RequiredCaller::AnyPrincipal,
             acts_on: CommandTarget::Place(Scope::Key(self.key)),
         }
@@ -31,5 +31,17 @@ impl CommandRules for RetireGrant {
         let own = found.filter(|it| it.document.retirers.contains(&step.principal));
         document_change::remove(step, &own.ok_or(Refusal::NotFound { what: ObjectKind::Grant })?);
         Ok(Effect::Binding(self.grant))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Roles])
     }
 }

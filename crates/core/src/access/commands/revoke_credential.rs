@@ -2,11 +2,16 @@
 
 use super::RevokeCredential;
 use crate::access::principal_helpers;
+use crate::approvals::description::format_values::quoted;
 use crate::machine::prelude::*;
 
 impl CommandRules for RevokeCredential {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("RevokeCredential", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(
+            CommandName::RevokeCredential,
+            Action::ManagePrincipals,
+            Scope::Cluster,
+        )
     }
 
     fn facts(&self) -> AuditFacts {
@@ -20,5 +25,18 @@ impl CommandRules for RevokeCredential {
         principal_helpers::remove_credential(step.state, &mut owner, &self.credential);
         step.state.put_principal(&owner);
         Ok(Effect::Principal(owner.id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { credential } = self;
+        format!("revoke the credential {}", quoted(credential))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Credentials])
     }
 }

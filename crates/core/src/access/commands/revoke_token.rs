@@ -8,7 +8,7 @@ use crate::{feature_levels, seal};
 
 impl CommandRules for RevokeToken {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("RevokeToken", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::RevokeToken, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -29,5 +29,18 @@ impl CommandRules for RevokeToken {
             principal_helpers::end(step.state, token.clone(), step.time.unscaled_ms);
         }
         Ok(Effect::Token { token: self.token, expires_at_ms: token.expires_at_ms })
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { token } = self;
+        format!("revoke the token {token}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Tokens])
     }
 }

@@ -10,7 +10,7 @@ use crate::{limits, seal};
 
 impl CommandRules for SetGroupMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("SetGroupMember", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::SetGroupMember, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -56,5 +56,21 @@ impl CommandRules for SetGroupMember {
         }
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { group, principal, member } = self;
+        match member {
+            true => format!("add {} to the group {group}", words.principal(principal)),
+            false => format!("remove {} from the group {group}", words.principal(principal)),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Groups])
     }
 }

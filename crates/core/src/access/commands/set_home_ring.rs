@@ -9,7 +9,7 @@ use crate::{instances, seal};
 impl CommandRules for SetHomeRing {
     fn about(&self) -> CommandSpec {
         let ring = Scope::Ring(self.instance, self.ring);
-        CommandSpec::of_place("SetHomeRing", Action::BindRole, ring)
+        CommandSpec::of_place(CommandName::SetHomeRing, Action::BindRole, ring)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -42,6 +42,25 @@ impl CommandRules for SetHomeRing {
         principal.home_rings = Some(homes).filter(|homes| !homes.is_empty());
         step.state.put_principal(&principal);
         Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { principal, instance, ring, is_home } = self;
+        let principal = words.principal(principal);
+        let ring = words.scope(&Scope::Ring(*instance, *ring));
+        match is_home {
+            true => format!("make {ring} the home ring of {principal}"),
+            false => format!("remove {ring} as the home ring of {principal}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // A ledger is not signed, so it must not decide who can use new keys.
+        RestoreRule::Lost
     }
 }
 

@@ -9,7 +9,7 @@ use crate::machine::prelude::*;
 impl CommandRules for SignIn {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "SignIn", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec { name: CommandName::SignIn, given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -45,5 +45,17 @@ impl CommandRules for SignIn {
             who,
             Some(SessionConstraints { begun_with, generation, network: network.clone() }),
         )
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -10,7 +10,7 @@ use crate::machine::prelude::*;
 impl CommandRules for SignOut {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "SignOut", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec { name: CommandName::SignOut, given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -41,5 +41,17 @@ impl CommandRules for SignOut {
             step.state.delete_token(self.token);
         }
         Ok(Effect::Token { token: self.token, expires_at_ms })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Tokens])
     }
 }

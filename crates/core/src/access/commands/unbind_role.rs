@@ -2,11 +2,12 @@
 
 use super::UnbindRole;
 use super::bind_role::check_grant;
+use crate::access::grant::Grant;
 use crate::machine::prelude::*;
 
 impl CommandRules for UnbindRole {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("UnbindRole", Action::BindRole, self.grant.scope)
+        CommandSpec::of_place(CommandName::UnbindRole, Action::BindRole, self.grant.scope)
     }
 
     fn since(&self) -> u32 {
@@ -23,5 +24,20 @@ impl CommandRules for UnbindRole {
         let binding = binding.ok_or(Refusal::NotFound { what: ObjectKind::Binding })?;
         step.state.delete_binding(&self.grant);
         Ok(Effect::Binding(binding.id))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { grant: Grant { role, subject, scope, source: _ } } = self;
+        let subject = words.subject(subject);
+        let scope = words.scope(scope);
+        format!("unbind the role {role} from {subject} in {scope}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Roles])
     }
 }

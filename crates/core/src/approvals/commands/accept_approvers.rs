@@ -1,12 +1,13 @@
 //! Accepting approvers who are newer than a policy.
 
 use super::AcceptApprovers;
+use crate::approvals::description::format_values::list;
 use crate::approvals::entitlement::Entitlement;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 
-const NAME: &str = "AcceptApprovers";
+const NAME: CommandName = CommandName::AcceptApprovers;
 
 impl CommandRules for AcceptApprovers {
     fn about(&self) -> CommandSpec {
@@ -40,8 +41,30 @@ impl CommandRules for AcceptApprovers {
         }
         accepted_approvers::accept(step, id, &self.entitlements);
         if let Some(key) = step.key.take() {
-            keys::note_unchanged(step, key, NAME, None);
+            keys::note_unchanged(step, key, NAME.as_str(), None);
         }
         Ok(Effect::ApprovalPolicy { scope: self.scope })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { scope, entitlements } = self;
+
+        let each = entitlements.iter().map(|Entitlement { principal, index, kind }| {
+            format!("{kind} of {} (log index {index})", words.principal(principal))
+        });
+
+        format!(
+            "let the following count for approvals in {}: {}",
+            words.scope(scope),
+            list(each, "nothing")
+        )
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -11,7 +11,7 @@ use crate::seal::{self, rewrap};
 impl CommandRules for Approve {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: "Approve",
+            name: CommandName::Approve,
             given_by: RequiredCaller::AnyPrincipal,
             acts_on: CommandTarget::Approval(self.approval),
         }
@@ -55,6 +55,18 @@ impl CommandRules for Approve {
         step.state.put_approval(&record);
         let complete = approvals::has_enough_approvals(step, &record);
         Ok(Effect::Approval { approval: record.id, complete })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::AsRequested
     }
 }
 

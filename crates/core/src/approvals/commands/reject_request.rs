@@ -7,7 +7,11 @@ use crate::machine::prelude::*;
 impl CommandRules for RejectApproval {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Approval(self.approval);
-        CommandSpec { name: "RejectApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec {
+            name: CommandName::RejectApproval,
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on,
+        }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -20,5 +24,17 @@ impl CommandRules for RejectApproval {
         let by = step.principal;
         approvals::end(step, record, ApprovalState::Rejected { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
     }
 }

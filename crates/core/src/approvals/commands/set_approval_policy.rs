@@ -1,6 +1,8 @@
 //! Setting or removing an approval policy.
 
 use super::SetApprovalPolicy;
+use crate::approvals::description::format_values;
+use crate::approvals::description::irreversible::KEY_POLICY_STAYS;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::approvals::roster::check_satisfiable;
 use crate::approvals::{PolicyInForce, PrivilegeImpact, accepted_approvers, key_policy_sweep};
@@ -13,9 +15,13 @@ impl CommandRules for SetApprovalPolicy {
     fn about(&self) -> CommandSpec {
         match self.scope {
             Scope::Key(key) => {
-                CommandSpec::of_key("SetApprovalPolicy", Action::SetApprovalPolicy, key)
+                CommandSpec::of_key(CommandName::SetApprovalPolicy, Action::SetApprovalPolicy, key)
             }
-            place => CommandSpec::of_place("SetApprovalPolicy", Action::SetApprovalPolicy, place),
+            place => CommandSpec::of_place(
+                CommandName::SetApprovalPolicy,
+                Action::SetApprovalPolicy,
+                place,
+            ),
         }
     }
 
@@ -75,6 +81,26 @@ impl CommandRules for SetApprovalPolicy {
                 Ok(next)
             }),
         }
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { scope, policy, existing_keys } = self;
+        let existing = if *existing_keys == Some(true) { " and its existing keys" } else { "" };
+        let scope = format!("{}{existing}", words.scope(scope));
+        match policy {
+            Some(policy) => format_values::approval_policy(policy, &scope),
+            None => format!("remove the approval policy of {scope}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        let Self { scope, policy, existing_keys } = self;
+        let is_on_keys = matches!(scope, Scope::Key(_)) || *existing_keys == Some(true);
+        (is_on_keys && policy.is_some()).then(|| KEY_POLICY_STAYS.to_owned())
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::ApprovalPolicies])
     }
 }
 

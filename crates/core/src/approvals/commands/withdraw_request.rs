@@ -7,7 +7,11 @@ use crate::machine::prelude::*;
 impl CommandRules for WithdrawApproval {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Approval(self.approval);
-        CommandSpec { name: "WithdrawApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec {
+            name: CommandName::WithdrawApproval,
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on,
+        }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -26,5 +30,17 @@ impl CommandRules for WithdrawApproval {
         }
         approvals::end(step, record, ApprovalState::Withdrawn { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
     }
 }

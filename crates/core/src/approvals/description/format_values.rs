@@ -6,16 +6,17 @@ use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::codec::hex;
 use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
+use crate::keys::object::attributes::Attribute;
 use crate::limits::{DAY_MS, HOUR_MS};
 use crate::machine::command::{RotationChange, UsageLimitChange};
 use crate::machine::model::BackupSchedule;
 use crate::seal::renewal_model::RekeyParams;
 use aws_lc_rs::digest::{SHA256, digest};
 use conclave_formats::names::escape_hidden_chars;
-pub(super) use conclave_formats::values::counted;
+pub(crate) use conclave_formats::values::counted;
 
 /// One phrase for each rule that changes.
-pub(super) fn rules(change: &InstanceRules) -> Vec<String> {
+pub(crate) fn rules(change: &InstanceRules) -> Vec<String> {
     let InstanceRules { rotate_every_ms, admission, metrics, networks, private_only } = change;
     let listed = |items: Vec<String>, none: &str| {
         if items.is_empty() { none.to_owned() } else { items.join(" and ") }
@@ -44,7 +45,7 @@ pub(super) fn rules(change: &InstanceRules) -> Vec<String> {
     phrases.into_iter().flatten().collect()
 }
 
-pub(super) fn extras(PolicyExtras { dual_delete, annotations }: &PolicyExtras) -> Vec<String> {
+pub(crate) fn extras(PolicyExtras { dual_delete, annotations }: &PolicyExtras) -> Vec<String> {
     let dual = dual_delete.map(|is_on| {
         format!("dual authorization of deletions {}", if is_on { "on" } else { "off" })
     });
@@ -54,7 +55,7 @@ pub(super) fn extras(PolicyExtras { dual_delete, annotations }: &PolicyExtras) -
 }
 
 /// One phrase for each setting that changes.
-pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
+pub(crate) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
     let DeletionPolicyChange {
         preset,
         grace_ms,
@@ -103,14 +104,14 @@ pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
     [preset].into_iter().chain(periods).chain(switches).chain([restore_to]).flatten().collect()
 }
 
-pub(super) fn rotation(change: RotationChange) -> String {
+pub(crate) fn rotation(change: RotationChange) -> String {
     match change {
         RotationChange::Every(ms) => format!("rotate every {}", duration(ms)),
         RotationChange::Off => "no scheduled rotation".to_owned(),
     }
 }
 
-pub(super) fn usage_limit(UsageLimitChange { uses, rotates }: UsageLimitChange) -> String {
+pub(crate) fn usage_limit(UsageLimitChange { uses, rotates }: UsageLimitChange) -> String {
     match (uses, rotates) {
         (0, _) => "no usage limit but the algorithm's own".to_owned(),
         (_, true) => format!("rotate after {}", counted(uses, "use")),
@@ -118,7 +119,7 @@ pub(super) fn usage_limit(UsageLimitChange { uses, rotates }: UsageLimitChange) 
     }
 }
 
-pub(super) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String {
+pub(crate) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String {
     let limits = [("keys", keys), ("calls per second", calls_per_second.map(u64::from))];
     let limits = limits.into_iter().filter_map(|(name, limit)| match limit? {
         0 => Some(format!("no limit on {name}")),
@@ -127,7 +128,7 @@ pub(super) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String 
     list(limits, "no change")
 }
 
-pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
+pub(crate) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
     let ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ } = policy;
     let covered = match covered {
         CoveredActions::Preset(preset) => preset.to_string(),
@@ -143,7 +144,7 @@ pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
     )
 }
 
-pub(super) fn issuer(issuer: &IssuerRecord) -> String {
+pub(crate) fn issuer(issuer: &IssuerRecord) -> String {
     let IssuerRecord {
         name,
         url,
@@ -167,7 +168,7 @@ pub(super) fn issuer(issuer: &IssuerRecord) -> String {
     )
 }
 
-pub(super) fn rekey(plan: &RekeyParams) -> String {
+pub(crate) fn rekey(plan: &RekeyParams) -> String {
     let RekeyParams { shares, threshold, recipients, excluded } = plan;
     let shares = counted((*shares).into(), "new share");
     let recipients = list(recipients.iter().cloned(), "the requester");
@@ -177,7 +178,7 @@ pub(super) fn rekey(plan: &RekeyParams) -> String {
     )
 }
 
-pub(super) fn backups(schedule: &BackupSchedule) -> String {
+pub(crate) fn backups(schedule: &BackupSchedule) -> String {
     let BackupSchedule { every_ms, keep, folder } = schedule;
     let (every, folder) = (duration(*every_ms), quoted(folder));
     format!(
@@ -185,8 +186,17 @@ pub(super) fn backups(schedule: &BackupSchedule) -> String {
     )
 }
 
+pub(crate) fn attribute(attribute: &Attribute) -> String {
+    format!(
+        "{}[{}]={}",
+        quoted(&attribute.name),
+        attribute.index,
+        quoted(&attribute.value.to_string())
+    )
+}
+
 /// Formats a duration in the largest exact unit, in the syntax that the command line accepts.
-pub(super) fn duration(ms: u64) -> String {
+pub(crate) fn duration(ms: u64) -> String {
     let units = [(DAY_MS, "d"), (HOUR_MS, "h"), (60_000, "m"), (1_000, "s")];
     match units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit)) {
         _ if ms == 0 => "0s".to_owned(),
@@ -196,11 +206,11 @@ pub(super) fn duration(ms: u64) -> String {
 }
 
 /// Quotes and escapes free text, so that it cannot pose as another part of the description.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     format!("\"{}\"", escape_hidden_chars(&text.replace('\\', "\\\\").replace('"', "\\\"")))
 }
 
-pub(super) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> String {
+pub(crate) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> String {
     let items: Vec<_> = items.into_iter().collect();
     if items.is_empty() { if_empty.to_owned() } else { items.join(", ") }
 }

@@ -10,7 +10,7 @@ const MAX_JOURNALS: usize = 1_000;
 impl CommandRules for AnchorAudit {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: ANCHOR,
+            name: CommandName::AnchorAudit,
             given_by: RequiredCaller::Cluster,
             acts_on: CommandTarget::Place(Scope::Cluster),
         }
@@ -34,5 +34,17 @@ impl CommandRules for AnchorAudit {
             );
         }
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -5,11 +5,23 @@ use crate::machine::prelude::*;
 
 impl CommandRules for NoteBackup {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("NoteBackup")
+        CommandSpec::of_cluster(CommandName::NoteBackup)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         step.machine.backup_saved_ms = Some(step.now_ms);
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -6,7 +6,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for AttestErasure {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("AttestErasure")
+        CommandSpec::of_cluster(CommandName::AttestErasure)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -32,5 +32,17 @@ impl CommandRules for AttestErasure {
         step.state.put_erasure_receipt(&self.0);
         step.state.put_erasure_log(&log);
         Ok(Effect::Member { node_id: receipt.node })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -1,13 +1,13 @@
 //! Documenting the removal of a purged key's audit records, and removing those that the state holds.
 
 use super::DropHistory;
-use crate::audit::removal::{DROP_HISTORY, RemovedRun};
+use crate::audit::removal::RemovedRun;
 use crate::limits;
 use crate::machine::prelude::*;
 
 impl CommandRules for DropHistory {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster(DROP_HISTORY)
+        CommandSpec::of_cluster(CommandName::DropHistory)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -37,5 +37,17 @@ impl CommandRules for DropHistory {
             step.state.replace_audit_record(step.machine, record);
         }
         Ok(Effect::HistoryDropped)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

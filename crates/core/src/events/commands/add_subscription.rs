@@ -1,6 +1,7 @@
 //! Subscribing to events.
 
 use super::AddSubscription;
+use crate::approvals::description::format_values::list;
 use crate::events::model::{DeliveryRecord, NotificationDestination, SubscriptionRecord};
 use crate::ids::PrincipalId;
 use crate::keys::rotation;
@@ -9,7 +10,7 @@ use crate::{feature_levels, limits, seal};
 
 impl CommandRules for AddSubscription {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("AddSubscription", Action::Status, Scope::Cluster)
+        CommandSpec::of_place(CommandName::AddSubscription, Action::Status, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
@@ -66,5 +67,23 @@ impl CommandRules for AddSubscription {
             created_at_ms: step.now_ms,
         });
         Ok(Effect::Subscription(self.id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { id: _, name, to, topics } = self;
+        let events = list(topics.iter().map(|topic| topic.name().to_owned()), "all events");
+        let to = match to {
+            NotificationDestination::Webhook { host, wrapped: _ } => format!("a webhook on {host}"),
+            NotificationDestination::Mail(address) => address.clone(),
+        };
+        format!("add the subscription {name}, which sends {events} to {to}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

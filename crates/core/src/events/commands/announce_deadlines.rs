@@ -9,7 +9,11 @@ use crate::machine::prelude::*;
 impl CommandRules for AnnounceDeadlines {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "AnnounceDeadlines", given_by: RequiredCaller::Cluster, acts_on }
+        CommandSpec {
+            name: CommandName::AnnounceDeadlines,
+            given_by: RequiredCaller::Cluster,
+            acts_on,
+        }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -34,5 +38,17 @@ impl CommandRules for AnnounceDeadlines {
         }
         step.state.put_announced_deadlines(&announced);
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

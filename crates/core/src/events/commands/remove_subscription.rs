@@ -6,7 +6,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for RemoveSubscription {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("RemoveSubscription", Action::Status, Scope::Cluster)
+        CommandSpec::of_place(CommandName::RemoveSubscription, Action::Status, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -21,5 +21,18 @@ impl CommandRules for RemoveSubscription {
         let found = found.ok_or(Refusal::NotFound { what: ObjectKind::Subscription })?;
         step.state.delete_subscription(&found);
         Ok(Effect::Subscription(self.id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { name, id: _ } = self;
+        format!("remove the subscription {name}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Recipients])
     }
 }

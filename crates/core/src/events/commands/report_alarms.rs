@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 impl CommandRules for TellAlarms {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "TellAlarms", given_by: RequiredCaller::Cluster, acts_on }
+        CommandSpec { name: CommandName::TellAlarms, given_by: RequiredCaller::Cluster, acts_on }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -24,5 +24,17 @@ impl CommandRules for TellAlarms {
             step.announce(None, EventKind::AlarmOver { alarm });
         }
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -10,7 +10,7 @@ use crate::{limits, seal};
 
 impl CommandRules for SetMail {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("SetMail", Action::ManagePrincipals, Scope::Cluster)
+        CommandSpec::of_place(CommandName::SetMail, Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -27,6 +27,24 @@ impl CommandRules for SetMail {
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { principal, mail } = self;
+        match mail {
+            Some(mail) => {
+                format!("set the email address of {} to {mail}", words.principal(principal))
+            }
+            None => format!("remove the email address of {}", words.principal(principal)),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Recipients])
     }
 }
 

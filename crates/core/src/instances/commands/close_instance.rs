@@ -2,6 +2,8 @@
 
 use super::CloseInstance;
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::duration;
+use crate::approvals::description::irreversible::DATA_OF_SEVERAL_LOST;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::instances::model::InstanceClosure;
@@ -13,7 +15,7 @@ use crate::{feature_levels, limits};
 impl CommandRules for CloseInstance {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(
-            "CloseInstance",
+            CommandName::CloseInstance,
             Action::DeleteInstance,
             Scope::Instance(self.instance),
         )
@@ -55,6 +57,34 @@ impl CommandRules for CloseInstance {
         };
         instances::set_closing(step, &instance, Some(closing));
         Ok(Effect::Instance(self.instance))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, only_destroyed } = self;
+        let instance = words.instance(instance);
+        if *only_destroyed == Some(true) {
+            return format!("close {instance}, whose keys are all destroyed");
+        }
+        format!("close {instance}: its keys will stop working immediately and will be purged later")
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let Self { instance: _, only_destroyed } = self;
+
+        let window = duration(limits::REOPEN_MS.max(effects.state.machine().deletion_floor_ms));
+        let longer = if *only_destroyed == Some(true) {
+            ", or until its last key is due to be purged"
+        } else {
+            ""
+        };
+
+        Some(format!(
+            "The instance can be reopened for {window}{longer}. After that, all of its keys will be purged: {DATA_OF_SEVERAL_LOST}."
+        ))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::ClosedInstances])
     }
 }
 

@@ -1,6 +1,7 @@
 //! Creating an instance.
 
 use super::CreateInstance;
+use crate::approvals::description::format_values::{self, list};
 use crate::instances::model::InstanceRecord;
 use crate::keys::lifecycle::DeletionPolicy;
 use crate::machine::prelude::*;
@@ -8,7 +9,7 @@ use crate::{annotations, feature_levels, instances, limits, seal};
 
 impl CommandRules for CreateInstance {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("CreateInstance", Action::CreateInstance, Scope::Cluster)
+        CommandSpec::of_place(CommandName::CreateInstance, Action::CreateInstance, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
@@ -46,5 +47,19 @@ impl CommandRules for CreateInstance {
             step.state.put_instance(&InstanceRecord { annotations, ..instance });
         }
         Ok(Effect::Instance(id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { id: _, name, policy, annotations: _ } = self;
+        let policy = list(format_values::deletion_policy(policy), "the default");
+        format!("create instance {name} with this deletion policy: {policy}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

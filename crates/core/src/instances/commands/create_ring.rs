@@ -7,7 +7,11 @@ use crate::{feature_levels, instances, limits};
 
 impl CommandRules for CreateRing {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("CreateRing", Action::ManageRings, Scope::Instance(self.instance))
+        CommandSpec::of_place(
+            CommandName::CreateRing,
+            Action::ManageRings,
+            Scope::Instance(self.instance),
+        )
     }
 
     fn facts(&self) -> AuditFacts {
@@ -36,5 +40,18 @@ impl CommandRules for CreateRing {
             keys: 0,
         });
         Ok(Effect::Ring { instance, ring: id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { id: _, instance, name } = self;
+        format!("create key ring {name} in {}", words.instance(instance))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

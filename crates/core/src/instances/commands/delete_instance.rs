@@ -3,13 +3,14 @@
 use super::DeleteInstance;
 use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::irreversible::DATA_OF_SEVERAL_LOST;
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 
 impl CommandRules for DeleteInstance {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(
-            "DeleteInstance",
+            CommandName::DeleteInstance,
             Action::DeleteInstance,
             Scope::Instance(self.instance),
         )
@@ -47,5 +48,29 @@ impl CommandRules for DeleteInstance {
         }
         instances::remove(step, &instance);
         Ok(Effect::Instance(id))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance } = self;
+        format!("delete {} and purge its destroyed keys", words.instance(instance))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let removed = "The instance will be removed permanently, with its key rings, policies and role bindings.";
+        Some(match effects.state.counts(self.instance).keys.iter().sum::<u64>() {
+            0 => removed.to_owned(),
+            _ => format!(
+                "{removed} Its destroyed keys will be purged immediately: {DATA_OF_SEVERAL_LOST}."
+            ),
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[
+            ReappliedChange::DeletedInstances,
+            ReappliedChange::PurgedKeys,
+            ReappliedChange::DeletedRings,
+            ReappliedChange::ImportParams,
+        ])
     }
 }

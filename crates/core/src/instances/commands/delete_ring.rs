@@ -9,7 +9,7 @@ use crate::{instances, keys, limits};
 impl CommandRules for DeleteRing {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(
-            "DeleteRing",
+            CommandName::DeleteRing,
             Action::ManageRings,
             Scope::Ring(self.instance, self.ring),
         )
@@ -51,5 +51,19 @@ impl CommandRules for DeleteRing {
         record.rings = record.rings.saturating_sub(1);
         step.state.put_instance(&record);
         Ok(Effect::Ring { instance, ring: id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, ring, force } = self;
+        let moves = if *force { ", and move its destroyed keys to the default ring" } else { "" };
+        format!("delete {}{moves}", words.scope(&Scope::Ring(*instance, *ring)))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::DeletedRings])
     }
 }

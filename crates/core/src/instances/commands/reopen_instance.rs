@@ -7,7 +7,7 @@ use crate::machine::prelude::*;
 impl CommandRules for ReopenInstance {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(
-            "ReopenInstance",
+            CommandName::ReopenInstance,
             Action::CancelDeletion,
             Scope::Instance(self.instance),
         )
@@ -26,5 +26,18 @@ impl CommandRules for ReopenInstance {
             instances::set_closing(step, &instance, None);
         }
         Ok(Effect::Instance(self.instance))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance } = self;
+        format!("reopen {}", words.instance(instance))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::CancelledDeletions])
     }
 }

@@ -3,6 +3,8 @@
 use super::SetInstancePolicy;
 use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::{self, list};
+use crate::approvals::description::irreversible::weakened_protections;
 use crate::instances::{self, model::InstanceRecord};
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels, limits};
@@ -10,7 +12,7 @@ use crate::{annotations, feature_levels, limits};
 impl CommandRules for SetInstancePolicy {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(
-            "SetInstancePolicy",
+            CommandName::SetInstancePolicy,
             Action::SetInstancePolicy,
             Scope::Instance(self.instance),
         )
@@ -73,6 +75,38 @@ impl CommandRules for SetInstancePolicy {
         }
         step.state.put_instance(&instance);
         Ok(Effect::Instance(self.instance))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, policy, rules, extras, name } = self;
+
+        let mut changes = format_values::deletion_policy(policy);
+        changes.extend(rules.iter().flat_map(format_values::rules));
+        changes.extend(extras.iter().flat_map(format_values::extras));
+        changes.extend(name.iter().map(|name| format!("rename it to {name}")));
+
+        let is_extended = rules.is_some() || extras.is_some() || name.is_some();
+        let what = if is_extended { "policies" } else { "deletion policy" };
+
+        format!("change the {what} of {}: {}", words.instance(instance), list(changes, "no change"))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let present = effects.state.instance(self.instance)?.policy;
+        let sentences = weakened_protections(&present, &self.policy.of(&present));
+        (!sentences.is_empty())
+            .then(|| format!("{} This applies to keys created afterwards.", sentences.join(" ")))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        if self.extras.is_some() {
+            RestoreRule::Holds(&[
+                ReappliedChange::InstancePolicies,
+                ReappliedChange::ApprovalPolicies,
+            ])
+        } else {
+            RestoreRule::Holds(&[ReappliedChange::InstancePolicies])
+        }
     }
 }
 

@@ -1,13 +1,14 @@
 //! Setting the resource quota of an instance.
 
 use super::SetQuota;
+use crate::approvals::description::format_values;
 use crate::instances;
 use crate::instances::model::Quota;
 use crate::machine::prelude::*;
 
 impl CommandRules for SetQuota {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("SetQuota", Action::CreateInstance, Scope::Cluster)
+        CommandSpec::of_place(CommandName::SetQuota, Action::CreateInstance, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -23,5 +24,19 @@ impl CommandRules for SetQuota {
         instance.quota = (quota != Quota::default()).then_some(quota);
         step.state.put_instance(&instance);
         Ok(Effect::Instance(self.instance))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, keys, calls_per_second } = self;
+        let changes = format_values::quota(*keys, *calls_per_second);
+        format!("change the quota of {}: {changes}", words.instance(instance))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::InstancePolicies])
     }
 }

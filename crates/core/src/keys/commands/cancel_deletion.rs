@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for CancelDeletion {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("CancelDeletion", Action::CancelDeletion, self.key)
+        CommandSpec::of_key(CommandName::CancelDeletion, Action::CancelDeletion, self.key)
     }
 
     fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
@@ -23,5 +23,18 @@ impl CommandRules for CancelDeletion {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| decide(key, KeyAction::CancelDeletion, step.now_ms))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("cancel the deletion of {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::EnabledKeys])
     }
 }

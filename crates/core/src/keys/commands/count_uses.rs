@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 impl CommandRules for CountUses {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "CountUses", given_by: RequiredCaller::Cluster, acts_on }
+        CommandSpec { name: CommandName::CountUses, given_by: RequiredCaller::Cluster, acts_on }
     }
 
     fn since(&self) -> u32 {
@@ -51,6 +51,18 @@ impl CommandRules for CountUses {
         }
         by_key.into_iter().for_each(|(key, counts)| add(step, key, &counts));
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

@@ -1,6 +1,7 @@
 //! Creating import parameters: a public key with which clients wrap the key material that they import.
 
 use super::CreateImportParams;
+use crate::approvals::description::format_values::{counted, duration};
 use crate::instances::model::{ImportParams, ImportParamsFetchLimit};
 use crate::keys::rotation;
 use crate::machine::prelude::*;
@@ -9,7 +10,7 @@ use crate::{feature_levels, instances, limits, seal};
 impl CommandRules for CreateImportParams {
     fn about(&self) -> CommandSpec {
         let place = self.scope.unwrap_or(Scope::Instance(self.instance));
-        CommandSpec::of_place("CreateImportParams", Action::CreateKey, place)
+        CommandSpec::of_place(CommandName::CreateImportParams, Action::CreateKey, place)
     }
 
     fn since(&self) -> u32 {
@@ -47,6 +48,25 @@ impl CommandRules for CreateImportParams {
         };
         step.state.put_import_params(instance, &params);
         Ok(Effect::ImportParams { instance, id: self.id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, id, public: _, private: _, nonce: _, life_ms, retrievals, scope } =
+            self;
+
+        let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+        let life = duration(*life_ms);
+        let limit = retrievals.map(|most| format!(" and {}", counted(most.into(), "retrieval")));
+        let limit = limit.unwrap_or_default();
+        format!("create the import parameters {id} in {place}, valid for {life}{limit}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::ImportParams])
     }
 }
 

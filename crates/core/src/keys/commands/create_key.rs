@@ -1,16 +1,16 @@
 //! Creating a key.
 
 use super::set_alias::is_free;
-use super::{CreateKey, KeyOptions};
+use super::{CreateKey, KeyOptions, RotationChange};
 use crate::access::document::AccessDocument;
 use crate::access::document_change::DocumentChange;
 use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::{self, counted, list, quoted};
 use crate::instances::check_open;
 use crate::instances::rules::InstanceRules;
-use crate::keys::lifecycle::KeyState;
 use crate::keys::metadata::MetadataLimits;
-use crate::keys::model::{KeyRecord, UsageLimit};
+use crate::keys::model::{ImportExportFlags, KeyRecord, UsageLimit};
 use crate::keys::object::{NewObject, attributes};
 use crate::keys::transit::NewTransitKey;
 use crate::keys::version_limit::check_version_limit;
@@ -25,9 +25,9 @@ impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
         CommandSpec {
             name: if self.is_imported() && self.awaits_import().is_none() {
-                "ImportKey"
+                CommandName::ImportKey
             } else {
-                "CreateKey"
+                CommandName::CreateKey
             },
             given_by: RequiredCaller::Principal(Action::CreateKey),
             acts_on: CommandTarget::NewKey(self.key, Scope::Ring(self.instance, self.ring)),
@@ -127,51 +127,32 @@ impl CommandRules for CreateKey {
         allowed.check_texts(self.alias.as_deref(), &self.description, &self.labels)?;
         rotation::accept_generation(&seal, &self.material)?;
         let mut key = KeyRecord {
-            id: self.key,
-            instance: self.instance,
-            ring: self.ring,
             aliases,
-            algorithm: self.algorithm,
-            state: KeyState::Enabled,
             description: self.description.clone(),
             labels: self.labels.clone(),
             primary_version: self.first_version(),
-            created_at_ms: now_ms,
-            created_by: step.principal,
             expires_at_ms: self.expires_at_ms,
             policy: instance.policy,
             rotation: every_ms.map(|every_ms| rotation::schedule(every_ms, now_ms)),
-            rotated_at_ms: None,
-            disabled_at_ms: None,
-            deletion: None,
-            registrations: 0,
-            protecting: 0,
-            history: 0,
-            revision: 1,
             changed_at: step.index,
             approvals,
-            turned_at: None,
             origin: self.origin,
-            updated_at_ms: None,
-            told_end_ms: None,
-            latest_change: None,
-            trims: None,
             usage_limit: UsageLimit::of(self.algorithm, 0, true, step.index),
             skipped_versions: (self.first_version() > 1)
                 .then(|| vec![(1, self.first_version() - 1)]),
             annotations,
             transit: options.transit.map(NewTransitKey::settings),
             awaits_import: options.awaits_import.filter(|_| self.is_imported()),
-            lost_versions: None,
-            holds_copy: None,
-            material_expires: None,
-            publication: None,
-            outgoing_versions: None,
-            max_cache_age_s: None,
             object: self.object().map(|it| Box::new(it.record(now_ms))),
-            export_locked: None,
-            alias_dates: None,
             max_versions: options.max_versions,
+            ..KeyRecord::new(
+                self.key,
+                self.instance,
+                self.ring,
+                self.algorithm,
+                now_ms,
+                step.principal,
+            )
         };
         if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
             key.upgrade_version_limit();
@@ -190,7 +171,7 @@ impl CommandRules for CreateKey {
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);
         }
-        let effect = keys::add(step, key, self.about().name, &self.material);
+        let effect = keys::add(step, key, self.about().name.as_str(), &self.material);
         if is_public {
             public_only::mark(step, self.key, self.first_version());
         }
@@ -198,6 +179,85 @@ impl CommandRules for CreateKey {
             access.write(step);
         }
         Ok(effect)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self {
+            key,
+            instance,
+            ring,
+            alias,
+            algorithm,
+            description,
+            labels,
+            expires_at_ms,
+            rotate_every_ms,
+            material: _,
+            origin,
+            options,
+        } = self;
+        let ImportExportFlags { imported, exportable } = origin.unwrap_or_default();
+
+        let mut details = vec![format!("algorithm {}", algorithm.name())];
+        details.extend(alias.iter().map(|alias| format!("alias {alias}")));
+        details.extend(imported.then(|| "imported material".to_owned()));
+        details.extend(exportable.then(|| "exportable".to_owned()));
+        details.extend(expires_at_ms.map(|at| format!("expires {}", words.names.time(at))));
+        details
+            .extend(rotate_every_ms.map(|ms| format_values::rotation(RotationChange::Every(ms))));
+        if !description.is_empty() {
+            details.push(format!("description {}", quoted(description)));
+        }
+        details
+            .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
+
+        if let Some(KeyOptions {
+            more_aliases,
+            no_default_rotation,
+            extras,
+            transit,
+            awaits_import,
+            public_only,
+            access_policy,
+            max_versions,
+            wrapped_import: _,
+            in_home_ring: _,
+            object,
+        }) = options.as_deref()
+        {
+            details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
+            details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
+            details.extend(
+                max_versions.map(|limit| format!("at most {}", counted(limit.into(), "version"))),
+            );
+            details.extend(format_values::extras(extras));
+            details.extend(
+                access_policy
+                    .iter()
+                    .map(|document| format!("access policy {}", words.access_document(document))),
+            );
+            details.extend(object.iter().map(|object| {
+                format!(
+                    "KMIP object with {}",
+                    list(object.attributes.iter().map(format_values::attribute), "no attributes")
+                )
+            }));
+            details.extend(public_only.map(|_| "only a public key, which verifies".to_owned()));
+            details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
+            details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
+        }
+
+        let ring = words.scope(&Scope::Ring(*instance, *ring));
+
+        format!("create key {key} in {ring}: {}", details.join(", "))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for DeleteNow {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("DeleteNow", Action::DeleteKey, self.key)
+        CommandSpec::of_key(CommandName::DeleteNow, Action::DeleteKey, self.key)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -19,5 +19,18 @@ impl CommandRules for DeleteNow {
             step.check_clock_confirmed()?;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("destroy {} now, skipping the rest of its grace period", words.key(key))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        Some(effects.deletion(&effects.key(self.key)?, 0))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::PurgedKeys])
     }
 }

@@ -7,7 +7,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for DisableKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("DisableKey", Action::DisableKey, self.key)
+        CommandSpec::of_key(CommandName::DisableKey, Action::DisableKey, self.key)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -16,5 +16,18 @@ impl CommandRules for DisableKey {
             key.disabled_at_ms = Some(step.now_ms);
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("disable {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::DisabledKeys])
     }
 }

@@ -7,7 +7,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for EnableKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("EnableKey", Action::EnableKey, self.key)
+        CommandSpec::of_key(CommandName::EnableKey, Action::EnableKey, self.key)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -18,5 +18,18 @@ impl CommandRules for EnableKey {
             not_before(KeyAction::Enable, key.disabled_at_ms, cooldown_ms, now_ms)?;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("enable {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::EnabledKeys])
     }
 }

@@ -1,13 +1,14 @@
 //! Locking a key against export.
 
 use super::LockKeyExport;
+use crate::approvals::description::irreversible::NEVER_EXPORTED;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
 impl CommandRules for LockKeyExport {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("LockKeyExport", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::LockKeyExport, Action::SetKeyPolicy, self.key)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -15,5 +16,18 @@ impl CommandRules for LockKeyExport {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
             key.lock_export().map(|()| next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("lock {} against export", words.key(key))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        (!effects.key(self.key)?.is_export_locked()).then(|| format!("The key {NEVER_EXPORTED}."))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::ExportLocks])
     }
 }

@@ -1,13 +1,14 @@
 //! Purging a destroyed key.
 
 use super::PurgeKey;
+use crate::approvals::description::irreversible::{DATA_LOST, history_loss};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, may_purge, on_key};
 use crate::machine::prelude::*;
 
 impl CommandRules for PurgeKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("PurgeKey", Action::PurgeKey, self.key)
+        CommandSpec::of_key(CommandName::PurgeKey, Action::PurgeKey, self.key)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -16,5 +17,19 @@ impl CommandRules for PurgeKey {
             may_purge(key, step.now_ms)?;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("purge {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let history = history_loss(&effects.key(self.key)?);
+        Some(format!("The key will be removed immediately: {DATA_LOST}.{history}"))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::PurgedKeys])
     }
 }

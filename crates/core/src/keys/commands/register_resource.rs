@@ -2,6 +2,7 @@
 
 use super::RegisterResource;
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::quoted;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::{KeyRecord, RegistrationRecord};
@@ -11,7 +12,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for RegisterResource {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("RegisterResource", Action::RegisterResource, self.key)
+        CommandSpec::of_key(CommandName::RegisterResource, Action::RegisterResource, self.key)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -43,6 +44,28 @@ impl CommandRules for RegisterResource {
             );
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, resource, description, prevent_deletion } = self;
+
+        let retention = if *prevent_deletion { "with" } else { "without" };
+        let resource = quoted(resource);
+        let key = words.key(key);
+        let description = match description.as_str() {
+            "" => String::new(),
+            text => format!(", described as {}", quoted(text)),
+        };
+
+        format!("register {resource} for {key}, {retention} retention{description}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Registrations])
     }
 }
 

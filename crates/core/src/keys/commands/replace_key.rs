@@ -10,6 +10,7 @@ use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::roles::Role;
 use crate::access::{self, Resource};
+use crate::approvals::description::irreversible::NEVER_EXPORTED;
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::codec::{self, canonical_hash::CanonicalHasher};
 use crate::keys::{self, model::KeyRecord};
@@ -17,7 +18,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for ReplaceKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("ReplaceKey", Action::DeleteKey, self.key)
+        CommandSpec::of_key(CommandName::ReplaceKey, Action::DeleteKey, self.key)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -64,9 +65,39 @@ impl CommandRules for ReplaceKey {
         if let Some(before) = step.read().key(self.successor).filter(|_| key.is_export_locked()) {
             let mut locked = before.clone();
             locked.lock_export()?;
-            keys::changed(step, &before, locked, "LockKeyExport");
+            keys::changed(step, &before, locked, CommandName::LockKeyExport.as_str());
         }
         Ok(effect)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, successor } = self;
+        let key = words.key(key);
+        let successor = words.key(successor);
+        format!("delete {key}, and move its aliases and role bindings to {successor}")
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let Self { key, successor } = self;
+
+        let key = effects.key(*key)?;
+        let deletion = effects.deletion(&key, key.policy.grace_ms);
+        let locks = key.is_export_locked()
+            && effects.key(*successor).is_some_and(|successor| !successor.is_export_locked());
+        Some(if locks {
+            format!("{deletion} The key that replaces it {NEVER_EXPORTED}.")
+        } else {
+            deletion
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[
+            ReappliedChange::DisabledKeys,
+            ReappliedChange::PurgedKeys,
+            ReappliedChange::Roles,
+            ReappliedChange::ExportLocks,
+        ])
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::set_alias::{alias_successor, hand_over};
 use super::{AliasRelease, DeleteKey};
+use crate::approvals::description::format_values::duration;
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::feature_levels;
 use crate::keys::lifecycle::{self, DeletionPolicy, KeyAction};
@@ -12,7 +13,7 @@ use crate::mutants::Mutant;
 
 impl CommandRules for DeleteKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("DeleteKey", Action::DeleteKey, self.key)
+        CommandSpec::of_key(CommandName::DeleteKey, Action::DeleteKey, self.key)
     }
 
     fn since(&self) -> u32 {
@@ -81,6 +82,33 @@ impl CommandRules for DeleteKey {
             hand_over(step, &former, &successor, &former.aliases);
         }
         Ok(effect)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, force, aliases, min_grace_ms } = self;
+
+        let after =
+            min_grace_ms.map_or_else(String::new, |ms| format!(" after at least {}", duration(ms)));
+        let despite = if *force { ", even if resources are registered" } else { "" };
+        let aliases = match aliases {
+            None => String::new(),
+            Some(AliasRelease::Free) => ", and free its aliases".to_owned(),
+            Some(AliasRelease::MoveTo(to)) => {
+                format!(", and move its aliases to {}", words.key(to))
+            }
+        };
+
+        format!("delete {}{after}{despite}{aliases}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let key = effects.key(self.key)?;
+        Some(effects.deletion(&key, key.policy.grace_ms.max(self.min_grace_ms.unwrap_or(0))))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // A deletion that is pending in the restored state is always cancelled.
+        RestoreRule::Holds(&[ReappliedChange::DisabledKeys, ReappliedChange::PurgedKeys])
     }
 }
 

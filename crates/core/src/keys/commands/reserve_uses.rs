@@ -15,7 +15,7 @@ const GROWTH_DIVISOR: u64 = 8;
 impl CommandRules for ReserveUses {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: "ReserveUses",
+            name: CommandName::ReserveUses,
             given_by: RequiredCaller::Cluster,
             acts_on: CommandTarget::Key(self.key),
         }
@@ -52,5 +52,17 @@ impl CommandRules for ReserveUses {
             );
         }
         Ok(Effect::UsesReserved { uses })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::UseCounts])
     }
 }

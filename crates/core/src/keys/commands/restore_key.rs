@@ -9,7 +9,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for RestoreKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("RestoreKey", Action::RestoreKey, self.key)
+        CommandSpec::of_key(CommandName::RestoreKey, Action::RestoreKey, self.key)
     }
 
     fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
@@ -41,5 +41,18 @@ impl CommandRules for RestoreKey {
             not_before(KeyAction::Restore, destroyed_at_ms, cooldown_ms, now_ms)?;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("restore {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::CancelledDeletions, ReappliedChange::EnabledKeys])
     }
 }

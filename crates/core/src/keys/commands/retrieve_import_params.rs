@@ -7,7 +7,7 @@ use crate::{feature_levels, instances};
 impl CommandRules for TakeImportParams {
     fn about(&self) -> CommandSpec {
         let place = self.scope.unwrap_or(Scope::Instance(self.instance));
-        CommandSpec::of_place("TakeImportParams", Action::CreateKey, place)
+        CommandSpec::of_place(CommandName::TakeImportParams, Action::CreateKey, place)
     }
 
     fn since(&self) -> u32 {
@@ -31,5 +31,19 @@ impl CommandRules for TakeImportParams {
             step.state.put_import_params(instance, &params);
         }
         Ok(Effect::ImportParams { instance, id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { instance, id, scope } = self;
+        let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+        format!("retrieve the import parameters {id} of {place}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::ImportParams])
     }
 }

@@ -9,7 +9,7 @@ use crate::seal;
 impl CommandRules for RotateAtLimit {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: "RotateAtLimit",
+            name: CommandName::RotateAtLimit,
             given_by: RequiredCaller::Cluster,
             acts_on: CommandTarget::Key(self.0.key),
         }
@@ -28,5 +28,17 @@ impl CommandRules for RotateAtLimit {
             self.0.add_version(step, key);
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::SkippedVersions])
     }
 }

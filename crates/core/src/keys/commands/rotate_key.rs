@@ -17,7 +17,8 @@ use crate::{feature_levels, seal};
 
 impl CommandRules for RotateKey {
     fn about(&self) -> CommandSpec {
-        let name = if self.is_imported() { "ImportVersion" } else { "RotateKey" };
+        let name =
+            if self.is_imported() { CommandName::ImportVersion } else { CommandName::RotateKey };
         CommandSpec::of_key(name, Action::RotateKey, self.key)
     }
 
@@ -124,6 +125,58 @@ impl CommandRules for RotateKey {
             }
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, version, part, material: _, imported, wrapped_import: _, terms } = self;
+
+        match part.filter(|_| *imported == Some(true)) {
+            Some(KeyPairPart::Public(hash)) => {
+                return format!(
+                    "import the public key with SHA-256 {} as version {version} of {}, which then accepts the signatures of its owner",
+                    hex(&hash),
+                    words.key(key)
+                );
+            }
+            Some(KeyPairPart::Private) => {
+                return format!(
+                    "import the private key of version {version} of {}",
+                    words.key(key)
+                );
+            }
+            None => {}
+        }
+
+        let material = if *imported == Some(true) { "imported" } else { "generated" };
+        let expiry = terms.and_then(|terms| terms.expires_at_ms).map(|at_ms| {
+            format!(", and let all its versions stop working {}", words.names.time(at_ms))
+        });
+        if terms.is_some_and(|terms| terms.is_renewal) {
+            let expiry = expiry.as_deref().unwrap_or(", as material that does not expire");
+            return format!("import version {version} of {} again{expiry}", words.key(key));
+        }
+
+        let expiry = expiry.map_or_else(String::new, |expiry| expiry + " at the latest");
+        format!("rotate {} to version {version}, with {material} material{expiry}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        // Any other new version can be superseded by the next one.
+        let version = self.version;
+        effects.key(self.key)?.can_reimport(version).then(|| {
+            format!(
+                "This supplies the lost version {version}, whose material can never be replaced. If the material is wrong, \
+                 the data of that version stays unreadable."
+            )
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        if self.terms.is_some() {
+            RestoreRule::Holds(&[ReappliedChange::SkippedVersions, ReappliedChange::KeyPolicies])
+        } else {
+            RestoreRule::Holds(&[ReappliedChange::SkippedVersions])
+        }
     }
 }
 

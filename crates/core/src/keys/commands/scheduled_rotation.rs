@@ -11,7 +11,7 @@ use crate::{feature_levels, seal};
 impl CommandRules for ScheduledRotation {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: "ScheduledRotation",
+            name: CommandName::ScheduledRotation,
             given_by: RequiredCaller::Cluster,
             acts_on: CommandTarget::Key(self.0.key),
         }
@@ -47,6 +47,18 @@ impl CommandRules for ScheduledRotation {
             }
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::SkippedVersions])
     }
 }
 

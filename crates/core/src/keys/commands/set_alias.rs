@@ -17,7 +17,7 @@ use conclave_formats::names::escaped;
 impl CommandRules for SetAlias {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_key(
-            if self.present { "AddAlias" } else { "RemoveAlias" },
+            if self.present { CommandName::AddAlias } else { CommandName::RemoveAlias },
             Action::ManageAliases,
             self.key,
         )
@@ -65,6 +65,25 @@ impl CommandRules for SetAlias {
             Ok(next)
         })
     }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, alias, present, release } = self;
+        match (present, release) {
+            (true, _) => format!("add the alias {alias} to {}", words.key(key)),
+            (false, Some(AliasRelease::MoveTo(to))) => {
+                format!("move the alias {alias} from {} to {}", words.key(key), words.key(to))
+            }
+            (false, _) => format!("remove the alias {alias} from {}", words.key(key)),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
+    }
 }
 
 impl SetAlias {
@@ -91,7 +110,7 @@ impl SetAlias {
         };
         let mut after = before.clone();
         self.remove(step, &mut after)?;
-        let effect = keys::changed(step, &before, after, self.about().name);
+        let effect = keys::changed(step, &before, after, self.about().name.as_str());
         if let Some(successor) = successor {
             hand_over(step, &before, &successor, std::slice::from_ref(&self.alias));
         }
@@ -146,7 +165,7 @@ pub(super) fn hand_over(
         };
         after.push_alias(alias, dates);
     }
-    keys::changed(step, successor, after, "AddAlias");
+    keys::changed(step, successor, after, CommandName::AddAlias.as_str());
 }
 
 /// Checks that an alias is unused. Runs its owner's due timers first, since a purge would free the alias.

@@ -1,6 +1,7 @@
 //! Allowing or forbidding local encryption.
 
 use super::SetCacheAge;
+use crate::approvals::description::format_values::duration;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::KeyRecord;
 use crate::keys::{decide, on_key};
@@ -9,7 +10,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for SetCacheAge {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetCacheAge", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::SetCacheAge, Action::SetKeyPolicy, self.key)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -27,5 +28,26 @@ impl CommandRules for SetCacheAge {
             key.max_cache_age_s = max_cache_age_s;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, max_age_s } = self;
+
+        match u64::from(*max_age_s) {
+            0 => format!("forbid local encryption with {}", words.key(key)),
+            age_s => format!(
+                "allow local encryption with {}, which is not audited for each message and goes on for {} without contact to the cluster",
+                words.key(key),
+                duration(1_000 * age_s)
+            ),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
     }
 }

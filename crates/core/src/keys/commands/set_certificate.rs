@@ -1,6 +1,7 @@
 //! Storing or removing the certificate chain of a key version.
 
 use super::SetCertificate;
+use crate::approvals::description::format_values::counted;
 use crate::keys::certificates::CertificateChain;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
@@ -9,7 +10,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for SetCertificate {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetCertificate", Action::UpdateKey, self.key)
+        CommandSpec::of_key(CommandName::SetCertificate, Action::UpdateKey, self.key)
     }
 
     /// The names in a certificate stay out of the audit log, which outlives the key's erasure.
@@ -36,5 +37,27 @@ impl CommandRules for SetCertificate {
             step.state.set_certificate_chain(key.id, self.version, self.chain.as_ref());
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, version, chain } = self;
+
+        let holder = format!("version {version} of {}", words.key(key));
+        match chain {
+            Some(chain) => format!(
+                "store a chain of {} (SHA-256 of the first: {}) with {holder}",
+                counted(chain.certificates.len() as u64, "certificate"),
+                chain.fingerprint()
+            ),
+            None => format!("remove the certificate chain of {holder}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

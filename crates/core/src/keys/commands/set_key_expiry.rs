@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for SetKeyExpiry {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetKeyExpiry", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::SetKeyExpiry, Action::SetKeyPolicy, self.key)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -57,5 +57,28 @@ impl CommandRules for SetKeyExpiry {
             key.material_expires = key.material_expires.filter(|_| self.expires_at_ms.is_some());
             Ok(if is_deactivated { TransitionTarget::State(KeyState::Enabled) } else { next })
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, expires_at_ms } = self;
+        match expires_at_ms {
+            Some(at_ms) => format!("let {} expire {}", words.key(key), words.names.time(*at_ms)),
+            None => format!("remove the expiry date of {}", words.key(key)),
+        }
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let Self { key, expires_at_ms } = self;
+        let key = effects.key(*key).filter(|key| key.material_expires.is_none())?;
+        let present_ms = key.expires_at_ms.unwrap_or(u64::MAX);
+        let at = effects.names.time(expires_at_ms.filter(|at_ms| *at_ms < present_ms)?);
+        Some(format!(
+            "From {at} on, the key can never encrypt or sign again, its expiry cannot be changed, and it cannot be restored \
+             after a deletion."
+        ))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
     }
 }

@@ -1,9 +1,12 @@
 //! Changing a key's rotation schedule, usage limit and deletion windows.
 
 use super::{RotationChange, SetKeyPolicy, UsageLimitChange};
+use crate::approvals::description::format_values::{self, list};
+use crate::approvals::description::irreversible::{KEY_POLICY_STAYS, weakened_protections};
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::keys::lifecycle::{DeletionPolicy, DeletionPolicyError, KeyAction, KeyState};
 use crate::keys::model::{KeyRecord, UsageLimit};
+use crate::keys::transit::TransitChange;
 use crate::keys::{decide, on_key, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
@@ -12,7 +15,7 @@ use std::cmp::Ordering;
 
 impl CommandRules for SetKeyPolicy {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetKeyPolicy", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::SetKeyPolicy, Action::SetKeyPolicy, self.key)
     }
 
     fn since(&self) -> u32 {
@@ -145,6 +148,58 @@ impl CommandRules for SetKeyPolicy {
             }
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, rotation, windows, usage_limit, extras, transit } = self;
+        let mut changes = format_values::deletion_policy(windows);
+        changes.extend(rotation.map(format_values::rotation));
+        changes.extend(usage_limit.map(format_values::usage_limit));
+        changes.extend(transit.iter().flat_map(|change| change.describe()));
+        changes.extend(extras.iter().flat_map(format_values::extras));
+        format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let Self { key, rotation: _, windows, usage_limit: _, extras, transit } = self;
+        let TransitChange {
+            exportable,
+            allow_plaintext_backup,
+            deletion_allowed: _,
+            min_encryption_version: _,
+            min_decryption_version: _,
+        } = transit.unwrap_or_default();
+        let key = effects.key(*key)?;
+        let changed = KeyRecord { policy: windows.of(&key.policy), ..key.clone() };
+
+        let mut sentences = weakened_protections(&key.policy, &changed.policy);
+        let moves_trims =
+            effects.state.machine().feature_level() < crate::feature_levels::DATED_TRIMS;
+        if let Some(due_ms) =
+            changed.trim_due_ms().filter(|ms| moves_trims && Some(*ms) < key.trim_due_ms())
+        {
+            let at = effects.names.time(due_ms.max(effects.now_ms));
+            sentences.push(format!("The trimmed versions will be erased earlier, at {at}."));
+        }
+        if exportable && !key.origin().exportable {
+            sentences.push("The key will stay exportable permanently unless it is locked, and exported material cannot be recalled.".to_owned());
+        }
+        if allow_plaintext_backup && !key.transit().allow_plaintext_backup {
+            sentences.push("Plaintext backups of the key can be forbidden again only by locking it against export.".to_owned());
+        }
+        if extras.as_ref().is_some_and(|extras| extras.changes(key.approvals.as_ref())) {
+            sentences.push(KEY_POLICY_STAYS.to_owned());
+        }
+
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        if self.extras.is_some() {
+            RestoreRule::Holds(&[ReappliedChange::KeyPolicies, ReappliedChange::ApprovalPolicies])
+        } else {
+            RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::SetPublication;
 use crate::approvals::ImpliedAction;
+use crate::approvals::description::format_values::{duration, list, quoted};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::publication::Publication;
 use crate::keys::{decide, on_key};
@@ -12,7 +13,7 @@ use conclave_formats::signature::jws_algorithms;
 
 impl CommandRules for SetPublication {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetPublication", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::SetPublication, Action::SetKeyPolicy, self.key)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -45,5 +46,32 @@ impl CommandRules for SetPublication {
             key.set_publication(publication, step.now_ms);
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, ahead_ms, public_jwks, jwt_algorithm } = self;
+
+        let changes = [
+            ahead_ms.map(|ms| match ms {
+                0 => "let new versions sign immediately".to_owned(),
+                ms => format!("publish new versions {} before they sign", duration(ms)),
+            }),
+            public_jwks.map(|is_public| match is_public {
+                true => "serve its JWK set without a credential".to_owned(),
+                false => "stop serving its JWK set without a credential".to_owned(),
+            }),
+            jwt_algorithm.as_ref().map(|name| format!("sign JWTs with {}", quoted(name))),
+        ];
+
+        let changes = list(changes.into_iter().flatten(), "no change");
+        format!("change the publication of {}: {changes}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
     }
 }

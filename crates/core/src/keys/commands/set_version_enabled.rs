@@ -11,7 +11,7 @@ use crate::machine::prelude::*;
 impl CommandRules for SetVersionEnabled {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_key(
-            "SetVersionEnabled",
+            CommandName::SetVersionEnabled,
             if self.enabled { Action::EnableKey } else { Action::DisableKey },
             self.key,
         )
@@ -50,5 +50,19 @@ impl CommandRules for SetVersionEnabled {
             }
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, version, enabled } = self;
+        let verb = if *enabled { "enable" } else { "disable" };
+        format!("{verb} version {version} of {}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::DisabledVersions])
     }
 }

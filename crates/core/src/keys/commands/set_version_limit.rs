@@ -3,13 +3,14 @@
 use super::SetVersionLimit;
 use super::set_key_policy::actions_at_usage_limit;
 use crate::approvals::ImpliedAction;
+use crate::approvals::description::format_values::counted;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
 impl CommandRules for SetVersionLimit {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("SetVersionLimit", Action::SetKeyPolicy, self.key)
+        CommandSpec::of_key(CommandName::SetVersionLimit, Action::SetKeyPolicy, self.key)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -35,5 +36,18 @@ impl CommandRules for SetVersionLimit {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
             key.set_version_limit(self.max_versions).map(|()| next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, max_versions } = self;
+        format!("limit {} to {}", words.key(key), counted((*max_versions).into(), "version"))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
     }
 }

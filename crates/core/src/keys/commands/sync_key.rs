@@ -5,7 +5,7 @@ use crate::keys::history::{EventKind, HistoryRecord};
 use crate::machine::prelude::*;
 use crate::{keys, limits};
 
-const NAME: &str = "SyncKey";
+const NAME: CommandName = CommandName::SyncKey;
 
 impl CommandRules for SyncKey {
     fn about(&self) -> CommandSpec {
@@ -17,7 +17,7 @@ impl CommandRules for SyncKey {
         // As in Key Protect, a rotation counts as a notification, and the creation does not.
         let has_notified = |entry: &&HistoryRecord| {
             let has_changed = entry.from.is_some() && entry.from != entry.to;
-            has_changed || (entry.action == NAME && entry.refused.is_none())
+            has_changed || (entry.action == NAME.as_str() && entry.refused.is_none())
         };
         let history = step.read().history(key.id);
         let last_ms =
@@ -32,7 +32,20 @@ impl CommandRules for SyncKey {
             EventKind::StateChanged { from: Some(key.state), to: Some(key.state) },
         );
         let effect = keys::effect(&key);
-        keys::note_unchanged(step, key, NAME, None);
+        keys::note_unchanged(step, key, NAME.as_str(), None);
         Ok(effect)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key } = self;
+        format!("notify the subscribers of {} again", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -3,6 +3,8 @@
 use super::TrimKey;
 use super::request_deletion::unprotected;
 use crate::approvals::ImpliedAction;
+use crate::approvals::description::format_values::duration;
+use crate::approvals::description::irreversible::{DATA_OF_SEVERAL_LOST, time_to_loss_ms};
 use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::KeyRecord;
@@ -14,8 +16,10 @@ use crate::machine::prelude::*;
 impl CommandRules for TrimKey {
     fn about(&self) -> CommandSpec {
         match self.cancels {
-            Some(true) => CommandSpec::of_key("CancelTrim", Action::CancelDeletion, self.key),
-            _ => CommandSpec::of_key("TrimKey", Action::DeleteKey, self.key),
+            Some(true) => {
+                CommandSpec::of_key(CommandName::CancelTrim, Action::CancelDeletion, self.key)
+            }
+            _ => CommandSpec::of_key(CommandName::TrimKey, Action::DeleteKey, self.key),
         }
     }
 
@@ -68,6 +72,35 @@ impl CommandRules for TrimKey {
             }
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, min_available_version: version, cancels } = self;
+        match cancels {
+            Some(true) => {
+                format!("cancel the trim of {} from version {version} on", words.key(key))
+            }
+            _ => format!("delete the versions of {} below {version}", words.key(key)),
+        }
+    }
+
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let Self { key, min_available_version, cancels: _ } = self;
+
+        let key = effects.key(*key)?;
+        // A lower version takes a pending trim back.
+        (*min_available_version > key.transit().min_available_version.max(1)).then(|| {
+            let when = match time_to_loss_ms(&key.policy) {
+                0 => "immediately".to_owned(),
+                ms => format!("after {}, unless the trim is cancelled", duration(ms)),
+            };
+            format!("The versions below {min_available_version} will be erased {when}. After that, {DATA_OF_SEVERAL_LOST}.")
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // A pending trim is always cancelled. Its erasure is the work of a tick.
+        RestoreRule::Lost
     }
 }
 

@@ -3,13 +3,14 @@
 use super::UnregisterResource;
 use super::register_resource::{lifts, may_lift, take_out};
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::quoted;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
 impl CommandRules for UnregisterResource {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("UnregisterResource", Action::RegisterResource, self.key)
+        CommandSpec::of_key(CommandName::UnregisterResource, Action::RegisterResource, self.key)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -26,5 +27,18 @@ impl CommandRules for UnregisterResource {
             step.state.delete_registration(key.id, &self.resource);
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, resource } = self;
+        format!("unregister {} from {}", quoted(resource), words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

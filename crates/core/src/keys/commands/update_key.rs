@@ -3,6 +3,7 @@
 use super::UpdateKey;
 use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
+use crate::approvals::description::format_values::{list, quoted};
 use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::metadata::MetadataLimits;
@@ -11,7 +12,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for UpdateKey {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key("UpdateKey", Action::UpdateKey, self.key)
+        CommandSpec::of_key(CommandName::UpdateKey, Action::UpdateKey, self.key)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -55,6 +56,29 @@ impl CommandRules for UpdateKey {
             allowed.check_texts(None, &key.description, &key.labels)?;
             Ok(next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, description, set_labels, remove_labels, ring } = self;
+
+        let ring =
+            ring.iter().map(|ring| format!("move it to key ring {}", words.names.ring(*ring)));
+        let description =
+            description.iter().map(|text| format!("set the description to {}", quoted(text)));
+        let set =
+            set_labels.iter().map(|(name, value)| format!("set label {name}={}", quoted(value)));
+        let removed = remove_labels.iter().map(|name| format!("remove label {name}"));
+
+        let changes = list(ring.chain(description).chain(set).chain(removed), "no change");
+        format!("update {}: {changes}", words.key(key))
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::DisabledKeys])
     }
 }
 

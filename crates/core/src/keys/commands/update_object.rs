@@ -1,6 +1,7 @@
 //! Changing the attributes or the status of an object.
 
 use super::{ObjectChange, UpdateObject};
+use crate::approvals::description::format_values::{self, quoted};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::object::ObjectRecord;
 use crate::keys::object::attributes::{self, Attribute};
@@ -75,10 +76,10 @@ impl ObjectChange {
 impl CommandRules for UpdateObject {
     fn about(&self) -> CommandSpec {
         let name = match self.change {
-            ObjectChange::Activate(_) => "ActivateObject",
-            ObjectChange::Revoke(..) => "RevokeObject",
-            ObjectChange::Reinstate => "ReinstateObject",
-            _ => "UpdateObject",
+            ObjectChange::Activate(_) => CommandName::ActivateObject,
+            ObjectChange::Revoke(..) => CommandName::RevokeObject,
+            ObjectChange::Reinstate => CommandName::ReinstateObject,
+            _ => CommandName::UpdateObject,
         };
         CommandSpec::of_key(name, self.change.action(), self.key)
     }
@@ -100,5 +101,48 @@ impl CommandRules for UpdateObject {
                 .ok_or(Refusal::KeyKind { problem: KeyKindProblem::NoObject })?;
             self.change.apply_to(object, step.now_ms).map(|()| next)
         })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { key, change } = self;
+
+        let key = words.key(key);
+        match change {
+            ObjectChange::AddAttribute(attribute) => {
+                format!("add the attribute {} to {key}", format_values::attribute(attribute))
+            }
+            ObjectChange::ModifyAttribute(attribute) => {
+                format!("set the attribute {} of {key}", format_values::attribute(attribute))
+            }
+            ObjectChange::DeleteAttribute(name, index) => {
+                format!("remove the attribute {}[{index}] of {key}", quoted(name))
+            }
+            ObjectChange::Activate(None) => format!("activate {key}"),
+            ObjectChange::Activate(Some(at_ms)) => {
+                format!("activate {key} {}", words.names.time(*at_ms))
+            }
+            ObjectChange::Revoke(revocation, message) => {
+                let cause =
+                    if revocation.compromised_at_ms.is_some() { " as compromised" } else { "" };
+                format!(
+                    "revoke {key}{cause}, with reason {} and message {}",
+                    revocation.code,
+                    quoted(message)
+                )
+            }
+            ObjectChange::Reinstate => format!("undo the revocation of {key}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        if self.change.is_of_attribute() {
+            RestoreRule::Lost
+        } else {
+            RestoreRule::Holds(&[ReappliedChange::ObjectStatus])
+        }
     }
 }

@@ -9,7 +9,7 @@ use crate::{erasure, feature_levels};
 
 impl CommandRules for RaiseFeatureLevel {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("RaiseFeatureLevel")
+        CommandSpec::of_cluster(CommandName::RaiseFeatureLevel)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -17,6 +17,18 @@ impl CommandRules for RaiseFeatureLevel {
         // Not in `raise_level`, which a restore calls while it holds copies of keys.
         version_limit::continue_upgrade(step);
         Ok(Effect::FeatureLevel { level })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{erasure, instances};
 
 impl CommandRules for Tick {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("Tick")
+        CommandSpec::of_cluster(CommandName::Tick)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -32,15 +32,43 @@ impl CommandRules for Tick {
         audit_clock_jump(step);
         Ok(Effect::Ticked { keys, lapsed })
     }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[
+            ReappliedChange::ExpiredKeys,
+            ReappliedChange::KeyPolicies,
+            ReappliedChange::PurgedKeys,
+            ReappliedChange::ErasedVersions,
+            ReappliedChange::DeletedInstances,
+            ReappliedChange::DeletedRings,
+            ReappliedChange::ImportParams,
+            ReappliedChange::Tokens,
+            ReappliedChange::Roles,
+            ReappliedChange::ApprovalPolicies,
+        ])
+    }
 }
 
 /// Writes one audit record when cluster time stops following the wall clocks because they jumped ahead.
 fn audit_clock_jump(step: &mut ApplyContext) {
     if let Some(held) = step.machine.held.as_mut().filter(|held| !held.noted) {
         held.noted = true;
-        let (index, principal, request) = (step.index, step.principal, step.request);
-        let (action, key, refused) = ("HoldTime", None, None);
-        let draft = AuditRecordDraft { index, principal, action, key, refused, request };
+        let draft = AuditRecordDraft {
+            index: step.index,
+            principal: step.principal,
+            action: CommandName::HoldTime.as_str(),
+            key: None,
+            refused: None,
+            request: step.request,
+        };
         audit::append(step.state, step.machine, draft);
     }
 }

@@ -1,13 +1,15 @@
 //! Adding a new node to the cluster.
 
 use super::AddMember;
+use crate::approvals::description::format_values::quoted;
+use crate::codec::hex;
 use crate::machine::prelude::*;
 use crate::membership::Member;
 use crate::{erasure, feature_levels};
 
 impl CommandRules for AddMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("AddMember", Action::ManageMembers, Scope::Cluster)
+        CommandSpec::of_place(CommandName::AddMember, Action::ManageMembers, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
@@ -26,4 +28,30 @@ impl CommandRules for AddMember {
         erasure::note_replacement(step, &self.member, self.replaces.as_deref());
         Ok(Effect::Member { node_id: self.member.node_id })
     }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { member, replaces } = self;
+        let replaced = replaces.iter().flatten().map(|id| format!(", replacing member {id:016x}"));
+        format!("add {} to the cluster{}", describe_member(member), replaced.collect::<String>())
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        self.replaces.is_some().then(|| {
+            "The node's former member will leave permanently. Its use records will be lost, and it can never attest an erasure."
+                .to_owned()
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // The restored cluster starts without members.
+        RestoreRule::Lost
+    }
+}
+
+pub(super) fn describe_member(member: &Member) -> String {
+    let Member { member, node_id, api, peer, node_key, voter: _ } = member;
+    let api = quoted(api);
+    let peer = quoted(peer);
+    let key = hex(node_key);
+    format!("node {node_id} (member {member:016x}, API {api}, peer {peer}, node key {key})")
 }

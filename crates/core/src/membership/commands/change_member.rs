@@ -1,5 +1,6 @@
 //! Promoting or removing a member, or transferring leadership to it.
 
+use super::add_member::describe_member;
 use super::{ChangeMember, MemberChange};
 use crate::machine::prelude::*;
 use crate::membership::Member;
@@ -7,10 +8,10 @@ use crate::membership::Member;
 impl CommandRules for ChangeMember {
     fn about(&self) -> CommandSpec {
         let name = match self.to {
-            MemberChange::Voter => "PromoteMember",
-            MemberChange::Removed => "RemoveMember",
-            MemberChange::Leader => "TransferLeadership",
-            MemberChange::Learner => "DemoteMember",
+            MemberChange::Voter => CommandName::PromoteMember,
+            MemberChange::Removed => CommandName::RemoveMember,
+            MemberChange::Leader => CommandName::TransferLeadership,
+            MemberChange::Learner => CommandName::DemoteMember,
         };
         CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
     }
@@ -45,5 +46,32 @@ impl CommandRules for ChangeMember {
         }
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.member.node_id })
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { member, to } = self;
+        match to {
+            MemberChange::Voter => format!("promote {} to a voter", describe_member(member)),
+            MemberChange::Removed => format!("permanently remove {}", describe_member(member)),
+            MemberChange::Leader => {
+                format!("transfer leadership to {}", describe_member(member))
+            }
+            MemberChange::Learner => format!("demote {} to a learner", describe_member(member)),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        match self.to {
+            MemberChange::Removed => Some(
+                "The node's ID can never be used again. Its use records will be lost, and it can never attest an erasure."
+                    .to_owned(),
+            ),
+            MemberChange::Voter | MemberChange::Leader | MemberChange::Learner => None,
+        }
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // The restored cluster starts without members.
+        RestoreRule::Lost
     }
 }

@@ -6,10 +6,10 @@ use crate::machine::prelude::*;
 impl CommandRules for ChangeSites {
     fn about(&self) -> CommandSpec {
         let name = match self {
-            Self::Site(..) => "SetSite",
-            Self::Prefer(_) => "PreferSite",
-            Self::InviteWitness(_) => "InviteWitness",
-            Self::Drilled(..) => "RecordSiteDrill",
+            Self::Site(..) => CommandName::SetSite,
+            Self::Prefer(_) => CommandName::PreferSite,
+            Self::InviteWitness(_) => CommandName::InviteWitness,
+            Self::Drilled(..) => CommandName::RecordSiteDrill,
         };
         CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
     }
@@ -49,5 +49,34 @@ impl CommandRules for ChangeSites {
         }
         step.state.put_members(&members);
         Ok(effect)
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        match self {
+            Self::Site(node, Some(site)) => {
+                format!("record that node {node} stands in the site {site:?}")
+            }
+            Self::Site(node, None) => format!("remove the site of node {node}"),
+            Self::Prefer(Some(site)) => format!("prefer a leader in the site {site:?}"),
+            Self::Prefer(None) => "prefer no site for the leader".to_owned(),
+            Self::InviteWitness(invitation) => {
+                format!("create a join token for node {} as a witness", invitation.node_id)
+            }
+            Self::Drilled(..) => "record that a site drill has passed".to_owned(),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        match self {
+            Self::InviteWitness(invitation) => Some(format!(
+                "node ID {} can never be used for a node that holds keys",
+                invitation.node_id
+            )),
+            Self::Site(..) | Self::Prefer(_) | Self::Drilled(..) => None,
+        }
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::Witnesses])
     }
 }

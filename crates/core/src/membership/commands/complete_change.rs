@@ -7,7 +7,7 @@ use crate::membership::Member;
 
 impl CommandRules for SettleMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("SettleMember")
+        CommandSpec::of_cluster(CommandName::SettleMember)
     }
 
     fn since(&self) -> u32 {
@@ -51,5 +51,17 @@ impl CommandRules for SettleMember {
         members.retire_pending_changes(&settled, step.index);
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: settled.node_id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::RemovedNodes])
     }
 }

@@ -7,7 +7,7 @@ use crate::membership::JoinTokenRecord;
 
 impl CommandRules for InviteMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("InviteMember", Action::ManageMembers, Scope::Cluster)
+        CommandSpec::of_place(CommandName::InviteMember, Action::ManageMembers, Scope::Cluster)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -23,5 +23,18 @@ impl CommandRules for InviteMember {
         members.invited.push(JoinTokenRecord { node_id: self.node_id, hash: self.hash, until_ms });
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.node_id })
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { node_id, hash: _ } = self;
+        format!("let a new node {node_id} join the cluster with a join token")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -7,7 +7,7 @@ use crate::{erasure, feature_levels};
 
 impl CommandRules for AdmitMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("AdmitMember")
+        CommandSpec::of_cluster(CommandName::AdmitMember)
     }
 
     fn since(&self) -> u32 {
@@ -31,5 +31,17 @@ impl CommandRules for AdmitMember {
         step.state.put_members(&members);
         erasure::note_replacement(step, &self.member, self.replaces.as_deref());
         Ok(Effect::Member { node_id })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

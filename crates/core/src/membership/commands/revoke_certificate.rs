@@ -1,12 +1,14 @@
 //! Revoking a certificate.
 
 use super::RevokeCertificate;
+use crate::codec::hex;
 use crate::limits;
 use crate::machine::prelude::*;
+use crate::membership::RevokedCertificate;
 
 impl CommandRules for RevokeCertificate {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("RevokeCertificate", Action::ManageMembers, Scope::Cluster)
+        CommandSpec::of_place(CommandName::RevokeCertificate, Action::ManageMembers, Scope::Cluster)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -17,5 +19,20 @@ impl CommandRules for RevokeCertificate {
         members.revoked.push(new.clone());
         step.state.put_members(&members);
         Ok(Effect::Certificate)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { certificate: RevokedCertificate { sha256, over_ms } } = self;
+        let sha256 = hex(sha256);
+        let until = words.names.time(*over_ms);
+        format!("refuse certificates whose public key has SHA-256 {sha256} until {until}")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        Some("A revoked certificate can never be reinstated.".to_owned())
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::RevokedCertificates])
     }
 }

@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 impl CommandRules for AdvanceRenewal {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_cluster(match self.by {
-            RenewalStep::Expire => "ExpireRenewal",
-            RenewalStep::UseKey => "UseWrappingKey",
-            RenewalStep::Rewrap { .. } => "RewrapSecrets",
-            RenewalStep::RetireKey => "RetireWrappingKey",
+            RenewalStep::Expire => CommandName::ExpireRenewal,
+            RenewalStep::UseKey => CommandName::UseWrappingKey,
+            RenewalStep::Rewrap { .. } => CommandName::RewrapSecrets,
+            RenewalStep::RetireKey => CommandName::RetireWrappingKey,
         })
     }
 
@@ -63,6 +63,18 @@ impl CommandRules for AdvanceRenewal {
         }
         step.state.put_seal(&seal);
         Ok(effect)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Reported
     }
 }
 

@@ -7,7 +7,7 @@ use crate::seal;
 
 impl CommandRules for ReadmitMember {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("ReadmitMember")
+        CommandSpec::of_cluster(CommandName::ReadmitMember)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -18,5 +18,17 @@ impl CommandRules for ReadmitMember {
         members.readmit(self, step.time.unscaled_ms)?;
         step.state.put_members(&members);
         Ok(Effect::Readmitted { member: self.member })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 impl CommandRules for DisableAutoUnseal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("DisableAutoUnseal", Action::Seal, Scope::Cluster)
+        CommandSpec::of_place(CommandName::DisableAutoUnseal, Action::Seal, Scope::Cluster)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -23,11 +23,27 @@ impl CommandRules for DisableAutoUnseal {
         step.state.put_seal(&seal);
         Ok(Effect::AutoUnseal)
     }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        "disable auto-unseal: custodians will have to unseal restarted nodes".to_owned()
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        Some(
+            "Every node will erase its stored keys. If the custodians have lost their shares, a restarted cluster can never \
+             be unsealed again."
+                .to_owned(),
+        )
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
+    }
 }
 
 impl CommandRules for RecordAutoUnseal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("RecordAutoUnseal")
+        CommandSpec::of_cluster(CommandName::RecordAutoUnseal)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -36,6 +52,18 @@ impl CommandRules for RecordAutoUnseal {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state).map(|_| Effect::AutoUnseal)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 
@@ -74,7 +102,7 @@ pub(super) fn vote(
     let draft = AuditRecordDraft {
         index: step.index,
         principal: step.principal,
-        action: "EnableAutoUnseal",
+        action: CommandName::EnableAutoUnseal.as_str(),
         key: None,
         refused: None,
         request: step.request,

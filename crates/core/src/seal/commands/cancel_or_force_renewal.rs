@@ -8,7 +8,11 @@ use crate::seal::{self, renewal};
 
 impl CommandRules for EndRenewal {
     fn about(&self) -> CommandSpec {
-        let name = if self.accept_epoch.is_some() { "FinishRekey" } else { "CancelRenewal" };
+        let name = if self.accept_epoch.is_some() {
+            CommandName::FinishRekey
+        } else {
+            CommandName::CancelRenewal
+        };
         CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
     }
 
@@ -31,5 +35,26 @@ impl CommandRules for EndRenewal {
         }
         step.state.put_seal(&seal);
         Ok(Effect::Ceremony(self.renewal))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { renewal, accept_epoch } = self;
+        match accept_epoch {
+            Some(epoch) => format!(
+                "complete the ceremony {renewal} and switch to the shares of epoch {epoch}, although not all have been verified"
+            ),
+            None => format!("cancel the ceremony {renewal}"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        self.accept_epoch.is_some().then(|| {
+            "The current shares can never unseal this cluster again, although some of the new ones may be lost."
+                .to_owned()
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Reported
     }
 }

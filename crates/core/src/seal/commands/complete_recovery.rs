@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 impl CommandRules for CompleteRecovery {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("CompleteRecovery")
+        CommandSpec::of_cluster(CommandName::CompleteRecovery)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -45,6 +45,18 @@ impl CommandRules for CompleteRecovery {
         seal.recoveries = None;
         step.state.put_seal(&seal);
         Ok(done.unwrap_or(Effect::Ceremony(self.recovery)))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::AsRequested
     }
 }
 

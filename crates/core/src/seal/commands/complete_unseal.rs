@@ -18,7 +18,7 @@ impl CompleteUnseal {
 
 impl CommandRules for CompleteUnseal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_custodian("CompleteUnseal")
+        CommandSpec::of_custodian(CommandName::CompleteUnseal)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -42,5 +42,18 @@ impl CommandRules for CompleteUnseal {
         step.state.put_seal(&seal);
         step.announce(None, EventKind::Unsealed);
         Ok(Effect::UnsealRecorded)
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // The restored cluster starts sealed.
+        RestoreRule::Voided
     }
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 impl CommandRules for InitializeSeal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_custodian("InitializeSeal")
+        CommandSpec::of_custodian(CommandName::InitializeSeal)
     }
 
     fn since(&self) -> u32 {
@@ -76,6 +76,19 @@ impl CommandRules for InitializeSeal {
             step.state.put_members(&members);
         }
         Ok(Effect::SealInitialized { admin_expires_at_ms })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // No backup is older than the first unseal.
+        RestoreRule::Lost
     }
 }
 

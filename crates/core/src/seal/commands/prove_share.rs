@@ -13,14 +13,14 @@ use crate::{feature_levels, limits};
 
 impl CustodianIntent {
     /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
-    fn parts(&self) -> (&'static str, CeremonyId) {
+    fn parts(&self) -> (CommandName, CeremonyId) {
         match *self {
-            Self::Cancel(id) => ("CancelCeremony", id),
-            Self::NewShare(id) => ("ProveNewShare", id),
-            Self::StartRecovery(goal) => ("StartRecovery", goal.id()),
-            Self::Recover(id) => ("SignRecovery", id),
-            Self::StopRecovery(id) => ("ObjectToRecovery", id),
-            Self::EnableAutoUnseal(ref device) => ("SignAutoUnseal", device.id()),
+            Self::Cancel(id) => (CommandName::CancelCeremony, id),
+            Self::NewShare(id) => (CommandName::ProveNewShare, id),
+            Self::StartRecovery(goal) => (CommandName::StartRecovery, goal.id()),
+            Self::Recover(id) => (CommandName::SignRecovery, id),
+            Self::StopRecovery(id) => (CommandName::ObjectToRecovery, id),
+            Self::EnableAutoUnseal(ref device) => (CommandName::SignAutoUnseal, device.id()),
         }
     }
 }
@@ -54,7 +54,7 @@ impl ProveShare {
             .map(CustodianIntent::parts)
             .filter(|_| !Mutant::IntentUnsigned.active())
         {
-            form.text(name).bytes(id.bytes());
+            form.text(name.as_str()).bytes(id.bytes());
         }
         form.finish().to_vec()
     }
@@ -95,7 +95,7 @@ impl ProveShare {
 impl CommandRules for ProveShare {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_custodian(
-            self.intent.as_ref().map_or("ProveShare", |intent| intent.parts().0),
+            self.intent.as_ref().map_or(CommandName::ProveShare, |intent| intent.parts().0),
         )
     }
 
@@ -150,6 +150,18 @@ impl CommandRules for ProveShare {
         }
         step.state.put_seal(&seal);
         Ok(Effect::ShareProven { at_ms: now_ms })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Reported
     }
 }
 

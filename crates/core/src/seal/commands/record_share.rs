@@ -24,7 +24,7 @@ impl RecordShare {
 
 impl CommandRules for RecordShare {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_custodian("RecordShare")
+        CommandSpec::of_custodian(CommandName::RecordShare)
     }
 
     fn since(&self) -> u32 {
@@ -78,5 +78,17 @@ impl CommandRules for RecordShare {
         seal.ceremony = Some(ceremony);
         step.state.put_seal(&seal);
         Ok(Effect::ShareRecorded { ceremony: id, accepted, needed })
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
     }
 }

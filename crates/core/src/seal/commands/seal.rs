@@ -6,7 +6,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for Seal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("Seal", Action::Seal, Scope::Cluster)
+        CommandSpec::of_place(CommandName::Seal, Action::Seal, Scope::Cluster)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -16,5 +16,18 @@ impl CommandRules for Seal {
         step.state.put_seal(&seal);
         step.announce(None, EventKind::Sealed);
         Ok(Effect::Sealed { generation: seal.generation })
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        "seal the cluster".to_owned()
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // The restored cluster starts sealed.
+        RestoreRule::Voided
     }
 }

@@ -19,7 +19,7 @@ impl StageRenewal {
 
 impl CommandRules for StageRenewal {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_custodian("StageRenewal")
+        CommandSpec::of_custodian(CommandName::StageRenewal)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -51,5 +51,17 @@ impl CommandRules for StageRenewal {
         seal.enter(stage, step.time.unscaled_ms);
         step.state.put_seal(&seal);
         Ok(Effect::Ceremony(self.renewal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Reported
     }
 }

@@ -1,6 +1,7 @@
 //! The start of a rekey, or of a rotation of the wrapping key.
 
 use super::StartRenewal;
+use crate::approvals::description::format_values;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
@@ -11,7 +12,8 @@ use crate::{codec, limits, seal};
 
 impl CommandRules for StartRenewal {
     fn about(&self) -> CommandSpec {
-        let name = if self.shares.is_some() { "Rekey" } else { "RotateWrappingKey" };
+        let name =
+            if self.shares.is_some() { CommandName::Rekey } else { CommandName::RotateWrappingKey };
         CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
     }
 
@@ -47,5 +49,24 @@ impl CommandRules for StartRenewal {
             step.announce(None, EventKind::Rekey { epoch: None });
         }
         Ok(Effect::Ceremony(id))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { shares } = self;
+        match shares {
+            Some(shares) => format_values::rekey(shares),
+            None => "start a wrapping key rotation".to_owned(),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        self.shares.is_some().then(|| {
+            "Once the new shares are verified, the current shares can never unseal this cluster again."
+                .to_owned()
+        })
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
     }
 }

@@ -11,7 +11,11 @@ use crate::seal::{self, custodian_recovery};
 impl CommandRules for StopRecovery {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
-        CommandSpec { name: "StopRecovery", given_by: RequiredCaller::AnyPrincipal, acts_on }
+        CommandSpec {
+            name: CommandName::StopRecovery,
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on,
+        }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -37,5 +41,17 @@ impl CommandRules for StopRecovery {
         custodian_recovery::stop(step, &mut seal, |it| it.goal == goal);
         step.state.put_seal(&seal);
         Ok(Effect::Ceremony(self.recovery))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
     }
 }

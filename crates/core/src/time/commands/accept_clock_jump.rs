@@ -7,7 +7,7 @@ use crate::mutants::Mutant;
 
 impl CommandRules for AcceptTime {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("AcceptTime", Action::SetDeletionFloor, Scope::Cluster)
+        CommandSpec::of_place(CommandName::AcceptTime, Action::SetDeletionFloor, Scope::Cluster)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -21,6 +21,26 @@ impl CommandRules for AcceptTime {
             false => step.time.ahead_ms.unwrap_or(0).min(self.ahead_ms),
         };
         Ok(follow(step, ahead_ms))
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        let Self { ahead_ms } = self;
+        format!(
+            "move cluster time forward by {} h: timers that are due by then will run immediately and may destroy keys",
+            ahead_ms / crate::limits::HOUR_MS
+        )
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        Some(
+            "Cluster time can never be set back. Keys that are due to expire, or to be destroyed, erased or purged, by the \
+             new time will be so immediately."
+                .to_owned(),
+        )
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }
 

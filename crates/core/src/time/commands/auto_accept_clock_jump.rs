@@ -6,7 +6,7 @@ use crate::machine::prelude::*;
 
 impl CommandRules for SettleTime {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_cluster("SettleTime")
+        CommandSpec::of_cluster(CommandName::SettleTime)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -15,5 +15,17 @@ impl CommandRules for SettleTime {
         }
         let ahead_ms = step.time.ahead_ms.unwrap_or(0);
         Ok(follow(step, ahead_ms))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        words.never_needs_approvals(self.about().name)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
     }
 }

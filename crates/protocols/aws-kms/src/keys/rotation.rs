@@ -7,6 +7,7 @@ use crate::material_id;
 use crate::request::AwsRequest;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
+use conclave_core::machine::command_name::CommandName;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -98,10 +99,8 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let rotations: BTreeMap<_, _> = history
         .iter()
         .rev()
-        .filter(|it| {
-            it.refused.is_empty() && (it.action.contains("Rotat") || it.action == "ImportVersion")
-        })
-        .map(|it| (it.version, it))
+        .filter(|entry| entry.refused.is_empty() && adds_version(&entry.action))
+        .map(|entry| (entry.version, entry))
         .collect();
     let entry = |version: &v1::KeyVersion| {
         let state = if version.version == key.primary_version { "CURRENT" } else { "NON_CURRENT" };
@@ -127,4 +126,13 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let versions =
         key.versions.iter().filter(|it| it.version >= first.unwrap_or(2) && had_material(&key));
     request.input().page("Rotations", versions.map(entry).collect(), 100)
+}
+
+/// Whether the history entry with this action adds a version to its key.
+fn adds_version(action: &str) -> bool {
+    use CommandName::{ImportVersion, RotateAtLimit, RotateKey, ScheduledRotation};
+    matches!(
+        CommandName::parse(action),
+        Some(RotateKey | ScheduledRotation | RotateAtLimit | ImportVersion)
+    )
 }

@@ -7,6 +7,7 @@ mod format1;
 mod staging;
 
 use crate::restore;
+use conclave_core::machine::command_name::CommandName;
 use conclave_formats::values::counted;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ use format1::Format1Directory;
 use staging::StagingDirectory;
 
 /// The action of the audit record that marks the migration.
-const ACTION: &str = "MigrateData";
+const ACTION: &str = CommandName::MigrateData.as_str();
 
 /// Returns whether `bytes` are a log entry of data format 1, or a record of the table with this number.
 pub fn is_old_record(table: u8, bytes: &[u8]) -> bool {

@@ -16,6 +16,7 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::limits::{DAY_MS, HISTORY_PER_KEY};
 use conclave_core::machine::command::Scope;
+use conclave_core::machine::command_name::CommandName;
 use conclave_core::state::State;
 use conclave_formats::KeyKind;
 use std::collections::BTreeSet;
@@ -128,7 +129,7 @@ fn read_audit_log(state: &State<'_>, evidence: &mut Evidence, from: Option<u64>)
 fn note_audit_record(state: &State<'_>, evidence: &mut Evidence, record: &AuditRecord) {
     let (name, principal) = (record.action.as_str(), evidence.principal.id);
     let has_fact = |fact| record.about.as_ref().is_some_and(|about| about.0.contains_key(fact));
-    let moves_key = name == "UpdateKey" && has_fact("ring");
+    let moves_key = name == CommandName::UpdateKey.as_str() && has_fact("ring");
     let key = || record.key.and_then(|id| state.key(id));
     if moves_key && key().is_some_and(|key| is_new_key_of(evidence, &key)) {
         // The ring in which the principal has created and first used the key is unknown now.

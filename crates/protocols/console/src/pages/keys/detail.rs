@@ -13,6 +13,8 @@ use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::keys::lifecycle::KeyTimer;
+use conclave_core::machine::command_name::CommandName;
 use conclave_formats::signature::jwks_path;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::rpc::Rpc;
@@ -196,34 +198,36 @@ fn bindings(viewer: &Viewer, key: &v1::Key, all: Vec<v1::Binding>, now_ms: u64) 
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
-    const WORDS: [(&str, &str); 27] = [
-        ("CreateKey", "Created"),
-        ("RotateKey", "Rotated"),
-        ("ScheduledRotation", "Rotated on schedule"),
-        ("EnableKey", "Enabled"),
-        ("DisableKey", "Disabled"),
-        ("UpdateKey", "Changed"),
-        ("DeleteKey", "Deletion requested"),
-        ("CancelDeletion", "Deletion cancelled"),
-        ("DeleteNow", "Destroyed immediately"),
-        ("RestoreKey", "Restored"),
-        ("SetAlias", "Aliases changed"),
-        ("SetKeyExpiry", "Expiry changed"),
-        ("SetVersionLimit", "Version limit changed"),
-        ("SetPublication", "Publication changed"),
-        ("SetCacheAge", "Cache age changed"),
-        ("UpdateObject", "Attribute changed"),
-        ("ActivateObject", "Activated"),
-        ("RevokeObject", "Revoked"),
-        ("ReinstateObject", "Revocation undone"),
-        ("SetCertificate", "Certificate changed"),
-        ("LockKeyExport", "Locked against export"),
-        ("SetKeyPolicy", "Policy changed"),
-        ("RegisterResource", "Resource registered"),
-        ("UnregisterResource", "Resource unregistered"),
-        ("ExpiryReached", "Expired"),
-        ("GraceOver", "Destroyed at the end of the grace period"),
-        ("RestoreWindowOver", "Key material erased at the end of the restore window"),
+    const WORDS: &[(&str, &str)] = &[
+        (CommandName::CreateKey.as_str(), "Created"),
+        (CommandName::RotateKey.as_str(), "Rotated"),
+        (CommandName::ScheduledRotation.as_str(), "Rotated on schedule"),
+        (CommandName::EnableKey.as_str(), "Enabled"),
+        (CommandName::DisableKey.as_str(), "Disabled"),
+        (CommandName::UpdateKey.as_str(), "Changed"),
+        (CommandName::DeleteKey.as_str(), "Deletion requested"),
+        (CommandName::CancelDeletion.as_str(), "Deletion cancelled"),
+        (CommandName::DeleteNow.as_str(), "Destroyed immediately"),
+        (CommandName::RestoreKey.as_str(), "Restored"),
+        (CommandName::SetKeyExpiry.as_str(), "Expiry changed"),
+        (CommandName::SetVersionLimit.as_str(), "Version limit changed"),
+        (CommandName::SetPublication.as_str(), "Publication changed"),
+        (CommandName::SetCacheAge.as_str(), "Cache age changed"),
+        (CommandName::UpdateObject.as_str(), "Attribute changed"),
+        (CommandName::ActivateObject.as_str(), "Activated"),
+        (CommandName::RevokeObject.as_str(), "Revoked"),
+        (CommandName::ReinstateObject.as_str(), "Revocation undone"),
+        (CommandName::SetCertificate.as_str(), "Certificate changed"),
+        (CommandName::LockKeyExport.as_str(), "Locked against export"),
+        (CommandName::SetKeyPolicy.as_str(), "Policy changed"),
+        (CommandName::RegisterResource.as_str(), "Resource registered"),
+        (CommandName::UnregisterResource.as_str(), "Resource unregistered"),
+        (KeyTimer::ExpiryReached.name(), "Expired"),
+        (KeyTimer::GraceOver.name(), "Destroyed at the end of the grace period"),
+        (
+            KeyTimer::RestoreWindowOver.name(),
+            "Key material erased at the end of the restore window",
+        ),
     ];
     let found = WORDS.iter().find(|(action, _)| *action == entry.action);
     match found.filter(|_| entry.refused.is_empty()) {

@@ -69,18 +69,24 @@ pub fn machine(from: &mut PostcardReader<'_>) -> PostcardResult<(MachineRecord, 
 }
 
 pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
+    let id = KeyId(from.uuid()?);
+    let instance = InstanceId(from.uuid()?);
+    let ring = RingId(from.uuid()?);
+    let aliases = from.strings()?;
+    let algorithm = algorithm(from)?;
+    let state = key_state(from)?;
+    let description = from.string()?;
+    let labels = labels(from)?;
+    let primary_version = from.u32()?;
+    let created_at_ms = from.u64()?;
+    let created_by = PrincipalId(from.uuid()?);
+
     Ok(KeyRecord {
-        id: KeyId(from.uuid()?),
-        instance: InstanceId(from.uuid()?),
-        ring: RingId(from.uuid()?),
-        aliases: from.strings()?,
-        algorithm: algorithm(from)?,
-        state: key_state(from)?,
-        description: from.string()?,
-        labels: labels(from)?,
-        primary_version: from.u32()?,
-        created_at_ms: from.u64()?,
-        created_by: PrincipalId(from.uuid()?),
+        aliases,
+        state,
+        description,
+        labels,
+        primary_version,
         expires_at_ms: from.optional_u64()?,
         policy: policy(from)?,
         rotation: from.option(rotation)?,
@@ -92,28 +98,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         history: from.u64()?,
         revision: from.u64()?,
         changed_at: from.u64()?,
-        approvals: None,
-        turned_at: None,
-        origin: None,
-        updated_at_ms: None,
-        told_end_ms: None,
-        latest_change: None,
-        trims: None,
-        usage_limit: None,
-        skipped_versions: None,
-        annotations: None,
-        transit: None,
-        awaits_import: None,
-        lost_versions: None,
-        holds_copy: None,
-        material_expires: None,
-        publication: None,
-        outgoing_versions: None,
-        max_cache_age_s: None,
-        object: None,
-        export_locked: None,
-        alias_dates: None,
-        max_versions: None,
+        ..KeyRecord::new(id, instance, ring, algorithm, created_at_ms, created_by)
     })
 }
 

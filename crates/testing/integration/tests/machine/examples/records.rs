@@ -54,19 +54,12 @@ use uuid::Uuid;
 
 pub fn key_record() -> KeyRecord {
     KeyRecord {
-        id: key_id("orders"),
-        instance: instance_id("shop"),
-        ring: ring_id("shop"),
         aliases: vec!["orders".into(), "bills".into()],
-        algorithm: Algorithm::Aes256GcmSiv,
         state: KeyState::Destroyed,
         description: "for orders".into(),
         labels: BTreeMap::from([("env".into(), "prod".into())]),
         primary_version: 2,
-        created_at_ms: START_MS,
-        created_by: principal_id("bob"),
         expires_at_ms: Some(START_MS + 365 * DAY),
-        policy: DeletionPolicy::default(),
         rotation: Some(Rotation { every_ms: 90 * DAY, next_at_ms: START_MS + DAY, on: true }),
         rotated_at_ms: Some(START_MS + 1),
         disabled_at_ms: Some(START_MS + 2),
@@ -90,23 +83,17 @@ pub fn key_record() -> KeyRecord {
         origin: Some(ImportExportFlags { imported: true, exportable: true }),
         updated_at_ms: Some(START_MS + 5),
         told_end_ms: Some(START_MS + 365 * DAY),
-        latest_change: None,
-        trims: None,
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
         skipped_versions: Some(vec![(3, 4)]),
-        annotations: None,
-        transit: None,
         awaits_import: Some(true),
-        lost_versions: None,
-        holds_copy: None,
-        material_expires: None,
-        publication: None,
-        outgoing_versions: None,
-        max_cache_age_s: None,
-        object: None,
-        export_locked: None,
-        alias_dates: None,
-        max_versions: None,
+        ..KeyRecord::new(
+            key_id("orders"),
+            instance_id("shop"),
+            ring_id("shop"),
+            Algorithm::Aes256GcmSiv,
+            START_MS,
+            principal_id("bob"),
+        )
     }
 }
 
