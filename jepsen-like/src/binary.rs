@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_run_is_a_harness_failure() {
+    fn a_binary_that_cannot_run_is_a_harness_failure() {
         for path in ["/no/such/program", "/etc/passwd", "/tmp"] {
             let failure = BinaryUnderTest::new(path).err().unwrap();
             assert!(!failure.is_violation(), "{path}: {failure}");

@@ -96,7 +96,7 @@ mod tests {
     use crate::binary::BinaryUnderTest;
 
     #[test]
-    fn a_command_has_a_terminal_and_feels_its_keys() {
+    fn a_command_has_a_terminal_and_receives_key_presses() {
         let dir = tempfile::tempdir().unwrap();
         let cli = CliRunner::new(BinaryUnderTest::new("/bin/cat").unwrap(), dir.path());
         let mut terminal = Terminal::start(&cli, &["-"]).unwrap();

@@ -318,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_may_disturb_a_little() {
+    fn latency_during_due_work_has_a_bounded_allowance() {
         for (calm, disturbed, met) in [
             (10_000.0, 30_000.0, true),
             (10_000.0, 30_001.0, false),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_is_of_many_by_few() {
+    fn the_ratio_compares_many_keys_with_few_keys() {
         let row = grown("x", "us", 100.0, 130.0, Some(1.3));
         assert_eq!((row.ratio, row.met), (1.3, Some(true)));
         assert_eq!(grown("x", "us", 100.0, 131.0, Some(1.3)).met, Some(false));

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn so_many_calls_are_under_way_and_all_are_counted() {
+    async fn the_load_keeps_its_concurrency_and_counts_every_call() {
         let slow = SlowWorkload::default();
         let timed =
             drive(&slow, LoadPacing::InFlight(5), StopCondition::After(Duration::from_millis(50)))
@@ -305,7 +305,7 @@ mod tests {
 
     /// A workload that cannot keep up must show as higher latency, not as a lower rate (no coordinated omission).
     #[tokio::test]
-    async fn waiting_for_a_free_slot_counts() {
+    async fn latency_includes_the_wait_for_a_free_slot() {
         struct SerialWorkload(tokio::sync::Mutex<()>);
         impl BenchWorkload for SerialWorkload {
             async fn call(&self, _: usize) -> Result<(), Error> {
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_ends_it() {
+    async fn a_failed_call_ends_the_load() {
         let slow = SlowWorkload { fails_at: Some(3), ..SlowWorkload::default() };
         let failed =
             drive(&slow, LoadPacing::InFlight(1), StopCondition::After(Duration::from_secs(60)))

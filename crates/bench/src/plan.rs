@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_brings_what_it_is_compared_with() {
+    fn selecting_a_row_selects_its_baseline() {
         assert_eq!(names(&["fsync"]), ["fsync"]);
         assert_eq!(names(&["lifecycle_1", "cipher"]), ["cipher", "fsync", "lifecycle_1"]);
         assert_eq!(names(&["encrypt_half_p99"]), [ENCRYPT, "echo_half", "encrypt_half"]);

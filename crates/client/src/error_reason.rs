@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_names_one_reason_and_comes_back() {
+    fn every_text_names_one_reason_and_round_trips() {
         let mut texts: Vec<&str> = Reason::KNOWN.iter().map(Reason::as_str).collect();
         for text in &texts {
             assert_eq!(Reason::from(*text).as_str(), *text);

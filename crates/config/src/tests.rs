@@ -329,7 +329,7 @@ fn a_listener_on_all_interfaces_needs_an_advertised_address() {
 }
 
 #[test]
-fn all_that_is_wrong_is_said_at_once() {
+fn all_configuration_errors_are_reported_together() {
     let error = with(&[("CONCLAVE__API__LISTEN", "x"), ("CONCLAVE__NODE__ID", "-1")]).unwrap_err();
     assert_eq!(error.messages().len(), 2, "{error}");
 }

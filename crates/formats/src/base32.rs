@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_text_is_told() {
+    fn invalid_text_gets_a_specific_error() {
         for (text, wrong) in [
             ("AAAAAAAA", None),
             ("AA", None),

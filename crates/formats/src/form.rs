@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_form_is_told_from_the_first_bytes() {
+    fn the_format_is_detected_from_the_first_bytes() {
         assert_eq!(Form::of(b"conclave:v1:Q05D"), Some(Form::Text));
         assert_eq!(Form::of(b"\n  conclave:v1:Q05D"), Some(Form::Text));
         assert_eq!(Form::of(b"CNCL\x01"), Some(Form::Binary));

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_is_told_when_all_pages_were_looked_at() {
+    fn a_count_is_published_after_the_last_page() {
         let records = PAGE * 2 + 1;
         let page = |after: Option<usize>| {
             let from = after.map_or(0, |last| last + 1);

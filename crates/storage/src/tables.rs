@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_comes_back_and_the_order_stays() {
+    fn every_key_round_trips_and_the_order_stays() {
         let mut keys: Vec<Vec<u8>> = vec![Vec::new()];
         for length in [1, 2, 15, 16, 17, 20, 40] {
             for byte in [0, 1, 2, 3, 40, 41, 0x80, 0xff] {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_that_share_one_of_the_file_do_not_mix() {
+    fn tables_that_share_a_redb_table_do_not_mix() {
         let shared: Vec<Table> =
             Table::ALL.into_iter().filter(|table| is_of_keys(*table)).collect();
         assert!(shared.len() > 1);

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_tool_tells_its_own_words() {
+    fn a_failing_tool_reports_its_own_output() {
         let text = tool("sh", &["-c", "echo broken >&2; exit 4"]).unwrap_err().to_string();
         assert!(text.contains("broken"), "{text}");
         assert_eq!(tool("sh", &["-c", "echo fine"]).unwrap(), "fine\n");

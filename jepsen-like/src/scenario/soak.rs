@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_rises_as_it_does() {
+    fn the_fitted_slope_matches_the_line() {
         let samples: Vec<MemorySample> =
             (0..10).map(|n| (f64::from(n), 100.0 + 2.0 * f64::from(n))).collect();
         assert!((60.0 * slope(&samples) - 120.0).abs() < 1e-6);

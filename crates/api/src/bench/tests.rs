@@ -72,7 +72,7 @@ async fn each_depth_does_what_it_says() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_meant_is_refused() {
+async fn invalid_benchmark_requests_are_refused() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let unknown = v1::EchoRequest { depth: 6, ..Default::default() };
     assert_eq!(reason(&admin.echo(unknown).await.unwrap_err()), "INVALID_ARGUMENT");
@@ -84,7 +84,7 @@ async fn what_cannot_be_meant_is_refused() {
 
 /// The lowest `Echo` depth needs no credential, so production nodes must not serve `Bench`.
 #[tokio::test]
-async fn only_a_development_node_serves_it() {
+async fn only_a_development_node_serves_the_benchmark_api() {
     for (cluster, code) in
         [(FakeCluster::development(), Code::Ok), (FakeCluster::new(1), Code::Unimplemented)]
     {

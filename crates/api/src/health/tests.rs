@@ -30,7 +30,7 @@ async fn a_node_serves_while_it_is_unsealed_and_has_a_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_tells_each_change() {
+async fn a_health_watch_reports_each_change() {
     let (cluster, _, _) = FakeCluster::unsealed(1).await;
     let health = HealthService(cluster.nodes[0].shared().watch);
     let request = Request::new(HealthCheckRequest { service: String::new() });
@@ -44,7 +44,7 @@ async fn a_watch_tells_each_change() {
 }
 
 #[tokio::test]
-async fn what_keeps_a_node_from_serving_is_said() {
+async fn a_node_reports_why_it_is_not_serving() {
     use conclave_service::health::readiness::NotReady;
     let empty = FakeCluster::new(1);
     assert_eq!(empty.nodes[0].services().readiness().await, Err(NotReady::NotInitialized));

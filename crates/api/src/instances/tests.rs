@@ -82,7 +82,7 @@ async fn an_instance_is_found_by_name_and_id() {
 }
 
 #[tokio::test]
-async fn a_policy_is_for_keys_that_come_later() {
+async fn an_instance_policy_applies_only_to_new_keys() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let id = admin.instance("team", v1::PolicyChange::default()).await;
     let there = admin.in_instance("team");
@@ -125,7 +125,7 @@ async fn counts_follow_keys_and_versions() {
 }
 
 #[tokio::test]
-async fn an_instance_goes_when_its_keys_are_gone() {
+async fn an_instance_can_be_deleted_once_its_keys_are_gone() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let id = admin.instance("team", v1::PolicyChange::default()).await;
     let there = admin.in_instance("team");
@@ -183,7 +183,7 @@ async fn a_floor_holds_for_policies_from_then_on() {
 }
 
 #[tokio::test]
-async fn rings_hold_keys_and_go_when_they_are_empty() {
+async fn a_key_ring_can_be_deleted_only_when_empty() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let request = v1::KeyRingRequest { request_id: request_id(), name: "payroll".to_owned() };
     let made = admin.create_key_ring(request.clone()).await.unwrap();
@@ -218,7 +218,7 @@ async fn rings_hold_keys_and_go_when_they_are_empty() {
 }
 
 #[tokio::test]
-async fn what_is_always_there_stays() {
+async fn the_default_instance_and_ring_cannot_be_deleted() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let mut table = String::new();
     let mut note = |step: &str, refused: tonic::Status| {

@@ -58,7 +58,7 @@ async fn every_answer_carries_the_applied_index() {
 }
 
 #[tokio::test]
-async fn a_message_beyond_the_limit_is_too_large_in_our_form() {
+async fn an_oversized_message_gets_a_structured_error() {
     let (wire, admin, _cluster) = wire().await;
     let plaintext = vec![0; 1024 * 1024 + 1];
     let request = v1::EncryptRequest { key: "orders".to_owned(), plaintext, ..Default::default() };
@@ -84,7 +84,7 @@ async fn bytes_that_are_no_message_are_an_invalid_argument() {
 }
 
 #[tokio::test]
-async fn reflection_is_for_those_who_are_known() {
+async fn reflection_requires_authentication() {
     let (wire, admin, _cluster) = wire().await;
     let ask = |actor: Option<&TestCaller>| {
         let mut request = Request::builder()

@@ -19,7 +19,7 @@ fn labels(count: usize) -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_key_requests() {
+async fn invalid_fields_of_key_requests_are_refused() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let index = cluster.index();
     let good = || v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
@@ -100,7 +100,7 @@ async fn wrong_fields_of_key_requests() {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_lifecycle_requests() {
+async fn invalid_fields_of_lifecycle_requests_are_refused() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let index = cluster.index();
     let key = || "orders".to_owned();
@@ -199,7 +199,7 @@ async fn wrong_fields_of_lifecycle_requests() {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_instance_requests() {
+async fn invalid_fields_of_instance_requests_are_refused() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let index = cluster.index();
     let mut table = String::new();
@@ -257,7 +257,7 @@ async fn wrong_fields_of_instance_requests() {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_crypto_requests() {
+async fn invalid_fields_of_crypto_requests_are_refused() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let mut table = String::new();
     let encrypt = v1::EncryptRequest { key: "x".to_owned(), ..Default::default() };
@@ -282,7 +282,7 @@ async fn wrong_fields_of_crypto_requests() {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_access_requests() {
+async fn invalid_fields_of_access_requests_are_refused() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let index = cluster.index();
     let mut table = String::new();
@@ -386,7 +386,7 @@ async fn wrong_fields_of_access_requests() {
 }
 
 #[tokio::test]
-async fn wrong_fields_of_init() {
+async fn invalid_fields_of_init_are_refused() {
     let cluster = FakeCluster::new(1);
     let olga = TestCaller::operator(&cluster.nodes[0]);
     let init = v1::InitRequest::default;

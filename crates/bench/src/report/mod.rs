@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_not_reported_and_what_lacks_its_baseline_has_no_ratio() {
+    fn unmeasured_rows_are_omitted_and_ratios_need_a_baseline() {
         let report = report(&rounds());
         assert_eq!(report.row("etcd_put_1"), None);
         assert_eq!(report.row("lifecycle_1_etcd").unwrap().ratio, None);

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_certificate_is_refused() {
+    fn an_invalid_certificate_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c.pem");
         for content in ["", "text", "-----BEGIN X-----\nAAAA\n-----END X-----\n"] {

@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_principal_has_the_promised_fields() {
+    fn a_principal_has_its_stable_json_fields() {
         let principal = v1::Principal {
             id: "7b".to_owned(),
             name: "app".to_owned(),

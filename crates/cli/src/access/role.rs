@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_binding_has_the_promised_fields() {
+    fn a_binding_has_its_stable_json_fields() {
         let binding = v1::Binding {
             id: "b1".to_owned(),
             role: "Manager".to_owned(),

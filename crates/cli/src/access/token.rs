@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_has_the_promised_fields() {
+    fn a_token_has_its_stable_json_fields() {
         let token = v1::Token {
             id: "t1".to_owned(),
             principal: "app".to_owned(),

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn two_who_are_trusted_must_have_signed_this_very_command() {
+    fn a_bundle_needs_two_trusted_signatures_of_the_same_command() {
         let dir = tempfile::tempdir().unwrap();
         let (bundle, trust) = (dir.path().join("bundle.json"), dir.path().join("trust"));
         let team = [line("mary", 1), line("max", 2), line("mary", 3)].concat();

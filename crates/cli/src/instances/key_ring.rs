@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_has_the_promised_fields() {
+    fn a_ring_has_its_stable_json_fields() {
         assert_eq!(
             ring_json(&example()),
             json!({"id": "7c", "name": "billing", "instance": "prod", "keys": 3,
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn rings_for_people() {
+    fn rings_render_as_text() {
         assert_eq!(
             ring_text(&example()),
             "name        billing\n\

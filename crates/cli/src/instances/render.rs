@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_has_the_promised_fields() {
+    fn an_instance_has_its_stable_json_fields() {
         assert_eq!(
             json(&example()),
             json!({
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn instances_for_people() {
+    fn instances_render_as_text() {
         let text = text(&example());
         assert!(text.starts_with("name                 prod\n"), "{text}");
         assert!(text.contains("\nkeys                 3 Enabled, 1 Destroyed\n"), "{text}");
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn of_an_instance_that_is_seen_in_part_nothing_is_made_up() {
+    fn a_partly_visible_instance_renders_only_its_known_fields() {
         let part = v1::Instance { id: "5d".into(), name: "prod".into(), ..Default::default() };
         assert_eq!(
             json(&part),
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_impact_names_what_is_in_it() {
+    fn the_impact_lists_the_contents_of_the_instance() {
         let impact = delete_impact(&example());
         assert!(impact.starts_with("Instance prod (5d) has 4 keys: 3 Enabled, 1 Destroyed."));
         let empty = delete_impact(&v1::Instance { counts: Vec::new(), ..example() });

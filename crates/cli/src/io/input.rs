@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_start_tells_whole_from_partial() {
+    async fn reading_the_start_reports_whether_the_input_is_complete() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("in");
         for (content, whole) in [("", true), ("abcd", true), ("abcde", false)] {

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_has_the_promised_fields() {
+    fn an_entry_has_its_stable_json_fields() {
         let [created, rotated, refused] = examples();
         assert_eq!(
             entry_json(&created),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_for_people() {
+    fn a_history_renders_as_text() {
         assert_eq!(
             text(&examples()),
             "AT                    PRINCIPAL  ACTION             VERDICT    STATE    VERSION  APPROVED BY\n\

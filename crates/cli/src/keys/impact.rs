@@ -55,7 +55,7 @@ mod tests {
     use crate::keys::fixtures::impact;
 
     #[test]
-    fn an_impact_has_the_promised_fields() {
+    fn an_impact_has_its_stable_json_fields() {
         let shown = impact_json(&impact());
         assert_eq!(shown["registrations"].as_array().unwrap().len(), 2);
         let expected = json!({
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn an_impact_for_people() {
+    fn an_impact_renders_as_text() {
         let text = impact_text(&impact());
         let head = "key         0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
                     blocked by  retention\n\

@@ -249,13 +249,13 @@ mod tests {
     }
 
     #[test]
-    fn purge_says_that_it_is_for_good() {
+    fn purge_warns_that_it_is_permanent() {
         let text = purge(&full(), &impact());
         assert!(text.contains("again. Otherwise the key would be purged at 2027-02"));
     }
 
     #[test]
-    fn who_may_not_look_is_told_so() {
+    fn a_caller_who_cannot_read_the_impact_is_told_so() {
         let why = Error::new(Reason::PermissionDenied, "no role of the caller permits GetKey", "");
         assert_eq!(
             unseen("key purge", "orders", &why),

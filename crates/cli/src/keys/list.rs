@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_for_people() {
+    fn a_page_renders_as_text() {
         let page = v1::ListKeysAnswer {
             keys: vec![
                 v1::Key { id: "k1".to_owned(), ..example() },

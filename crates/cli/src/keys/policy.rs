@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_period_or_off() {
+    fn a_rotation_period_parses_as_a_duration_or_off() {
         assert_eq!(parse_period("90d"), Ok(7_776_000));
         assert_eq!(parse_period("Off"), Ok(0));
         for text in ["", "0s", "never"] {

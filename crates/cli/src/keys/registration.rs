@@ -53,7 +53,7 @@ mod tests {
     use crate::keys::fixtures::registrations;
 
     #[test]
-    fn a_registration_has_the_promised_fields() {
+    fn a_registration_has_its_stable_json_fields() {
         assert_eq!(
             registrations_json(&registrations()),
             [
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn registrations_for_people() {
+    fn registrations_render_as_text() {
         assert_eq!(
             registrations_text(&registrations()),
             "RESOURCE    PREVENTS DELETION  VERSION  REGISTERED BY  AT                    DESCRIPTION\n\

@@ -221,7 +221,7 @@ mod tests {
     use crate::keys::fixtures::{example, full};
 
     #[test]
-    fn a_key_for_people() {
+    fn a_key_renders_as_text() {
         assert_eq!(
             key(&example()),
             "id               0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_on_its_way_out_for_people() {
+    fn a_key_pending_deletion_renders_as_text() {
         assert_eq!(
             key(&full()),
             "id                  0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
@@ -307,13 +307,13 @@ mod tests {
     }
 
     #[test]
-    fn a_purged_key_for_people() {
+    fn a_purged_key_renders_as_text() {
         let gone = v1::KeyAnswer { key_id: "k1".to_owned(), ..Default::default() };
         assert_eq!(answer(&gone), "Key k1 has been purged. Only a tombstone remains.\n");
     }
 
     #[test]
-    fn versions_for_people() {
+    fn versions_render_as_text() {
         assert_eq!(
             versions(&full()),
             "VERSION  ENABLED  USABLE  MATERIAL  CREATED\n\

@@ -150,14 +150,14 @@ mod tests {
     }
 
     #[test]
-    fn a_day_has_the_promised_fields() {
+    fn a_day_has_its_stable_json_fields() {
         let expected = json!({"date": "2026-11-21", "operation": "Encrypt", "version": 2,
             "principal": null, "count": 1});
         assert_eq!(day_json(&usage().days[1]), expected);
     }
 
     #[test]
-    fn usage_for_people() {
+    fn usage_renders_as_text() {
         assert_eq!(
             text(&usage(), "orders"),
             "last used  2026-11-21T10:00:00Z\n\

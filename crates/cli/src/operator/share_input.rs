@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn several_shares_stand_in_one_text() {
+    fn several_shares_are_parsed_from_one_text() {
         let text = format!("{}\n\n{}\n{}", share(1), share(3), share(5));
         let shares = parse_shares("stdin", text.as_bytes()).unwrap();
         let indexes: Vec<u8> = shares.iter().map(|share| share.header().index).collect();

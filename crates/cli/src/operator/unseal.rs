@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answer_says_what_is_still_closed_and_what_to_do() {
+    fn the_output_lists_sealed_nodes_and_the_next_step() {
         let member = |id, sealed| v1::MemberSeal { id, sealed, why: String::new() };
         let text = |have, members: &[v1::MemberSeal]| {
             answer_text(&v1::SubmitShareAnswer {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{CliTestEnv, pattern};
 
 #[tokio::test]
-async fn small_data_becomes_one_line_of_text_and_comes_back() {
+async fn small_data_becomes_one_line_of_text_and_round_trips() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for len in [0, 1, 1024, 65_536] {
@@ -22,7 +22,7 @@ async fn small_data_becomes_one_line_of_text_and_comes_back() {
 }
 
 #[tokio::test]
-async fn large_data_becomes_a_stream_and_comes_back() {
+async fn large_data_becomes_a_stream_and_round_trips() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for (len, flag) in
@@ -44,7 +44,7 @@ async fn large_data_becomes_a_stream_and_comes_back() {
 }
 
 #[tokio::test]
-async fn what_is_encrypted_again_keeps_its_form_and_comes_back() {
+async fn reencryption_keeps_the_format_and_the_plaintext() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for (len, format) in [(9, "text"), (9, "binary"), (300_000, "binary")] {
@@ -95,7 +95,7 @@ async fn json_holds_small_results() {
 }
 
 #[tokio::test]
-async fn what_is_not_authentic_leaves_nothing() {
+async fn an_invalid_ciphertext_leaves_no_output_file() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("key create other").await;
@@ -147,7 +147,7 @@ async fn a_disabled_key_leaves_no_file() {
 }
 
 #[tokio::test]
-async fn a_data_key_goes_to_files_and_comes_back_from_its_wrapping() {
+async fn a_data_key_is_written_to_files_and_unwrapped_again() {
     use std::os::unix::fs::PermissionsExt;
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::CliTestEnv;
 
 #[tokio::test]
-async fn a_key_lives() {
+async fn key_commands_cover_the_lifecycle() {
     let world = CliTestEnv::new().await;
     let created = world.run("key create orders --label env=prod -o json").await.json();
     assert_eq!(created["key"]["state"], "Enabled");
@@ -36,7 +36,7 @@ async fn a_key_lives() {
 }
 
 #[tokio::test]
-async fn what_create_says_is_kept() {
+async fn create_passes_its_options_to_the_node() {
     let world = CliTestEnv::new().await;
     let line = "key create orders --ring billing --expires 2027-01-01T02:00:00+02:00 \
         --rotate-every 90d -o json";
@@ -103,7 +103,7 @@ async fn a_key_has_several_names() {
 }
 
 #[tokio::test]
-async fn a_policy_changes_only_what_is_said() {
+async fn a_policy_change_affects_only_the_given_fields() {
     let world = CliTestEnv::new().await;
     world.run("key create orders --rotate-every 90d").await;
     let line = "key policy orders --grace 96h --auto-purge 100d -o json";

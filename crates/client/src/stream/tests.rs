@@ -57,7 +57,7 @@ fn header_len() -> usize {
 }
 
 #[test]
-fn every_length_around_the_chunk_size_comes_back() {
+fn every_length_around_the_chunk_size_round_trips() {
     for len in (0..14).flat_map(|chunks| [0, 1, CHUNK - 1].map(|more| chunks * CHUNK + more)) {
         for threads in THREADS {
             assert_eq!(
@@ -109,7 +109,7 @@ fn a_writer_that_fails_or_panics_stops_all_threads() {
 }
 
 #[test]
-fn the_usual_chunk_size_comes_back() {
+fn the_usual_chunk_size_round_trips() {
     let plain = pattern(3 * STREAM_CHUNK as usize + 17);
     let mut stream = Vec::new();
     encrypt(&data_key(), AAD, &plain[..], &mut stream).unwrap();

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_and_names_fit_and_nothing_else() {
+    fn the_header_accepts_only_ids_and_names() {
         let long = "a".repeat(MAX_INSTANCE_BYTES);
         for good in ["default", "0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10", "Wrong_but_sendable", &long]
         {

@@ -472,7 +472,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn an_id_is_made_kept_or_refused() {
+    fn a_request_id_is_generated_preserved_or_rejected() {
         let (kind, made) = mutation(v1::SealRequest::default()).unwrap();
         let id = made.request_id.parse().unwrap();
         assert_eq!(kind, RetryKind::Mutation { id, is_new: true });

@@ -87,7 +87,7 @@ mod tests {
     const PAUSE: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_limit_is_asked_only_for_what_the_request_still_owes() {
+    fn a_limit_is_charged_only_for_the_unpaid_part_of_a_request() {
         let (charges, mut asked) = (RequestCharges::default(), Vec::new());
         for items in [0, 0, 1, 5, 5, 2] {
             charges.note_batch(items);

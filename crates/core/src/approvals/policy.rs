@@ -236,7 +236,7 @@ mod tests {
     use crate::feature_levels;
 
     #[test]
-    fn whoever_guards_decryption_guards_exports() {
+    fn a_policy_on_decryption_also_covers_exports() {
         let guarding = |action| ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
         for (named, covers) in [(Action::Decrypt, true), (Action::Encrypt, false)] {
             assert_eq!(guarding(named).covers(Action::ExportKey), covers, "{named}");
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn policies_are_merged_of_what_all_members_know() {
+    fn merged_policies_use_only_actions_that_all_members_support() {
         let guarding = |preset| ApprovalPolicy::dual(CoveredActions::Preset(preset));
         let (most, least) =
             (guarding(ApprovalPreset::DualDestructive), guarding(ApprovalPreset::DualDelete));

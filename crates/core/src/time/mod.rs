@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_reached_when_more_than_half_of_all_voters_have_it() {
+    fn a_time_is_reached_when_a_majority_of_voters_report_it() {
         let cases: [(&[u64], usize, Option<u64>); 9] = [
             (&[5], 1, Some(5)),
             (&[5, 900], 2, Some(5)),

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrapped_opens_in_its_place_and_by_its_scheme() {
+    fn wrapped_material_opens_only_in_its_context_and_with_its_scheme() {
         let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
         let [keyspace_id, instance, id] = [1, 2, 3].map(Uuid::from_u128);
         let context = ImportKeyAad { keyspace_id, instance, id };
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_the_key_can_show_it() {
+    fn the_holder_of_a_key_can_prove_possession() {
         let (nonce, iv) = ([5; NONCE_LEN], [6; NONCE_LEN]);
         for (cipher, length) in [(&AES_128_GCM, 16), (&AES_192_GCM, 24), (&AES_256_GCM, 32)] {
             let bytes = vec![7; length];

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_back_with_their_generations() {
+    fn keys_round_trip_with_their_generations() {
         let keys = [key(3), key(4), key(9)];
         let back = decode(&encode(&[&keys[0], &keys[1], &keys[2]]).unwrap()).unwrap();
         assert_eq!(back.len(), 3);
@@ -83,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_answered(bytes in proptest::collection::vec(any::<u8>(), 0..200), count in 0u8..5) {
+        fn arbitrary_bytes_never_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), count in 0u8..5) {
             let _ = decode(&bytes);
             let mut framed = vec![FORMAT_VERSION, count];
             framed.extend_from_slice(&bytes);

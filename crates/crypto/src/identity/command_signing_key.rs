@@ -65,7 +65,7 @@ mod tests {
     use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 
     #[test]
-    fn each_wrapping_key_of_the_cluster_opens_it_and_no_other() {
+    fn only_the_clusters_wrapping_keys_open_the_signing_key() {
         let entropy = SeededEntropy::new(1);
         let keyspace = Uuid::from_u128(1);
         let keys = [1, 2].map(|generation| WrappingKey::generate(&entropy, generation));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_key_comes_back_and_no_flipped_bit_goes_unnoticed() {
+    fn a_stored_key_round_trips_and_no_flipped_bit_goes_unnoticed() {
         let key = NodeKey::generate(&SeededEntropy::new(1));
         let stored = key.to_stored();
         assert_eq!(NodeKey::from_stored(stored.expose()).unwrap().public_key(), key.public_key());

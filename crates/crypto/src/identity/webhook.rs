@@ -88,7 +88,7 @@ mod tests {
     use crate::testing::SeededEntropy;
 
     #[test]
-    fn a_webhook_opens_in_its_place_only() {
+    fn a_webhook_secret_opens_only_in_its_own_context() {
         let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
         let [keyspace_id, id] = [1, 2].map(Uuid::from_u128);
         let place = WebhookWrapContext { keyspace_id, id };
@@ -104,7 +104,7 @@ mod tests {
 
     /// Uses the example message and secret that the Standard Webhooks specification publishes.
     #[test]
-    fn messages_are_signed_as_standard_webhooks_has_it() {
+    fn signatures_follow_the_standard_webhooks_specification() {
         // MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw, in base64.
         let secret = [
             0x31, 0xf2, 0x90, 0xf6, 0xbf, 0x06, 0x29, 0x8a, 0xab, 0x4f, 0x08, 0xd4, 0x3c, 0x3f,

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_share_is_refused() {
+    fn a_malformed_share_is_refused() {
         assert_eq!(Share::from_bytes(&[]).unwrap_err(), ShareParseError::TooShort);
         assert_eq!(Share::from_bytes(&[1]).unwrap_err(), ShareParseError::TooShort);
         assert_eq!(Share::from_bytes(&[0, 1]).unwrap_err(), ShareParseError::IndexZero);

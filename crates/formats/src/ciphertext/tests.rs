@@ -30,7 +30,7 @@ fn the_header_is_the_start_of_the_envelope() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn invalid_input_gets_a_specific_error() {
     let encoded = envelope().encode();
     let with = |at: usize, byte: u8| {
         let mut bytes = encoded.clone();
@@ -70,7 +70,7 @@ fn the_text_has_one_spelling() {
 
 proptest! {
     #[test]
-    fn an_envelope_comes_back(
+    fn an_envelope_round_trips(
         id: u128, version: u32, nonce: [u8; 12],
         body_and_tag in proptest::collection::vec(any::<u8>(), 16..300),
     ) {
@@ -82,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_answered(
+    fn arbitrary_bytes_never_cause_a_panic(
         bytes in proptest::collection::vec(any::<u8>(), 0..100), text in "(conclave:v1:)?\\PC{0,80}",
     ) {
         let _ = Envelope::decode(&bytes);

@@ -122,7 +122,7 @@ fn other_certificate_names_are_refused() {
 
 proptest! {
     #[test]
-    fn any_text_is_answered_and_one_spelling_is_taken(uri in "(conclave://)?\\PC{0,60}", name in "\\PC{0,100}") {
+    fn arbitrary_text_never_causes_a_panic_and_names_have_one_spelling(uri in "(conclave://)?\\PC{0,60}", name in "\\PC{0,100}") {
         if let Ok(read) = CertName::parse(&uri) {
             prop_assert_eq!(read.to_string(), uri);
         }
@@ -133,7 +133,7 @@ proptest! {
     }
 
     #[test]
-    fn plausible_certificate_names_are_answered(uri in "conclave://[a-z0-9-]{0,5}/(node|operator|principal|x)/[a-z0-9@/]{0,5}") {
+    fn plausible_certificate_names_never_cause_a_panic(uri in "conclave://[a-z0-9-]{0,5}/(node|operator|principal|x)/[a-z0-9@/]{0,5}") {
         if let Ok(read) = CertName::parse(&uri) {
             prop_assert_eq!(read.to_string(), uri);
         }

@@ -150,7 +150,7 @@ fn lines_of_two_shares_do_not_combine() {
 }
 
 #[test]
-fn a_share_that_contradicts_itself_is_not_made() {
+fn inconsistent_share_parameters_are_refused() {
     let header = *share(2, 3).header();
     let bytes = share(2, 3).bytes().to_vec();
     assert!(ShareText::new(header, &bytes[..32]).is_none());
@@ -196,7 +196,7 @@ fn errors_hold_nothing_of_the_share() {
 
 proptest! {
     #[test]
-    fn a_share_comes_back(
+    fn a_share_round_trips_through_its_text(
         keyspace8: [u8; 4], epoch: u32, bytes in proptest::collection::vec(any::<u8>(), 32),
         index in 1u8..=255, shares in 1u8..=255, threshold in 1u8..=255,
     ) {
@@ -211,7 +211,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_answered(text in "\\PC{0,300}", lines in "(0[1-3] [A-Z2-7 ]{0,30}\r?\n){0,4}") {
+    fn arbitrary_text_never_causes_a_panic(text in "\\PC{0,300}", lines in "(0[1-3] [A-Z2-7 ]{0,30}\r?\n){0,4}") {
         let _ = ShareText::parse(&text);
         let _ = ShareText::find_one(&text);
         let framed = format!("conclave-share-v1 00000000 epoch 0 index 1 of 1 need 1\n{lines}");

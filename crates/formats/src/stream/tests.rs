@@ -37,7 +37,7 @@ fn reading_stops_at_the_first_chunk() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn invalid_input_gets_a_specific_error() {
     let encoded = header().encode().unwrap();
     let read = |bytes: &[u8]| StreamHeader::read_from(&mut &bytes[..]).unwrap_err();
     let with = |at: usize, byte: u8| {
@@ -82,7 +82,7 @@ fn the_associated_data_binds_each_field() {
 
 proptest! {
     #[test]
-    fn a_header_comes_back(
+    fn a_header_round_trips(
         chunk_size in MIN_STREAM_CHUNK..=MAX_STREAM_CHUNK, id: u128, nonce_prefix: [u8; 7],
         wrapped_data_key in proptest::collection::vec(any::<u8>(), 0..=MAX_WRAPPED_DATA_KEY),
     ) {
@@ -94,7 +94,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_answered(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = StreamHeader::read_from(&mut &bytes[..]);
         let framed = [&MAGIC[..], &[1, 1, 0, 1, 0, 0], &bytes].concat();
         if let Ok(header) = StreamHeader::read_from(&mut &framed[..]) {

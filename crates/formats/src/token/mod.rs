@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_input_gets_a_specific_error() {
         let text = token(1, [1; 32]).encode();
         let error = |text: &str| Token::parse(text).unwrap_err();
         assert_eq!(error("secret"), TokenError::Prefix);
@@ -276,14 +276,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_token_comes_back(id: u128, secret: [u8; 32]) {
+        fn a_token_round_trips(id: u128, secret: [u8; 32]) {
             let back = Token::parse(&token(id, secret).encode()).unwrap();
             prop_assert_eq!(back.token_id().as_u128(), id);
             prop_assert_eq!(back.secret(), &secret);
         }
 
         #[test]
-        fn any_text_is_answered(text in "(cnclv_)?\\PC{0,100}") {
+        fn arbitrary_text_never_causes_a_panic(text in "(cnclv_)?\\PC{0,100}") {
             let _ = Token::parse(&text);
         }
     }

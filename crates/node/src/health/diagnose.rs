@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_is_looked_at_and_nothing_is_left_behind() {
+    fn diagnosing_the_machine_leaves_no_files() {
         let parent = tempfile::tempdir().unwrap();
         let data = parent.path().join("data");
         let found = look(&data);

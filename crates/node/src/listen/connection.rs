@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_over_after_its_last_second() {
+    fn a_certificate_expires_after_its_last_second() {
         let mut params = rcgen::CertificateParams::default();
         params.not_after = rcgen::date_time_ymd(2040, 1, 1);
         let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();

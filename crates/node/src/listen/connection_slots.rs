@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_newcomer_displaces_the_stranger_that_was_idle_longest_of_its_own_source_first() {
+    async fn a_new_connection_evicts_the_idlest_unauthenticated_one_of_its_source_first() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 1, 2, 2]).await;
         drop(all[0].call(|| 0).unwrap());
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_is_known_keeps_the_place_and_newcomers_wait() {
+    async fn authenticated_connections_keep_their_slots_and_new_ones_wait() {
         let places = ConnectionSlots::new(BOUNDS);
         let mut all = taken(&places, &[1, 1, 2, 2]).await;
         all.iter().for_each(|place| place.standing().mark_authenticated());
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn too_much_in_one_connection_is_refused() {
+    async fn a_connection_above_its_memory_limit_is_refused() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
         let calls: Vec<_> = (0..5).map(|_| all[0].call(|| 0).unwrap()).collect();
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stranger_pays_for_a_message_until_it_is_answered() {
+    async fn an_unauthenticated_request_counts_against_the_budget_until_its_response() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
         let call = all[0].call(|| 0).unwrap().unwrap();
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_stranger_that_holds_the_most_goes_for_the_others() {
+    async fn the_unauthenticated_client_with_the_most_memory_is_evicted() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 1, 2, 3]).await;
         all[0].hold(5 * CALL_BYTES).unwrap();
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn when_the_known_hold_it_all_more_is_refused() {
+    async fn requests_are_refused_when_authenticated_clients_hold_the_whole_budget() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 2, 3]).await;
         all.iter().for_each(|place| place.standing().mark_authenticated());

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn stopping_ends_all_of_them() {
+    async fn stopping_ends_all_connections() {
         let drain_signal = DrainSignal::new();
         let (mut open, mut late) = (drain_signal.drain(), drain_signal.drain());
         open.begin();

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn anything_else_is_refused() {
+    async fn an_invalid_proxy_header_is_refused() {
         for header in [
             b"GET / HTTP/1.1\r\n\r\n".to_vec(),
             b"PROXY TCP4 192.0.2.7 10.0.0.1 70000 7400\r\n".to_vec(),

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clocks_show_the_present_and_go_on() {
+    fn the_clocks_report_the_current_time_and_advance() {
         let (wall, elapsed) = (SystemClock.wall_ms(), SystemClock.elapsed_ms());
         assert!(wall > 1_700_000_000_000, "{wall}");
         assert!(elapsed > 0);

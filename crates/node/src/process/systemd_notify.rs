@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_says_seal_and_leader() {
+    fn the_status_line_reports_the_seal_and_the_leader() {
         let report = NodeReport { sealed: true, feature_level: Some(1), ..NodeReport::default() };
         let table = [
             (NodeRole::Candidate, None, true, false, "sealed; no quorum"),

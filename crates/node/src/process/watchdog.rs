@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_that_hangs_stops_the_signs_until_it_goes_on() {
+    fn a_hung_component_stops_the_keepalives_until_it_resumes() {
         let workers =
             [HangableRuntime::start(), HangableRuntime::start(), HangableRuntime::start()];
         let parts = ["main", "api-1", "api-2"];
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_has_ended_stops_the_signs() {
+    fn a_component_that_has_ended_stops_the_keepalives() {
         let (lasting, ending) = (HangableRuntime::start(), HangableRuntime::start());
         let (_watchdog, seen) = start(vec![lasting.part("main"), ending.part("api-1")]);
         is_alive(&seen);

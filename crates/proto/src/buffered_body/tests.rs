@@ -94,7 +94,7 @@ fn message(length: u8) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn nothing_is_handed_on_before_the_last_byte_and_everything_after_it() {
+async fn a_message_is_forwarded_only_after_its_last_byte() {
     let both = [message(50), message(0), message(3)].concat();
     for cut in 1..both.len() {
         let mut call = BufferedBodyFixture::new();
@@ -127,7 +127,7 @@ async fn a_length_beyond_the_limit_is_left_to_the_library_to_refuse() {
 }
 
 #[tokio::test]
-async fn what_is_held_is_paid_for_and_given_back_when_the_call_goes() {
+async fn buffered_bytes_are_charged_and_released_when_the_call_is_dropped() {
     let mut call = BufferedBodyFixture::new();
     call.send(&message(90)[..50]);
     assert!(call.read().await.unwrap().is_empty());
@@ -151,7 +151,7 @@ async fn a_request_that_ends_in_a_message_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_has_its_time_and_a_pause_between_two_has_none() {
+async fn a_message_has_a_timeout_but_the_pause_between_messages_has_none() {
     for begun in [0, 3, 20] {
         let mut call = BufferedBodyFixture::new();
         call.send(&message(50)[..begun]);
@@ -171,7 +171,7 @@ async fn a_message_has_its_time_and_a_pause_between_two_has_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_is_handed_on_when_it_has_ended_and_has_its_time() {
+async fn a_request_is_forwarded_when_complete_and_has_a_timeout() {
     let mut call = BufferedBodyFixture::by(BufferingUnit::Request);
     for sent in [&message(30)[..20], &message(30)[20..]] {
         call.send(sent);
@@ -190,7 +190,7 @@ async fn a_request_is_handed_on_when_it_has_ended_and_has_its_time() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_there_at_once_costs_nothing() {
+async fn a_request_that_arrives_whole_is_not_charged() {
     let mut call = BufferedBodyFixture::by(BufferingUnit::Request);
     call.purse.0.set(60);
     call.send(&message(30));

@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_described_is_escaped_and_its_times_are_the_readers() {
+    fn descriptions_are_escaped_and_show_local_times() {
         let text = "delete <b>, destroyed 2030-01-02T03:04:05.678Z at the earliest";
         let time = r#"<time datetime="2030-01-02T03:04:05Z">2030-01-02 03:04:05 UTC</time>"#;
         let expected = format!("Delete &#60;b&#62;, destroyed {time} at the earliest.");

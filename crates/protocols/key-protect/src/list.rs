@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_that_mean_nothing_are_refused() {
+    fn invalid_queries_are_refused() {
         let parse =
             |states, filter, sort| KeyListQuery::parse(states, None, Some(filter), None, sort);
         assert_eq!(parse(None, "", None).unwrap().states, LIVE);

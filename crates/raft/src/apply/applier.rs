@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_release_that_the_cluster_has_left_behind_goes_no_further() {
+    async fn a_node_stops_at_a_feature_level_that_it_does_not_support() {
         for (level, goes_on) in [(2, true), (3, false)] {
             let log = FatalErrorRecorder::default();
             let parts = parts(Arc::new(LastIndexObserver::default()), log.hook());

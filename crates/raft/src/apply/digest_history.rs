@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keeps_the_newest_and_the_milestones() {
+    fn the_history_keeps_the_newest_digests_and_the_milestones() {
         let digests = StateDigestHistory::default();
         for index in 0..20_000 {
             digests.note(index, StateDigest::default());

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_changes_meanwhile_adds_up() {
+    fn a_scrub_passes_while_the_state_changes() {
         for seed in 0..50 {
             let (mut dice, mut digest) = (SeededRng::new(seed), StateDigest::default());
             let clock = Arc::new(ManualClock::default());
@@ -338,7 +338,7 @@ mod tests {
 
     /// A single read transaction for the whole scrub would pin every page overwritten in the meantime.
     #[test]
-    fn the_file_does_not_grow_with_what_changes_meanwhile() {
+    fn changes_during_a_scrub_do_not_grow_the_file() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));
         let state =
             StateFile::open(disk.clone(), clock, FatalErrorRecorder::default().hook()).unwrap();

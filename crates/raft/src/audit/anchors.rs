@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_speaks_for_its_own_journals_only() {
+    fn a_member_anchors_only_its_own_journals() {
         let end = |member, node| WorkerAuditLogHead {
             member,
             node,

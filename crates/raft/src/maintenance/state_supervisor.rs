@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_majority_says_what_is_right() {
+    fn only_a_majority_determines_the_correct_digest() {
         let differs = DigestComparison::Differs("b".to_owned());
         for (answers, voters, expected) in [
             ("a", 1, DigestComparison::Agreed),

@@ -444,7 +444,7 @@ mod tests {
 
     /// Member 1 is the leader in all cases.
     #[test]
-    fn nobody_leaves_who_is_needed() {
+    fn a_member_that_the_quorum_needs_is_not_removed() {
         let nodes = [(1, 1), (2, 2), (31, 3)];
         let all: &[&[u64]] = &[&[1, 2, 31]];
         let cases: [Case<'_>; 6] = [

@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_more_is_sent_than_a_member_answers() {
+    async fn unacknowledged_requests_to_a_member_are_bounded() {
         let window = ReplicationWindow::default();
         for _ in 0..4 {
             window.enter(SentAppend::of(&request(256))).await;
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_has_given_up_waits_for_no_room() {
+    async fn a_cancelled_request_stops_waiting_for_capacity() {
         let (listening, given_up) = oneshot::channel();
         let requests = futures::stream::repeat(request(256));
         let mut sent = encode_within_window(requests, Arc::default(), given_up);

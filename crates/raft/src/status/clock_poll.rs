@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_sealed_or_has_a_wrong_clock_or_a_bad_disk_should_not_lead() {
+    fn a_sealed_node_or_one_with_a_bad_clock_or_disk_should_not_lead() {
         let (well, disk) = ((false, -5_000, None, 0), Some(AlarmKind::DiskFull));
         for (voter, is_fit) in [
             (well, true),

@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_held_before_there_are_keys() {
+    async fn cluster_time_is_not_held_back_before_keys_exist() {
         let trial = ClusterTimeFixture::new();
         trial.observe(WEEK as i64);
         let now = trial.time.now(trial.newest, false, trial.clock.elapsed_ms(), 1);

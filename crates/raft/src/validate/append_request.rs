@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_log_is_taken() {
+    fn entries_that_do_not_form_a_valid_log_are_rejected() {
         assert!(is_taken((2, 5), &[(2, 6), (3, 7)]));
         assert!(is_taken((1, 3), &[(2, 4), (2, 5)]), "once more");
         assert!(!is_taken((2, 5), &[(3, 7)]), "with a gap");

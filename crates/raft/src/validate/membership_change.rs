@@ -293,7 +293,7 @@ mod tests {
     ];
 
     #[test]
-    fn only_what_was_wished_explains_a_change() {
+    fn a_change_must_match_the_desired_membership() {
         for (requested, before, after) in VALID_CHANGES {
             assert!(
                 matches_desired_membership(&desired(requested), before, after),
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gets_another_address() {
+    fn a_change_cannot_replace_a_members_address() {
         let before = membership("10 20 30");
         let nodes = before.nodes().map(|(id, node)| {
             let peer = if *id == 20 { "thief:7" } else { "" };
@@ -323,7 +323,7 @@ mod tests {
 
     /// The leader may have started the membership change before the request was withdrawn.
     #[test]
-    fn a_wish_that_was_taken_back_explains_a_change_for_a_while() {
+    fn a_withdrawn_desired_membership_permits_a_change_temporarily() {
         let until = |until| {
             let past = |id, leaves| PastMembershipChange { member: member(id), leaves, until };
             let lately = Some(vec![past(40, false), past(30, true)]);
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_was_removed_does_not_come_back() {
+    fn a_removed_node_id_cannot_be_reused() {
         let mut desired = desired("+40");
         desired.removed.insert(4);
         assert!(!matches_desired_membership(&desired, "10 20 30", "10 20 30 + 40"));

@@ -112,7 +112,7 @@ mod tests {
     use conclave_core::state::digest::StateDigest;
 
     #[test]
-    fn who_has_given_up_takes_no_room() {
+    fn a_cancelled_proposal_takes_no_queue_capacity() {
         let mut queue = ProposalQueue::default();
         let add = |queue: &mut ProposalQueue| {
             let payload = LogPayload::DigestCheck { index: 1, digest: StateDigest::default() };

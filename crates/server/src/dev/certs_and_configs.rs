@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_there_stays_and_half_a_pair_is_made_again() {
+    async fn existing_files_are_kept_and_an_incomplete_pair_is_regenerated() {
         let parent = tempfile::tempdir().unwrap();
         let folder = DevClusterFolder::open(&parent.path().join("dev")).unwrap();
         let layout = DevPortLayout::settle(&folder, Some(1), Some(0)).await.unwrap();

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_of_something_else_is_left_alone() {
+    fn an_unrelated_folder_is_not_modified() {
         let parent = tempfile::tempdir().unwrap();
         fs::write(parent.path().join("thesis.txt"), "years").unwrap();
         let text = DevClusterFolder::open(parent.path()).err().unwrap().to_string();

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_unavailable_is_asked_again_and_a_refusal_is_not() {
+    async fn unavailable_is_retried_but_a_refusal_is_not() {
         let calls = Cell::new(0);
         let after_two = retry_while_unavailable(|| async {
             calls.set(calls.get() + 1);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn patience_ends_with_the_last_reason() {
+    async fn a_timeout_reports_the_last_error() {
         let never = retry_while_unavailable(|| async {
             Err::<(), _>(Error::new(Reason::NoQuorum, "no leader", ""))
         });

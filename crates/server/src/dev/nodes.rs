@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_process_is_told() {
+    fn the_exit_of_a_process_is_reported() {
         assert_eq!(how(ExitStatus::from_raw(1 << 8)), "exited with code 1");
         assert_eq!(how(ExitStatus::from_raw(9)), "was killed by signal 9");
     }

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_others_can_see_is_seen_and_dated() {
+    fn alarms_that_only_peers_can_detect_are_raised_and_dated() {
         let alarm_monitor = AlarmMonitor::default();
         assert_eq!(kinds(&alarm_monitor.look(&reports("LFF"), 1, Vec::new())), []);
         assert_eq!(
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_lags_that_has_not_applied_what_was_committed_long_ago() {
+    fn a_node_that_has_not_applied_old_commits_is_reported_as_lagging() {
         let alarm_monitor = AlarmMonitor::default();
         let lag = LAG.as_millis() as u64;
         // (time, commit index, applied index of node 3, whether node 3 counts as lagging)
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_differs_that_is_far_from_most_others() {
+    fn a_clock_far_from_the_majority_is_reported() {
         for (clocks, differ) in [
             (&[0, 0, 0][..], &[][..]),
             (&[0, 3_000, 6_000], &[]),

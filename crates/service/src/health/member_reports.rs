@@ -93,7 +93,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn how_many_failures_a_cluster_survives() {
+    fn the_status_counts_the_failures_that_the_cluster_can_survive() {
         let cases = [
             ("L", 0),
             ("LF", 0),
@@ -144,7 +144,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_cluster_is_sealed_when_nobody_who_answers_is_open() {
+    fn a_cluster_is_sealed_when_no_responding_node_is_unsealed() {
         assert!(is_sealed(&reports("SSx")));
         assert!(!is_sealed(&reports("SFx")));
     }

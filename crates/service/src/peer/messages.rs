@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_comes_back_as_it_was() {
+    fn an_error_round_trips() {
         for reason in Reason::ALL {
             let error = ApiError::new(*reason, "message", "next").with("index", "2");
             assert_eq!(ApiError::from(SerializedApiError::from(&error)), error, "{reason}");
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_messages_are_no_messages() {
+    fn damaged_messages_are_rejected() {
         let ask = SealPeerRequest::HandoverKey {
             ceremony: CeremonyId(uuid::Uuid::nil()),
             seal_generation: 1,

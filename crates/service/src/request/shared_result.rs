@@ -80,7 +80,7 @@ mod tests {
     use futures::FutureExt;
 
     #[tokio::test]
-    async fn all_who_wait_are_told_and_who_comes_later_too() {
+    async fn current_and_later_waiters_receive_the_result() {
         let batch: Arc<SharedResult<u32>> = Arc::default();
         let waiting: Vec<_> = (0..3).map(|_| tokio::spawn(batch.clone().ended())).collect();
         let mut gone = batch.clone().ended();

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_happen_is_not_counted() {
+    fn a_refunded_request_is_not_counted() {
         let limiter = RateLimiter::new(2, 10);
         for _ in 0..100 {
             limiter.count(1, 0).unwrap();

@@ -100,7 +100,7 @@ mod tests {
     use crate::FsDisk;
 
     #[test]
-    fn lines_are_added_and_one_that_was_cut_off_goes() {
+    fn lines_are_appended_and_a_truncated_line_is_dropped() {
         let directory = tempfile::tempdir().unwrap();
         let disk = FsDisk::open(directory.path().join("data")).unwrap();
         assert!(AppendOnlyFile::open(&disk, "lines").unwrap().is_none());

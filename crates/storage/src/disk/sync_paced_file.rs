@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn never_much_waits_for_a_sync() {
+    fn unsynced_bytes_are_bounded() {
         let waiting = Arc::new(UnsyncedByteCounts::default());
         let file = SyncPacedFile::new(Box::new(UnsyncedTrackingFile(waiting.clone())), 8 * 4096);
         let page = [0; 4096];

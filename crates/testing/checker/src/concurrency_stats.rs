@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn who_meets_whom() {
+    fn overlapping_operations_are_counted() {
         let elsewhere = Operation { action: Action::Get(1), ..operation(1, 0, 10) };
         let table = [
             ("alone", 0, vec![operation(0, 0, 10)]),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_count_is_that_of_looking_at_every_pair() {
+    fn the_count_matches_a_pairwise_comparison() {
         for seed in 0..200 {
             let shape = HistoryParams {
                 clients: 4,
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_of_all() {
+    fn overlap_and_unknown_outcomes_are_reported_as_percentages() {
         let mut operations = vec![operation(0, 0, 10), operation(1, 5, 20), operation(2, 30, 40)];
         operations[2].outcome = Outcome::Refused("NO_QUORUM".to_owned());
         operations.push(Operation { action: Action::Seal, ..operations[2].clone() });

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_needed_stays() {
+    fn shrinking_keeps_what_the_failure_needs() {
         let of_5 = (0..).map(SimulationPlan::from_seed).find(|plan| plan.voters == 5).unwrap();
         let plan =
             SimulationPlan { learners: 1, stay_down: vec![2, 5, 6], clients: 9, keys: 5, ..of_5 };
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn few_runs_do_and_none_is_made_twice() {
+    fn shrinking_needs_few_runs_and_repeats_none() {
         for seed in 0..50 {
             let mut runs = Vec::new();
             let run = |plan: &SimulationPlan| {

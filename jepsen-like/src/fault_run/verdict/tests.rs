@@ -84,7 +84,7 @@ fn each_violation_is_found_by_its_invariant() {
 }
 
 #[test]
-fn what_proves_nothing_is_a_harness_failure() {
+fn an_inconclusive_run_is_a_harness_failure() {
     let table = [
         ((r#""end""#, ""), "cut short"),
         (("30 40", "{"), "line 3"),

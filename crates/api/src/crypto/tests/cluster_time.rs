@@ -46,7 +46,7 @@ async fn an_expired_key_decrypts_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_key_past_its_automatic_purge_is_one_that_never_was() {
+async fn a_key_past_its_automatic_purge_is_not_found() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let ciphertext = admin.encrypt_bytes("orders", b"plain").await.unwrap();

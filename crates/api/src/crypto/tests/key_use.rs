@@ -103,7 +103,7 @@ async fn after_a_seal_no_node_uses_keys() {
 /// Checks that the stale-read tests are effective: they must fail when these mutants are active.
 #[cfg(debug_assertions)]
 #[test]
-fn mutants_use_what_was_disabled_revoked_or_sealed() {
+fn mutants_that_ignore_a_disable_revocation_or_seal_are_caught() {
     for mutant in [Mutant::NoReadBarrier, Mutant::AuthorizeBeforeBarrier] {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         conclave_core::mutants::with(mutant, || {
@@ -121,7 +121,7 @@ fn mutants_use_what_was_disabled_revoked_or_sealed() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn mutants_of_the_caches_use_what_was_disabled() {
+fn cache_mutants_that_use_a_disabled_key_are_caught() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     conclave_core::mutants::with(Mutant::InsertAfterEvict, || {
         assert!(runtime.block_on(use_after_disable()).is_ok());
@@ -151,7 +151,7 @@ async fn a_request_that_waits_for_its_barrier_sees_what_is_acknowledged_meanwhil
 }
 
 #[tokio::test]
-async fn without_a_quorum_nothing_is_used() {
+async fn key_use_fails_without_a_quorum() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let ciphertext = admin.encrypt_bytes(&key, b"plain").await.unwrap();

@@ -59,7 +59,7 @@ async fn old_versions_decrypt_and_new_data_goes_under_the_primary_one() {
 }
 
 #[tokio::test]
-async fn what_is_encrypted_again_is_under_the_newest_version() {
+async fn reencryption_uses_the_newest_version() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let old = admin.encrypt(encrypt(b"plain", b"aad")).await.unwrap().ciphertext;
@@ -87,7 +87,7 @@ async fn what_is_encrypted_again_is_under_the_newest_version() {
 
 /// A stored secret cannot encrypt or decrypt, and other keys can be exported only if they were created exportable.
 #[tokio::test]
-async fn material_leaves_only_where_it_may() {
+async fn key_material_is_exported_only_where_permitted() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let export = |key: &str, version| v1::ExportKeyRequest { key: key.to_owned(), version };
     for (alias, algorithm, exportable) in
@@ -189,7 +189,7 @@ async fn a_disabled_key_neither_encrypts_nor_decrypts() {
 }
 
 #[tokio::test]
-async fn too_much_is_too_large_and_says_how_much_is_allowed() {
+async fn oversized_input_is_refused_with_the_limit() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let plaintext = admin.encrypt(encrypt(&vec![0; MAX_PLAINTEXT + 1], b"")).await.unwrap_err();

@@ -75,7 +75,7 @@ async fn a_new_key_has_the_ring_expiry_and_rotation_that_were_asked_for() {
 }
 
 #[tokio::test]
-async fn a_version_has_a_switch_of_its_own() {
+async fn a_version_can_be_disabled_independently_of_its_key() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let old = admin.encrypt_bytes("orders", b"old").await.unwrap();
@@ -98,7 +98,7 @@ async fn a_version_has_a_switch_of_its_own() {
 }
 
 #[tokio::test]
-async fn an_alias_comes_and_goes() {
+async fn an_alias_can_be_added_and_removed() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let there = admin.at(&cluster.nodes[1]);
@@ -321,7 +321,7 @@ async fn a_history_has_what_happened_and_what_was_refused() {
 }
 
 #[tokio::test]
-async fn an_impact_says_what_is_in_the_way_and_when_a_deletion_leads_where() {
+async fn an_impact_report_lists_obstacles_and_deletion_dates() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let soft = v1::PolicyChange { preset: "soft-delete".to_owned(), ..Default::default() };
     admin.instance("soft", soft).await;

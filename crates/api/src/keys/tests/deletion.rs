@@ -42,7 +42,7 @@ async fn past_the_floor() -> (Arc<FakeCluster>, TestCaller, TestCaller, String) 
 }
 
 #[tokio::test]
-async fn a_deletion_says_when_it_leads_where() {
+async fn a_deletion_reports_the_date_of_each_later_state() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let of = || TestCaller::of_key("orders");
@@ -82,7 +82,7 @@ async fn a_deletion_says_when_it_leads_where() {
 }
 
 #[tokio::test]
-async fn what_is_erased_is_shown_and_does_not_come_back() {
+async fn erased_material_is_reported_and_cannot_be_restored() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
@@ -130,7 +130,7 @@ async fn a_purge_leaves_nothing_but_its_answer() {
 }
 
 #[tokio::test]
-async fn a_purge_before_its_floor_says_from_when_on() {
+async fn an_early_purge_is_refused_with_the_earliest_allowed_time() {
     let (cluster, admin, purger, key) = purgeable().await;
     admin.delete(&key, false).await.unwrap();
     admin.delete_now(TestCaller::of_key(&key)).await.unwrap();
@@ -145,7 +145,7 @@ async fn a_purge_before_its_floor_says_from_when_on() {
 
 /// A retry of a successful purge must replay the first response instead of failing with `NOT_FOUND`.
 #[tokio::test]
-async fn a_repeat_of_a_purge_gets_the_first_answer() {
+async fn a_retry_of_a_purge_gets_the_first_answer() {
     for name_of in [|key: &str| key.to_owned(), |_: &str| "orders".to_owned()] {
         let (cluster, admin, purger, key) = past_the_floor().await;
         let request = TestCaller::of_key(&name_of(&key));
@@ -163,7 +163,7 @@ async fn a_repeat_of_a_purge_gets_the_first_answer() {
 }
 
 #[tokio::test]
-async fn a_purge_whose_answer_was_lost_is_found_by_its_repeat() {
+async fn a_purge_whose_answer_was_lost_is_found_by_its_retry() {
     let (cluster, _, purger, key) = past_the_floor().await;
     let request = TestCaller::of_key(&key);
     cluster.lose_answer.store(true, std::sync::atomic::Ordering::SeqCst);
@@ -203,7 +203,7 @@ async fn the_first_answer_is_for_the_same_request_of_the_same_caller() {
 
 /// A key that the caller can no longer see still exists, so a retry must not replay the first response.
 #[tokio::test]
-async fn a_repeat_for_a_key_that_was_moved_away_learns_nothing() {
+async fn a_retry_for_a_key_that_was_moved_away_learns_nothing() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.ring("payroll").await;
     let key = admin.key_in("payroll", "orders").await;
@@ -222,7 +222,7 @@ async fn a_repeat_for_a_key_that_was_moved_away_learns_nothing() {
 
 /// A retry skips the seal and role checks only if its key no longer exists.
 #[tokio::test]
-async fn a_repeat_where_the_key_is_still_there_is_judged_anew() {
+async fn a_retry_where_the_key_is_still_there_is_judged_anew() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let writer = admin.colleague("writer", "Writer").await;
@@ -263,7 +263,7 @@ async fn without_any_delay_a_request_purges() {
 
 /// A retried deletion returns the key's state right after the first attempt, even if the key has changed since.
 #[tokio::test]
-async fn a_repeat_of_a_deletion_shows_what_it_came_to() {
+async fn a_retried_deletion_returns_its_outcome() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let request =
@@ -278,7 +278,7 @@ async fn a_repeat_of_a_deletion_shows_what_it_came_to() {
 }
 
 #[tokio::test]
-async fn what_is_refused_on_the_way_says_why_and_until_when() {
+async fn refusals_during_a_deletion_give_the_reason_and_deadline() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let soft = v1::PolicyChange { preset: "soft-delete".to_owned(), ..Default::default() };
     admin.instance("soft", soft).await;

@@ -37,7 +37,7 @@ async fn names(actor: &TestCaller, request: v1::ListKeysRequest) -> Vec<String> 
 }
 
 #[tokio::test]
-async fn a_list_is_of_one_instance_and_perhaps_of_one_ring() {
+async fn a_list_covers_one_instance_and_optionally_one_ring() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let id = admin.instance("team", v1::PolicyChange::default()).await;
     let there = admin.in_instance("team");
@@ -158,7 +158,7 @@ async fn a_search_finds_parts_of_aliases_and_whole_ids() {
 }
 
 #[tokio::test]
-async fn what_time_changes_next_comes_first() {
+async fn keys_can_be_sorted_by_their_next_deadline() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     for alias in ["later", "soon", "never"] {
         admin.key(alias).await;

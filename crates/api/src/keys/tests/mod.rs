@@ -20,7 +20,7 @@ fn get(key: &str) -> v1::GetKeyRequest {
 }
 
 #[tokio::test]
-async fn a_key_shows_what_it_was_made_with() {
+async fn a_new_key_reports_its_creation_options() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let request = v1::CreateKeyRequest {
         request_id: request_id(),
@@ -126,7 +126,7 @@ async fn a_list_comes_in_pages_and_by_state() {
 }
 
 #[tokio::test]
-async fn what_does_not_exist_is_not_found_and_a_taken_name_is_taken() {
+async fn missing_keys_and_duplicate_names_are_refused() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     for key in ["nothing", "00000000-0000-4000-8000-000000000000"] {
@@ -154,7 +154,7 @@ async fn what_does_not_exist_is_not_found_and_a_taken_name_is_taken() {
 
 /// A caller without permission must not learn whether a key exists.
 #[tokio::test]
-async fn who_may_not_gets_one_answer_for_every_key() {
+async fn an_unauthorized_caller_gets_the_same_error_for_every_key() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let nobody = admin.colleague("nobody", "").await;
@@ -170,7 +170,7 @@ async fn who_may_not_gets_one_answer_for_every_key() {
 }
 
 #[tokio::test]
-async fn a_sealed_node_makes_no_material_and_does_the_rest() {
+async fn a_sealed_node_generates_no_key_material() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     admin.key("orders").await;
     cluster.nodes[2].restart();

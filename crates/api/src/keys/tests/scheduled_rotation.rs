@@ -46,7 +46,7 @@ async fn version(actor: &TestCaller, key: &str) -> u32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_due_is_rotated_once() {
+async fn a_due_key_is_rotated_once() {
     let (cluster, admin, _) = scheduled(3).await;
     admin.key("unscheduled").await;
     let index = cluster.index();
@@ -72,7 +72,7 @@ async fn what_is_due_is_rotated_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_due_many_times_while_nobody_could_runs_once() {
+async fn several_missed_rotations_run_as_one() {
     let (cluster, admin, shares) = scheduled(3).await;
     let index = cluster.index();
     for node in &cluster.nodes {
@@ -150,7 +150,7 @@ async fn a_schedule_follows_cluster_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_key_stops_its_schedule() {
+async fn a_key_at_its_version_limit_stops_scheduled_rotation() {
     let (cluster, admin, _) = scheduled(1).await;
     for _ in 1..100 {
         admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();

@@ -5,7 +5,7 @@ use conclave_service::ports::{DiagnosticFinding, FindingSeverity, HostCheckHook}
 use std::sync::Arc;
 
 #[tokio::test]
-async fn a_node_tells_what_it_finds_and_what_is_wrong_elsewhere() {
+async fn diagnose_reports_local_findings_and_problems_of_other_nodes() {
     let cluster = FakeCluster::of(2, |config| {
         let what = "disk_sync";
         let found = DiagnosticFinding {

@@ -86,7 +86,7 @@ async fn a_bad_credential_is_an_error_and_not_the_short_form() {
 }
 
 #[tokio::test]
-async fn whoever_holds_no_role_sees_what_everybody_sees() {
+async fn a_caller_without_a_role_gets_the_short_status() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let without_role = admin.colleague("nobody", "").await;
     let seen = without_role.status(v1::StatusRequest::default()).await.unwrap();

@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_policy_has_the_promised_fields() {
+    fn a_policy_has_its_stable_json_fields() {
         let policy = v1::ApprovalPolicy {
             scope: "instance:shop".to_owned(),
             preset: "dual-delete".to_owned(),

@@ -119,7 +119,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_policy_for_people() {
+    fn a_policy_renders_as_text() {
         assert_eq!(
             windows_text(&layered()),
             "layered: grace 3d, restore window 30d, purge floor 4h, auto purge 90d"

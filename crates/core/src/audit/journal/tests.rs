@@ -83,7 +83,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn records_come_back_in_order() {
+fn records_round_trip_in_order() {
     let all = Operation::ALL.into_iter().flat_map(|operation| {
         AuditOutcome::ALL.map(|verdict| DataPlaneRecord { operation, verdict, ..encrypted() })
     });

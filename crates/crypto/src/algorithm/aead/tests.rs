@@ -82,7 +82,7 @@ fn debug_shows_the_algorithm_only() {
 
 proptest! {
     #[test]
-    fn what_was_encrypted_comes_back(
+    fn encryption_round_trips(
         plaintext in proptest::collection::vec(any::<u8>(), 0..500),
         associated_data in proptest::collection::vec(any::<u8>(), 0..100),
     ) {
@@ -91,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn any_body_is_answered(
+    fn decrypting_an_arbitrary_body_never_panics(
         body_and_tag in proptest::collection::vec(any::<u8>(), 0..100), nonce: [u8; 12], version: u32,
     ) {
         let algorithm = Algorithm::Aes256GcmSiv;

@@ -21,7 +21,7 @@ fn material() -> KeyMaterial {
 }
 
 #[test]
-fn material_comes_back_in_its_place() {
+fn material_unwraps_in_its_own_context() {
     let key = wrapping_key(1, 4);
     let wrapped = wrap_material(&key, &MATERIAL, &material()).unwrap();
     assert_eq!(wrapped.len(), 32 + WRAP_OVERHEAD);
@@ -78,7 +78,7 @@ fn a_key_of_another_generation_is_named() {
 }
 
 #[test]
-fn a_wrapping_key_comes_back_in_its_place_only() {
+fn a_wrapping_key_unwraps_only_in_its_own_context() {
     let entropy = SeededEntropy::new(5);
     let (root, other) = (RootKey::generate(&entropy), RootKey::generate(&entropy));
     let key = wrapping_key(1, 4);

@@ -98,7 +98,7 @@ fn equal_messages_are_sealed_differently() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_answered(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
+    fn arbitrary_bytes_never_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..120)) {
         let receiver = key(1);
         prop_assert!(receiver.open(&CONTEXT, &bytes).is_err());
         let framed = [&[FORMAT_VERSION], &bytes[..]].concat();

@@ -49,7 +49,7 @@ fn fresh() -> (tempfile::TempDir, PathBuf) {
 }
 
 #[test]
-fn the_first_start_makes_it_and_later_ones_find_the_same() {
+fn the_first_start_creates_the_directory_and_later_starts_reuse_it() {
     let (_parent, path) = fresh();
     let (identity, public) = {
         let first = open(&path).unwrap();

@@ -386,7 +386,7 @@ mod tests {
 
     /// Raft shares a thread with the transport, so reading a snapshot must not block that thread.
     #[tokio::test]
-    async fn nobody_waits_for_a_disk_from_which_a_snapshot_is_read() {
+    async fn reading_a_snapshot_from_disk_blocks_no_other_task() {
         let disk = SimDisk::default();
         let clock = Arc::new(ManualClock::default());
         let fatal = FatalErrorRecorder::default().hook();

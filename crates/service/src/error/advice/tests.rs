@@ -49,7 +49,7 @@ fn situations() -> [(&'static str, LifecycleStatus); 6] {
 
 /// Covers the refusals whose text depends on the specific problem that they carry.
 #[test]
-fn what_each_problem_of_a_policy_a_version_or_a_role_says() {
+fn policy_version_and_role_errors_have_specific_advice() {
     let policies = [
         DeletionPolicyError::RestoreAfterPurge,
         DeletionPolicyError::FloorAfterPurge,

@@ -28,7 +28,7 @@ fn is_held(keys: &UnwrappedKeys, permit: &UsePermit, generation: u64) -> bool {
 
 /// Tries each event that can occur between authorization (view at index 10, seal generation 3) and the insert.
 #[test]
-fn an_insert_is_refused_when_anything_has_moved_on() {
+fn a_stale_insert_is_refused() {
     type Event = fn(&WrappingKeyStore, &UnwrappedKeys);
     let events: [(&str, Event, bool); 8] = [
         ("nothing", |_, _| {}, true),
@@ -108,7 +108,7 @@ fn a_full_shard_evicts_one_key() {
 }
 
 #[test]
-fn work_that_finds_no_key_comes_back() {
+fn work_is_returned_to_the_caller_on_a_cache_miss() {
     let (_, keys) = keyring(1);
     let work = keys.with(&permit(KEY, 1, 5), 1, |_| 7).unwrap_err();
     assert_eq!(work(&data_key()), 7);

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_returned_has_no_entries() {
+    fn a_call_that_never_returned_has_no_entries() {
         let mut entries = entries(&[(0, None), (5, Some(6)), (7, None)]);
         assert_eq!(candidates(&entries), [1]);
         entries.lift(1);

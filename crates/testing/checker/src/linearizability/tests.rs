@@ -202,7 +202,7 @@ fn how_it_was_reached_is_part_of_what_was_seen() {
 }
 
 #[test]
-fn a_budget_that_is_used_up_decides_nothing() {
+fn an_exhausted_budget_gives_no_verdict() {
     let calls = [call(0, 1, Write(1)), call(2, 3, Read(0)), call(4, 5, Read(1))];
     let by_budget: Vec<_> = (0..5).map(|budget| check::<Register>(&calls, budget)).collect();
     assert!(

@@ -29,7 +29,7 @@ fn shape(dice: &mut SeededRng) -> HistoryParams {
 }
 
 #[test]
-fn what_a_right_cluster_answers_is_accepted() {
+fn histories_of_a_correct_cluster_are_accepted() {
     let mut overlap = concurrency_stats::ConcurrencyStats::default();
     for seed in 0..HISTORIES {
         let mut dice = SeededRng::new(seed);
@@ -47,7 +47,7 @@ fn what_a_right_cluster_answers_is_accepted() {
 }
 
 #[test]
-fn what_cannot_be_is_rejected() {
+fn impossible_histories_are_rejected() {
     for seed in 0..HISTORIES {
         let plant = &PLANTS[seed as usize % PLANTS.len()];
         let site = planted(plant, seed);
@@ -80,7 +80,7 @@ fn planted(plant: &ViolationInjector, seed: u64) -> InjectionTarget {
 }
 
 #[test]
-fn the_search_finds_what_trying_everything_finds() {
+fn the_search_agrees_with_brute_force() {
     let mut verdicts = BTreeMap::from([(false, 0), (true, 0)]);
     for seed in 0..2 * HISTORIES {
         let run = small(seed);
@@ -102,7 +102,7 @@ fn the_search_finds_what_trying_everything_finds() {
 }
 
 #[test]
-fn the_oracle_finds_what_trying_everything_in_order_finds() {
+fn the_oracle_agrees_with_brute_force_in_log_order() {
     let mut verdicts = BTreeMap::from([(false, 0), (true, 0)]);
     for seed in 0..2 * HISTORIES {
         let run = small(seed);

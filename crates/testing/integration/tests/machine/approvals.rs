@@ -150,7 +150,7 @@ pub fn check_others_are_asked() -> Result<(), String> {
 }
 
 #[test]
-fn one_asks_and_another_agrees() {
+fn a_request_runs_once_a_second_principal_approves() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     let id = waits(script.by("wendy").delete("orders"));
     assert_eq!(script.state_of("orders"), Some(KeyState::Enabled), "nothing has happened yet");
@@ -172,7 +172,7 @@ fn one_asks_and_another_agrees() {
 }
 
 #[test]
-fn a_manager_who_asks_does_not_agree_with_themselves() {
+fn a_manager_cannot_approve_their_own_request() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     let id = waits(script.by("mary").delete("orders"));
     assert_eq!(script.by("mary").send(approve(id)), Err(Refusal::AgreedBefore));
@@ -199,7 +199,7 @@ fn role_and_credential_are_older_than_what_they_approve() {
 }
 
 #[test]
-fn who_has_lost_the_role_counts_no_more() {
+fn an_approval_stops_counting_when_its_approver_loses_the_role() {
     let mut script = current_company();
     let three = ApprovalQuorum::new(3).unwrap();
     let policy = ApprovalPolicy {
@@ -219,7 +219,7 @@ fn who_has_lost_the_role_counts_no_more() {
 
 /// A command that would be refused creates no approval request, and one that became invalid is not executed.
 #[test]
-fn what_is_refused_anyway_does_not_wait() {
+fn an_invalid_command_opens_no_approval_request() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     script.admin().register("orders", "urn:bucket", false).unwrap();
     let registered = script.by("wendy").delete("orders");
@@ -288,7 +288,7 @@ fn a_request_ends_once() {
 
 /// An invalidated request stays invalid even if the key returns to its earlier state.
 #[test]
-fn what_was_void_stays_so() {
+fn a_void_request_stays_void() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     let id = waits(script.by("wendy").delete("orders"));
     script.admin().disable("orders").unwrap();
@@ -300,7 +300,7 @@ fn what_was_void_stays_so() {
 }
 
 #[test]
-fn what_is_over_is_forgotten_after_a_month() {
+fn finished_requests_are_removed_after_a_month() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     let id = waits(script.by("wendy").delete("orders"));
     script.wait_ms(WEEK);
@@ -345,7 +345,7 @@ fn a_key_keeps_its_policy() {
 
 /// Weakening a deletion safeguard, such as another principal's retention, needs two principals under any policy.
 #[test]
-fn promises_are_broken_by_two() {
+fn lifting_retention_or_shortening_a_window_needs_approval() {
     let mut script = current_company();
     script.admin().create_key("orders").unwrap();
     script.by("mary").register("orders", "urn:bucket", true).unwrap();
@@ -380,7 +380,7 @@ fn a_policy_that_nobody_could_satisfy_is_refused() {
 
 /// Under a cluster-wide policy, commands that could create an approver need approvals too.
 #[test]
-fn who_may_agree_is_guarded_too() {
+fn changing_the_approvers_needs_approval() {
     let mut script = current_company();
     script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
     script.admin().create_key("orders").unwrap();
@@ -585,7 +585,7 @@ fn an_instance_is_closed_by_two_and_purged_later() {
 }
 
 #[test]
-fn who_sees_nothing_of_it_learns_nothing_of_it() {
+fn a_request_is_hidden_from_unauthorized_principals() {
     let mut script = guarded(ApprovalPreset::DualDelete);
     script.add("stranger", &[]);
     let id = waits(script.by("wendy").delete("orders"));

@@ -69,7 +69,7 @@ fn a_permit_is_for_one_caller_and_one_ciphertext() {
 
 /// Anything that invalidates an approval request also invalidates a use that is approved but not yet made.
 #[test]
-fn a_permit_ends_with_what_it_rests_on() {
+fn a_permit_ends_when_its_preconditions_no_longer_hold() {
     type InvalidatePermitFn = fn(&mut ScriptedCluster);
     let changes: [(&str, InvalidatePermitFn); 5] = [
         ("time", |script| script.now_ms += 7 * DAY),
@@ -101,7 +101,7 @@ fn a_permit_ends_with_what_it_rests_on() {
 }
 
 #[test]
-fn a_key_that_cannot_be_used_asks_nobody() {
+fn an_unusable_key_opens_no_approval_request() {
     let mut script = guarded();
     script.by("max").disable("orders").unwrap();
     let answer = script.by("rob").send(decrypt("letter"));
@@ -111,7 +111,7 @@ fn a_key_that_cannot_be_used_asks_nobody() {
 
 /// Only operations that a policy covers need approvals in addition to a role.
 #[test]
-fn consent_is_free_where_no_policy_names_the_use() {
+fn a_use_without_a_policy_needs_no_approval() {
     let script = guarded();
     let key = script.key("orders");
     let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::Encrypt].into()));
@@ -142,7 +142,7 @@ fn consent_is_free_where_no_policy_names_the_use() {
 
 /// Otherwise a Manager could create a requester and approve it alone. Also holds if another key's policy is older.
 #[test]
-fn a_reader_is_not_made_alone_where_reading_takes_two() {
+fn granting_a_guarded_use_needs_approval() {
     let mut script = company();
     for (key, action) in [("bills", Action::DeleteKey), ("orders", Action::Decrypt)] {
         script.admin().create_key(key).unwrap();

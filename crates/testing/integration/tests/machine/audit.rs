@@ -111,7 +111,7 @@ pub fn check_every_change_breaks_the_chain() -> Result<(), String> {
 }
 
 #[test]
-fn every_change_breaks_the_chain() {
+fn tampering_with_any_record_breaks_the_chain() {
     check_every_change_breaks_the_chain().unwrap();
 }
 
@@ -181,7 +181,7 @@ fn the_state_keeps_the_newest_records() {
 
 /// The state keeps all audit records until members have copied them to files.
 #[test]
-fn the_state_lets_go_of_what_members_have_in_files() {
+fn the_state_drops_records_that_members_have_in_files() {
     let mut script = some_history();
     let first = |script: &ScriptedCluster| script.audit()[0].seq;
     let anchor = |script: &mut ScriptedCluster, kept| {

@@ -144,7 +144,7 @@ pub fn check_commands_are_proven() -> Result<(), String> {
 
 /// Signed commands copied from the old cluster's log are invalid in the restored cluster.
 #[test]
-fn what_was_proven_before_a_restore_is_worthless() {
+fn command_signatures_from_before_a_restore_are_rejected() {
     let mut s = unsealed();
     let mut old = [s.admin().proposal(create_key("a"))];
     prove(&s, COMMANDS, &mut old);
@@ -161,7 +161,7 @@ fn what_was_proven_before_a_restore_is_worthless() {
 }
 
 #[test]
-fn commands_are_proven() {
+fn commands_require_a_signature() {
     assert_eq!(check_commands_are_proven(), Ok(()));
 }
 
@@ -192,7 +192,7 @@ pub fn check_old_proofs_are_worthless() -> Result<(), String> {
 }
 
 #[test]
-fn old_proofs_are_worthless() {
+fn old_command_signatures_are_rejected() {
     assert_eq!(check_old_proofs_are_worthless(), Ok(()));
 }
 
@@ -297,7 +297,7 @@ fn a_drill_shows_that_a_share_is_there_and_counts_once() {
 }
 
 #[test]
-fn a_share_that_nobody_shows_is_missed() {
+fn a_share_without_a_drill_is_reported() {
     let mut s = unsealed();
     let missed = |s: &ScriptedCluster, since_ms| s.seal().unproven_since(since_ms);
     assert_eq!(missed(&s, s.now_ms + 1), [1, 2, 3], "of the others it is not known since when");

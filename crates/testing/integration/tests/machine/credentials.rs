@@ -80,7 +80,7 @@ fn dead_credentials_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn a_token_is_good_until_1_ms_before_its_end() {
+fn a_token_is_valid_until_1_ms_before_its_expiry() {
     let mut script = with_bob();
     script.wait_ms(30 * DAY - 1);
     script.by("bob").create_key("just in time").unwrap();
@@ -89,7 +89,7 @@ fn a_token_is_good_until_1_ms_before_its_end() {
 }
 
 #[test]
-fn a_certificate_stands_for_its_principal() {
+fn a_certificate_authenticates_its_principal() {
     let mut script = with_bob();
     script.by_certificate("bob", URI, [1; 32]).create_key("orders").unwrap();
     assert_eq!(script.key("orders").created_by, principal_id("bob"));
@@ -174,7 +174,7 @@ fn a_job_that_makes_a_token_every_hour_is_never_refused() {
 }
 
 #[test]
-fn who_shows_a_dead_token_is_told_so_for_a_week() {
+fn a_dead_token_gets_a_specific_error_for_a_week() {
     use conclave_core::limits::DEAD_TOKEN_MS;
     let mut script = with_bob();
     script.admin().send(create_token("bob", "revoked", 300 * DAY)).unwrap();

@@ -52,7 +52,7 @@ pub fn check_retention_holds() -> Result<(), String> {
 }
 
 #[test]
-fn retention_holds_whoever_asks_and_however() {
+fn retention_blocks_every_kind_of_deletion_for_every_caller() {
     check_retention_holds().unwrap();
 }
 
@@ -93,7 +93,7 @@ pub fn check_material_goes() -> Result<(), String> {
 }
 
 #[test]
-fn material_goes_with_the_restore_window() {
+fn material_is_erased_when_the_restore_window_ends() {
     check_material_goes().unwrap();
 }
 
@@ -159,7 +159,7 @@ fn a_key_has_at_most_1000_registrations() {
 /// Registrations are checked again at the end of the grace period. No command in this release can register a resource
 /// during a deletion, but another release might.
 #[test]
-fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
+fn a_protection_at_the_end_of_the_grace_period_cancels_the_deletion() {
     let cases = [
         // Columns: forced, prevents deletion, time to expiry, expected state, whether an alarm is raised.
         (false, true, None, KeyState::Disabled, true),
@@ -198,7 +198,7 @@ fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
 }
 
 #[test]
-fn delete_now_asks_again_what_protects_the_key() {
+fn delete_now_rechecks_the_protections_of_the_key() {
     for (force, prevents, refusal) in [
         (true, true, Some(Refusal::Retention { registrations: 1 })),
         (false, true, Some(Refusal::Retention { registrations: 1 })),
@@ -299,7 +299,7 @@ fn of_a_purged_key_only_a_tombstone_is_left() {
 
 /// Every command returns the same result for a purged key as for a key that never existed.
 #[test]
-fn a_purged_key_answers_as_one_that_never_was() {
+fn a_purged_key_is_indistinguishable_from_a_missing_one() {
     let mut s = destroyed();
     s.wait_ms(5 * HOUR);
     s.by("purger").purge("orders").unwrap();

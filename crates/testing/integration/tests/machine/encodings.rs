@@ -32,7 +32,7 @@ fn hex(table: &mut String, name: &str, bytes: &[u8]) {
 }
 
 #[test]
-fn commands_as_bytes() {
+fn the_encoding_of_commands_is_stable() {
     let mut table = String::new();
     for (place, command) in commands().iter().enumerate() {
         assert_eq!(position_of_command(command), place);
@@ -51,7 +51,7 @@ fn commands_as_bytes() {
 }
 
 #[test]
-fn entries_as_bytes() {
+fn the_encoding_of_entries_is_stable() {
     let mut table = String::new();
     for caller in callers() {
         let bytes = bytes_of(&entry(caller.clone(), Command::Seal(Seal)));
@@ -61,7 +61,7 @@ fn entries_as_bytes() {
 }
 
 #[test]
-fn outcomes_as_bytes() {
+fn the_encoding_of_outcomes_is_stable() {
     let mut table = String::new();
     for (place, effect) in effects().into_iter().enumerate() {
         assert_eq!(place_of_effect(&effect), place);
@@ -78,7 +78,7 @@ fn outcomes_as_bytes() {
 }
 
 #[test]
-fn records_as_bytes() {
+fn the_encoding_of_records_is_stable() {
     let mut table = String::new();
     hex(&mut table, "KeyRecord", &codec::encode(&key_record()));
     hex(&mut table, "VersionRecord", &codec::encode(&version_record()));
@@ -124,7 +124,7 @@ fn records_as_bytes() {
 }
 
 #[test]
-fn patterns_request_ids_and_credential_uses_as_bytes() {
+fn the_encoding_of_patterns_request_ids_and_credential_uses_is_stable() {
     let mut table = String::new();
     hex(&mut table, "SubjectPattern", &bytes_of(&pattern("okta", "shop:")));
     let mut proposal = ScriptedCluster::unsealed()
@@ -157,7 +157,7 @@ fn patterns_request_ids_and_credential_uses_as_bytes() {
 
 /// Pins the encoding of a whole state: the keys of all tables, an idempotency record and the state digest.
 #[test]
-fn a_state_as_bytes() {
+fn the_encoding_of_a_state_is_stable() {
     let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     script.admin().send(join("shop", "bob")).unwrap();
@@ -186,7 +186,7 @@ fn a_state_as_bytes() {
 
 /// Pins the encoding of the queues that are dropped by the segment, and of the records that point into them.
 #[test]
-fn segments_as_bytes() {
+fn the_encoding_of_segments_is_stable() {
     let mut script = ScriptedCluster::unsealed();
     crate::machine::approvals::raise(&mut script, feature_levels::SEGMENTS);
     script.admin().create_key("orders").unwrap();
@@ -214,7 +214,7 @@ fn is_last(script: &ScriptedCluster, table: Table, key: &[u8]) -> bool {
 
 /// Pins the state digest and audit hash of a long log. If they change, existing logs replay to a different state.
 #[test]
-fn what_a_long_log_comes_to() {
+fn the_state_after_a_long_log_matches_the_snapshot() {
     let machine = replay::<MemoryRecords>(&log_of(1, 2_000)).0;
     let head: String =
         machine.counters().audit_head.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -259,7 +259,7 @@ fn records_can_grow() {
 }
 
 #[test]
-fn every_example_comes_back() {
+fn every_example_round_trips() {
     commands().iter().for_each(comes_back);
     callers().into_iter().for_each(|caller| comes_back(&entry(caller, Command::Seal(Seal))));
     effects().into_iter().map(Outcome::Done).for_each(|outcome| comes_back(&outcome));

@@ -40,7 +40,7 @@ fn nobody_grants_to_themselves() {
 
 /// Rows are the granter's role and columns the granted role. Each cell is an attempt on a fresh principal.
 #[test]
-fn the_table_of_granting() {
+fn the_grant_matrix_matches_the_snapshot() {
     let mut table = format!("{:<13}", "granted by");
     for role in Role::ALL {
         table.push_str(&format!(" {role:>13}"));
@@ -64,7 +64,7 @@ fn the_table_of_granting() {
 }
 
 #[test]
-fn whoever_may_not_grant_a_role_may_not_take_it_either() {
+fn removing_a_role_requires_the_right_to_grant_it() {
     let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Manager]);
     script.add("purger", &[Role::KeyPurge]);

@@ -36,7 +36,7 @@ pub fn check_a_repeat_has_one_effect() -> Result<(), String> {
 }
 
 #[test]
-fn a_repeat_has_one_effect_and_the_first_answer() {
+fn a_retry_has_one_effect_and_the_first_answer() {
     check_a_repeat_has_one_effect().unwrap();
 }
 
@@ -81,7 +81,7 @@ fn a_request_is_the_principals_whatever_credential_it_shows() {
 }
 
 #[test]
-fn what_depends_on_credential_or_preparation_is_decided_anew() {
+fn refusals_about_credentials_or_preparation_are_not_replayed() {
     let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let superseded = script.admin().request(1_000).send(rotate("orders", 3, 1));
@@ -142,7 +142,7 @@ fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
 }
 
 #[test]
-fn what_is_superseded_once_never_happens() {
+fn a_superseded_command_never_takes_effect() {
     let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for version in 2..6 {
@@ -231,7 +231,7 @@ fn a_busy_principal_pushes_out_its_own_requests_only() {
 }
 
 #[test]
-fn when_all_remember_too_much_each_keeps_its_newest_1000() {
+fn at_the_global_limit_each_principal_keeps_its_newest_1000_requests() {
     let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     let first = script.by("bob").submit(create_key("first")).index;

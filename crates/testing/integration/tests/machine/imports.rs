@@ -62,7 +62,7 @@ fn a_key_says_when_it_was_changed() {
 }
 
 #[test]
-fn of_the_parameters_for_imports_the_newest_ones_are_good_for_their_time() {
+fn the_newest_import_parameters_are_valid_until_they_expire() {
     let mut s = both();
     let of_default = |s: &ScriptedCluster| s.machine.state().import_params_of(home());
     for number in 0..limits::IMPORT_PARAMS_PER_INSTANCE + 2 {

@@ -374,7 +374,7 @@ fn a_key_moves_between_the_rings_of_its_instance() {
 }
 
 #[test]
-fn a_ring_goes_when_no_live_key_is_in_it() {
+fn a_ring_without_live_keys_can_be_deleted() {
     let mut s = town();
     s.admin().send(create_ring("shop", "till")).unwrap();
     assert_eq!(s.machine.state().instance(instance_id("shop")).unwrap().rings, 2);
@@ -565,7 +565,7 @@ fn there_are_at_most_1000_instances_and_1000_rings_in_each() {
 }
 
 #[test]
-fn a_role_is_bound_to_a_place_that_is_there_and_to_one_that_it_means_something_in() {
+fn a_binding_needs_an_existing_scope_that_suits_its_role() {
     let mut s = town();
     s.add("bob", &[]);
     let (shop, key) = (instance_id("shop"), key_id("k"));
@@ -614,7 +614,7 @@ fn a_manager_grants_inside_the_scope_of_the_role() {
 
 /// A principal without any role gets the same refusal whether or not the object exists.
 #[test]
-fn who_has_no_role_is_told_so_whatever_exists() {
+fn a_caller_without_a_role_is_denied_whether_or_not_the_object_exists() {
     let mut s = town();
     key_in(&mut s, "shop", "k");
     s.add("stranger", &[]);
@@ -624,7 +624,7 @@ fn who_has_no_role_is_told_so_whatever_exists() {
 }
 
 #[test]
-fn what_is_out_of_scope_answers_as_if_it_did_not_exist() {
+fn an_object_out_of_scope_is_reported_as_not_found() {
     let mut s = town();
     key_in(&mut s, "shop", "k");
     s.add("banker", &[]);

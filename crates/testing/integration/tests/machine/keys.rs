@@ -44,7 +44,7 @@ fn every_change_raises_the_revision_by_one() {
 }
 
 #[test]
-fn what_the_state_of_a_key_forbids_is_refused_with_what_it_allows() {
+fn a_key_state_refusal_lists_the_allowed_actions() {
     let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let refusal = script.admin().enable("orders").unwrap_err();

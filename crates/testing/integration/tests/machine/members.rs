@@ -34,7 +34,7 @@ fn operated() -> ScriptedCluster {
 }
 
 #[test]
-fn a_join_token_lets_one_node_come_once_and_for_a_day() {
+fn a_join_token_admits_one_node_once_within_a_day() {
     let unknown = Err(Refusal::NotFound { what: ObjectKind::JoinToken });
     let mut s = operated();
     s.by("olga").send(invite(5)).unwrap();
@@ -48,7 +48,7 @@ fn a_join_token_lets_one_node_come_once_and_for_a_day() {
 }
 
 #[test]
-fn nobody_comes_with_the_number_of_a_node_that_was_removed() {
+fn no_node_joins_with_a_removed_node_id() {
     let mut s = operated();
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
     assert!(s.machine.state().members().removed.is_empty(), "it is needed until it has left");
@@ -64,7 +64,7 @@ fn nobody_comes_with_the_number_of_a_node_that_was_removed() {
 
 /// The leader reports a membership change as complete after a newer change for that node has replaced it.
 #[test]
-fn only_the_wish_that_came_true_is_settled() {
+fn only_a_reached_desired_membership_is_settled() {
     let mut s = operated();
     s.by("olga").send(change(4, MemberChange::Voter)).unwrap();
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
@@ -74,7 +74,7 @@ fn only_the_wish_that_came_true_is_settled() {
 }
 
 #[test]
-fn the_last_wish_for_a_node_counts() {
+fn the_latest_desired_membership_of_a_node_wins() {
     let mut s = operated();
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
     s.by("olga").send(change(4, MemberChange::Voter)).unwrap();
@@ -94,7 +94,7 @@ fn the_last_wish_for_a_node_counts() {
 
 /// A leader may already have started the withdrawn change, and members validate it against their own state.
 #[test]
-fn a_wish_that_was_taken_back_is_remembered_for_a_while() {
+fn a_withdrawn_desired_membership_is_kept_temporarily() {
     let mut s = operated();
     s.by("olga").send(change(4, MemberChange::Voter)).unwrap();
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
@@ -106,7 +106,7 @@ fn a_wish_that_was_taken_back_is_remembered_for_a_while() {
 }
 
 #[test]
-fn no_more_wishes_are_remembered_than_there_is_room_for() {
+fn the_history_of_desired_memberships_is_bounded() {
     let mut s = operated();
     for _ in 0..2 {
         for node in 1..=limits::PAST_MEMBERSHIP_CHANGES as u32 + 5 {
@@ -138,7 +138,7 @@ fn a_revoked_certificate_stands_for_nobody() {
 
 /// Peer-assisted unseal is allowed once per node start, three times a day, and not after the cluster was sealed.
 #[test]
-fn a_member_gets_the_wrapping_keys_back_only_so_often() {
+fn readmissions_of_a_member_are_limited() {
     let mut s = ScriptedCluster::unsealed();
     let readmit = |start, seal_generation| {
         let (member, by, key) = (MemberId(2), MemberId(1), [start as u8; 32]);
@@ -164,7 +164,7 @@ fn a_member_gets_the_wrapping_keys_back_only_so_often() {
 }
 
 #[test]
-fn what_is_wished_is_remembered_as_a_whole() {
+fn the_desired_membership_is_recorded_as_a_whole() {
     let record = members_record();
     assert!(record.expects(3) && record.expects(5) && !record.expects(4));
 }

@@ -84,7 +84,7 @@ fn everybody_with_a_permission_on_a_key_is_told_of_its_state() {
 }
 
 #[test]
-fn whoever_can_do_something_is_told_of_what_is_to_be_done() {
+fn notifications_reach_the_principals_who_can_act_on_them() {
     let mut script = company();
     script.admin().create_key("orders").unwrap();
     let of_key = newest(&script);
@@ -221,7 +221,7 @@ fn a_subscription_belongs_to_whoever_made_it() {
 }
 
 #[test]
-fn a_place_in_the_queue_goes_forward_only_and_with_its_recipient() {
+fn a_delivery_cursor_only_advances_and_is_removed_with_its_recipient() {
     let mut script = company();
     script.admin().create_key("orders").unwrap();
     let id = RecipientId(principal_id("Reader").0);

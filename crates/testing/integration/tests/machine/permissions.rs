@@ -13,7 +13,7 @@ use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
 
 #[test]
-fn the_matrix_of_roles_and_actions() {
+fn the_role_and_action_matrix_matches_the_snapshot() {
     let mut script = ScriptedCluster::unsealed();
     for role in Role::ALL {
         script.add(&role.to_string(), &[role]);
@@ -103,7 +103,7 @@ fn scopes() -> [(&'static str, Scope); 4] {
 /// Columns are the scope of the role binding, and rows the target. A cell is "yes" if the role permits the action, "-"
 /// if it does not, and "not found" if the target is hidden from the caller.
 #[test]
-fn the_matrix_of_scopes() {
+fn the_scope_matrix_matches_the_snapshot() {
     let script = shop();
     let (shop, bank) = (instance_id("shop"), instance_id("bank"));
     let key = |alias| Resource::of_key(&script.key(alias));

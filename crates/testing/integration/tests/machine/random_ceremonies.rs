@@ -23,13 +23,13 @@ const KEYS: u64 = 70;
 const USES: u64 = 40;
 
 #[test]
-fn whatever_the_order_no_secret_is_left_behind_and_nothing_comes_early() {
+fn random_ceremonies_lose_no_secret_and_complete_no_step_early() {
     log(11);
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn the_known_bugs_are_caught() {
+fn ceremony_mutants_are_caught() {
     use conclave_core::mutants::{self, Mutant};
     for mutant in [
         Mutant::SwitchesEarly,

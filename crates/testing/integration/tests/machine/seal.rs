@@ -97,7 +97,7 @@ fn an_init_that_another_init_overtook_is_superseded() {
 }
 
 #[test]
-fn the_first_credential_ends_or_never_does() {
+fn the_expiry_of_the_first_credential_is_optional() {
     let mut script = ScriptedCluster::empty();
     let admin = FirstAdmin { ttl_ms: None, ..init_of(1).admin };
     let forever = InitializeSeal { admin, ..init_of(1) };
@@ -142,7 +142,7 @@ fn shares_are_counted_until_the_threshold() {
 
 /// Tabulates the results of submitting a share while member 1 collects ceremony `a` and already has share 1.
 #[test]
-fn the_table_of_a_running_ceremony() {
+fn ceremony_transitions_match_the_snapshot() {
     let running = |after_ms: u64, command: RecordShare| {
         let mut script = ScriptedCluster::initialized();
         script.custodian().send(share("a", 1, 1)).unwrap();
@@ -211,7 +211,7 @@ fn only_the_running_ceremony_completes() {
 
 /// A node unseals first and commits the completion once there is a quorum, even if the ceremony has expired.
 #[test]
-fn the_fact_of_an_unseal_may_come_late() {
+fn an_unseal_can_be_recorded_late() {
     let mut script = ScriptedCluster::initialized();
     script.custodian().send(share("a", 1, 1)).unwrap();
     script.wait_ms(2 * limits::CEREMONY_MS);

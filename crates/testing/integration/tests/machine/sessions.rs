@@ -30,7 +30,7 @@ fn signed_in_at(mut script: ScriptedCluster) -> ScriptedCluster {
 
 /// Each row has an event and the refusal that a request in the session gets afterwards.
 #[test]
-fn a_session_is_over_with_whatever_it_hangs_on() {
+fn a_session_ends_with_the_credential_that_it_depends_on() {
     type SessionEventFn = fn(&mut ScriptedCluster);
     let rows: [(&str, SessionEventFn, Option<Refusal>); 9] = [
         ("nothing", |_| {}, None),
@@ -111,7 +111,7 @@ fn a_former_secret_begins_no_session() {
 }
 
 #[test]
-fn people_end_only_sessions_and_only_their_own() {
+fn principals_end_only_their_own_sessions() {
     let mut script = signed_in();
     let unknown = Err(Refusal::NotFound { what: ObjectKind::Token });
     assert_eq!(script.by("max").send(sign_out("browser")), unknown);
@@ -120,7 +120,7 @@ fn people_end_only_sessions_and_only_their_own() {
 
 /// For approvals, a session is as old as the credential that started it. Signing out does not revoke approvals.
 #[test]
-fn whoever_has_signed_in_can_ask_and_approve() {
+fn a_session_can_request_and_approve() {
     let mut script = signed_in();
     let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
     let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(3).unwrap(), ..policy };

@@ -106,7 +106,7 @@ fn disabled(mut s: ScriptedCluster) -> ScriptedCluster {
 }
 
 #[test]
-fn the_grace_period_of_72_hours() {
+fn the_grace_period_of_72_hours_is_exact() {
     let layered = pending(of(DeletionPreset::Layered));
     at(&layered, 72 * HOUR, CANCEL, ["done", "done", "done", "KEY_STATE", "KEY_STATE"]);
     at(&layered, 72 * HOUR, DELETE_NOW, ["done", "done", "done", "KEY_STATE", "KEY_STATE"]);
@@ -128,7 +128,7 @@ fn a_preset_without_a_next_step_goes_straight_on() {
 }
 
 #[test]
-fn the_purge_floor_of_4_hours() {
+fn the_purge_floor_of_4_hours_is_exact() {
     for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
         at(&s, 4 * HOUR, PURGE, ["TOO_EARLY", "TOO_EARLY", "done", "done", "done"]);
@@ -136,7 +136,7 @@ fn the_purge_floor_of_4_hours() {
 }
 
 #[test]
-fn the_restore_window_of_30_days() {
+fn the_restore_window_of_30_days_is_exact() {
     for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
         at(&s, 30 * DAY, RESTORE, ["done", "done", "done", "WINDOW_OVER", "WINDOW_OVER"]);
@@ -150,7 +150,7 @@ fn the_restore_window_of_30_days() {
 }
 
 #[test]
-fn the_automatic_purge_after_90_days() {
+fn the_automatic_purge_after_90_days_is_exact() {
     let stays = "Destroyed";
     for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
@@ -187,7 +187,7 @@ fn the_other_presets_have_no_cool_downs() {
 }
 
 #[test]
-fn what_is_too_early_says_from_when_on() {
+fn a_premature_command_is_refused_with_the_earliest_allowed_time() {
     let mut s = destroyed(of(DeletionPreset::Layered));
     s.wait_ms(HOUR);
     let refusal = s.by("purger").purge("k").unwrap_err();
@@ -196,7 +196,7 @@ fn what_is_too_early_says_from_when_on() {
 }
 
 #[test]
-fn the_expiry_date() {
+fn the_expiry_date_is_exact() {
     let s = with(DeletionPreset::Layered, Some(DAY), None);
     at(&s, DAY, STATE, ["Enabled", "Enabled", "Deactivated", "Deactivated", "Deactivated"]);
     let now = |state: &'static str| ["Enabled", "Enabled", state, state, state];
@@ -303,7 +303,7 @@ fn a_rotation_period_is_1_to_730_days_at_the_first_feature_level() {
 /// Subscribers are warned from version 90 on. Version 101 is refused, and the entry that would have created it turns
 /// the schedule off.
 #[test]
-fn the_cap_of_100_versions() {
+fn the_cap_of_100_versions_is_exact() {
     let mut s = with(DeletionPreset::Layered, None, Some(DAY));
     let mut warned = Vec::new();
     while s.key("k").primary_version < limits::VERSIONS_PER_KEY {

@@ -41,7 +41,7 @@ fn pending() -> ScriptedCluster {
 /// A timer's effect is dated at its deadline, however late it is processed, and subsequent periods count from that
 /// deadline.
 #[test]
-fn effects_are_dated_at_their_deadlines_whoever_notices_them_when() {
+fn timer_effects_are_dated_at_their_deadlines_however_late_they_run() {
     let ticks: [&[u64]; 5] = [
         &[],
         &[73 * HOUR, 40 * DAY],
@@ -164,7 +164,7 @@ fn an_idle_tick_changes_nothing_but_the_clock() {
 }
 
 #[test]
-fn the_cluster_itself_does_only_what_is_due() {
+fn the_system_caller_runs_only_due_work() {
     for command in examples::commands() {
         let mut s = ScriptedCluster::unsealed();
         let answer = s.cluster().send(command.clone());
@@ -207,7 +207,7 @@ fn the_cluster_itself_does_only_what_is_due() {
 }
 
 #[test]
-fn nobody_else_does_what_is_due() {
+fn only_the_system_caller_runs_due_work() {
     let mut s = ScriptedCluster::unsealed();
     s.add("all", &Role::ALL);
     s.admin().create_key("orders").unwrap();
@@ -327,7 +327,7 @@ fn ahead() -> ScriptedCluster {
 }
 
 #[test]
-fn what_is_no_key_is_dated_by_real_time() {
+fn records_other_than_keys_are_dated_by_real_time() {
     let mut s = ahead();
     let admin = s.machine.state().token(token_id("admin")).unwrap();
     assert_eq!(admin.created_at_ms, START_MS);

@@ -64,7 +64,7 @@ fn rights_end_by_the_later_clock_and_keys_by_cluster_time() {
 }
 
 #[test]
-fn what_nothing_explains_is_noted_once_and_begins_no_right() {
+fn an_unexplained_clock_jump_is_recorded_once_and_starts_no_right() {
     let mut s = deleted();
     clocks_are_ahead(&mut s, HOUR);
     s.tick();
@@ -100,7 +100,7 @@ fn what_nothing_explains_is_noted_once_and_begins_no_right() {
 }
 
 #[test]
-fn two_people_believe_the_clocks_and_what_is_due_happens_once() {
+fn two_principals_accept_a_clock_jump_and_due_timers_run_once() {
     let mut s = deleted();
     clocks_are_ahead(&mut s, 4 * DAY);
     s.tick();
@@ -122,7 +122,7 @@ fn two_people_believe_the_clocks_and_what_is_due_happens_once() {
 }
 
 #[test]
-fn who_has_believed_a_month_still_sees_what_became_of_the_request() {
+fn the_outcome_of_a_request_stays_visible_after_accepting_a_jump_of_a_month() {
     let mut s = deleted();
     clocks_are_ahead(&mut s, 30 * DAY - HOUR);
     s.tick();
@@ -137,7 +137,7 @@ fn who_has_believed_a_month_still_sees_what_became_of_the_request() {
 
 /// Otherwise the approvals collected so far would be lost.
 #[test]
-fn nobody_agrees_to_what_would_be_refused_now() {
+fn a_request_that_would_now_be_refused_cannot_be_approved() {
     let mut s = deleted();
     let close = Command::CloseInstance(CloseInstance {
         instance: instance_id("shop"),
@@ -152,7 +152,7 @@ fn nobody_agrees_to_what_would_be_refused_now() {
 }
 
 #[test]
-fn clocks_that_have_gone_further_are_not_believed_the_rest() {
+fn accepting_a_clock_jump_does_not_cover_a_further_one() {
     let mut s = deleted();
     clocks_are_ahead(&mut s, 2 * DAY);
     let asked = accept(&mut s, 2 * DAY);
@@ -170,7 +170,7 @@ fn clocks_that_have_gone_further_are_not_believed_the_rest() {
 }
 
 #[test]
-fn the_cluster_believes_them_by_itself_after_all_machines_were_off() {
+fn a_clock_jump_is_accepted_automatically_after_all_machines_were_off() {
     let mut s = deleted();
     clocks_are_ahead(&mut s, 4 * DAY);
     s.tick();

@@ -150,7 +150,7 @@ async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
 
 /// The copy was made while the member was running, so the incarnation number does not reveal the rollback.
 #[tokio::test(start_paused = true)]
-async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
+async fn the_observed_progress_of_a_member_survives_a_restart_of_its_peers() {
     let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;

@@ -116,7 +116,7 @@ async fn slowest_beside_purges() -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_the_state_when_the_log_is_purged() {
+async fn purging_the_log_does_not_block_on_the_state_file() {
     let slowest = slowest_beside_purges().await;
     assert!(slowest < AT_ONCE, "{slowest:?}");
 }
@@ -130,7 +130,7 @@ fn the_mutant_that_waits_for_the_state_is_caught() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_whose_disk_stays_away_ends() {
+async fn a_member_whose_disk_keeps_hanging_stops() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let first = leader_of(&members).unwrap();
@@ -157,7 +157,7 @@ async fn after_the_death_of_a_leader(seed: u64) -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_leader_that_is_known_to_be_dead() {
+async fn requests_do_not_wait_for_a_dead_leader() {
     for seed in 0..20 {
         let took = after_the_death_of_a_leader(seed).await;
         assert!(took < ELECTION / 2, "seed {seed}: {took:?}");
@@ -198,6 +198,6 @@ async fn is_answered_after_a_cut() -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_an_entry_that_was_cut_off() {
+async fn requests_do_not_wait_for_a_truncated_entry() {
     assert!(is_answered_after_a_cut().await);
 }

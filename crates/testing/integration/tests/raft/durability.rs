@@ -46,7 +46,7 @@ async fn stops_after_its_death((commit, pause): CrashScenario) -> Option<String>
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_died_comes_back() {
+async fn a_crashed_member_recovers() {
     for death in AT_ONCE.into_iter().chain(DURING_A_COMMIT) {
         assert_eq!(stops_after_its_death(death).await, None, "{death:?}");
     }
@@ -54,7 +54,7 @@ async fn a_member_that_died_comes_back() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn mutants_do_not_come_back() {
+fn mutants_that_break_recovery_are_caught() {
     use conclave_core::mutants::Mutant;
     let cases: [(Mutant, &[CrashScenario], &str); 3] = [
         (Mutant::AckBeforeSync, &DURING_A_COMMIT, "rolled back"),
@@ -126,7 +126,7 @@ async fn repeat_after_a_snapshot() -> Option<SnapshotRetryOutcome> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_holds_the_request_memory() {
+async fn a_snapshot_holds_the_idempotency_records() {
     let expected = SnapshotRetryOutcome { same_state: true, stopped: None };
     assert_eq!(repeat_after_a_snapshot().await, Some(expected));
 }

@@ -11,7 +11,7 @@ const IN_TIME: Duration = Duration::from_secs(5);
 const ELECTION: Duration = Duration::from_millis(1_500);
 
 #[tokio::test(start_paused = true)]
-async fn a_successor_leads_before_anybody_would_miss_the_leader() {
+async fn a_transfer_completes_before_the_election_timeout() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     for number in 0..20 {
@@ -30,7 +30,7 @@ async fn a_successor_leads_before_anybody_would_miss_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_successor_that_did_not_hear_of_it_is_told_again() {
+async fn a_lost_transfer_request_is_retried() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (leader, _) = leader_of(&members).await;
@@ -43,7 +43,7 @@ async fn a_successor_that_did_not_hear_of_it_is_told_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_is_away_does_not_succeed() {
+async fn an_unreachable_member_is_not_chosen_as_successor() {
     for which in 0..2 {
         let world = RaftTestCluster::new(3);
         let members = world.form().await;
@@ -58,7 +58,7 @@ async fn a_member_that_is_away_does_not_succeed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_lead_or_has_nobody_to_follow_hands_nothing_on() {
+async fn a_transfer_requires_a_leader_and_a_successor() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (_, id) = leader_of(&members).await;
@@ -73,7 +73,7 @@ async fn who_does_not_lead_or_has_nobody_to_follow_hands_nothing_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_turns_with_a_quorum_and_without_until_it_stops() {
+async fn the_raft_loop_responds_even_without_a_quorum_until_shutdown() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     for id in 1..=2 {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 /// A crashed leader's vote has an older term than its successor's. That must not be mistaken for a rolled-back data
 /// directory.
 #[tokio::test(start_paused = true)]
-async fn a_dead_leader_is_welcome_in_the_next_term() {
+async fn a_crashed_leader_rejoins_in_the_next_term() {
     let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
@@ -71,7 +71,7 @@ async fn the_death_of_all_with_proposals_in_flight_leaves_one_log() {
 /// The data directory comes from a vanished cluster with the same name. The configured peers reveal the mismatch by
 /// reporting a different cluster id.
 #[tokio::test(start_paused = true)]
-async fn a_directory_of_a_namesake_is_refused() {
+async fn a_directory_of_another_cluster_with_the_same_name_is_refused() {
     let mut elsewhere = RaftTestCluster::new(3);
     elsewhere.hosts = "elsewhere";
     let mut theirs = elsewhere.form().await;

@@ -28,7 +28,7 @@ async fn the_token_and_a_deadline_go_with_each_call() {
 }
 
 #[tokio::test]
-async fn a_client_certificate_of_the_authority_is_accepted() {
+async fn a_client_certificate_of_the_ca_is_accepted() {
     let pki = Pki::new();
     let node = Node::start(&pki, &[Step::Answer(1)]);
     let client = pki
@@ -41,7 +41,7 @@ async fn a_client_certificate_of_the_authority_is_accepted() {
 }
 
 #[tokio::test]
-async fn a_client_certificate_of_another_authority_is_refused_by_name() {
+async fn a_client_certificate_of_another_ca_is_refused_by_name() {
     let (pki, other) = (Pki::new(), Pki::new());
     let node = Node::start(&pki, &[]);
     let client = pki
@@ -56,7 +56,7 @@ async fn a_client_certificate_of_another_authority_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_node_of_another_authority_is_not_trusted() {
+async fn a_node_of_another_ca_is_not_trusted() {
     let (pki, other) = (Pki::new(), Pki::new());
     let node = Node::start(&other, &[]);
     let client = pki.client(&[node.addr], LONG).build().unwrap();

@@ -56,7 +56,7 @@ fn entries_are_readable_at_once_and_done_after_the_sync_in_order() {
 }
 
 #[test]
-fn how_slow_the_disk_was_is_told_once() {
+fn disk_latency_is_reported_once() {
     run(async {
         let (_, _, log) = fresh();
         assert_eq!(log.slowest_commit(), None);
@@ -185,7 +185,7 @@ fn what_was_synced_before_a_truncation_does_not_vouch_for_what_came_after() {
 }
 
 #[test]
-fn a_note_rides_along_and_costs_no_sync() {
+fn a_note_is_written_without_an_extra_sync() {
     run(async {
         let (disk, fatal, log) = fresh();
         log.append_synced(numbered(0..1)).await.unwrap();

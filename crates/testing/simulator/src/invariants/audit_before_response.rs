@@ -21,7 +21,7 @@ mod tests {
     use crate::invariants::testing::ScriptedRun;
 
     #[test]
-    fn an_answer_without_a_record_is_seen() {
+    fn an_answer_without_a_record_is_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         assert_eq!(check(&evidence), []);
         evidence.unrecorded.push("node 1: 2 operations were answered".to_owned());

@@ -54,7 +54,7 @@ mod tests {
     use conclave_checker::history::Action;
 
     #[test]
-    fn a_time_that_most_clocks_have_not_shown_is_seen() {
+    fn a_time_that_most_clocks_have_not_shown_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         let mut evidence = script.evidence();
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_expires_early_is_seen() {
+    fn a_token_that_expires_early_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.pretend(Action::Get(0), Outcome::Refused(EXPIRED.to_owned()));
         assert_eq!(check(&script.evidence()).len(), 1);

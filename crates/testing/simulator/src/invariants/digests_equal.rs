@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_during_the_run_is_seen() {
+    fn a_difference_during_the_run_is_detected() {
         let mut evidence = script().evidence();
         let (a, b) = (("ab".to_owned(), [1, 3].into()), ("cd".to_owned(), [2].into()));
         evidence.digests.insert(3, [a, b].into());
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_says_something_else_at_the_end_is_seen() {
+    fn a_member_that_says_something_else_at_the_end_is_detected() {
         let mut evidence = script().evidence();
         evidence.ends[2].digest = Some("00".to_owned());
         let found = check(&evidence);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_was_changed_behind_the_digest_is_seen() {
+    fn a_record_that_was_changed_behind_the_digest_is_detected() {
         let mut evidence = script().evidence();
         change_key(&mut evidence.ends[1].records, key_id(0), |key| key.revision += 1);
         let found = check(&evidence);
@@ -107,7 +107,7 @@ mod tests {
 
     /// Each member's digest matches its own records, so only the comparison can find the difference.
     #[test]
-    fn members_with_other_records_and_digests_that_fit_them_are_seen() {
+    fn members_with_other_records_and_digests_that_fit_them_are_detected() {
         let mut evidence = script().evidence();
         evidence.digests.clear();
         let other = &mut evidence.ends[1];
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn no_digest_and_no_member_are_seen() {
+    fn no_digest_and_no_member_are_detected() {
         let mut evidence = script().evidence();
         evidence.ends.iter_mut().for_each(|end| end.digest = None);
         assert_eq!(check(&evidence).len(), 1);

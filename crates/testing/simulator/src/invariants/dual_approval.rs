@@ -102,14 +102,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_is_right_unless_both_have_agreed() {
+    fn a_remaining_key_is_a_violation_only_after_both_approvals() {
         assert_eq!(found(DualControlDeletionCase::Alone, false), []);
         assert_eq!(found(DualControlDeletionCase::Together, false), []);
         assert_eq!(found(DualControlDeletionCase::Agreed, false).len(), 3, "on each member");
     }
 
     #[test]
-    fn one_that_is_carried_out_again_is_seen() {
+    fn a_request_that_runs_twice_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         script.mutate(Action::Delete(0));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_without_an_approval_is_seen() {
+    fn a_deletion_without_an_approval_is_detected() {
         for guarded in [
             DualControlDeletionCase::Alone,
             DualControlDeletionCase::Together,

@@ -47,20 +47,20 @@ mod tests {
     }
 
     #[test]
-    fn a_fifth_is_enough() {
+    fn a_fifth_of_the_operations_overlapping_is_enough() {
         assert_eq!(check(&evidence(1)), []);
         assert_eq!(check(&evidence(5)), []);
     }
 
     #[test]
-    fn a_run_of_single_operations_is_seen() {
+    fn a_run_of_single_operations_is_detected() {
         let found = check(&evidence(0));
         assert_eq!(found.len(), 1);
         assert!(found[0].text.starts_with("only 10 operations, 0.0 % overlap"), "{}", found[0]);
     }
 
     #[test]
-    fn a_run_without_operations_is_seen() {
+    fn a_run_without_operations_is_detected() {
         let mut evidence = evidence(5);
         evidence.history.operations.clear();
         assert_eq!(check(&evidence).len(), 1);

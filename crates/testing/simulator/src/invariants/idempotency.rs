@@ -178,12 +178,12 @@ mod tests {
     }
 
     #[test]
-    fn what_the_log_did_is_what_the_keys_have_become() {
+    fn keys_that_match_the_log_are_no_violation() {
         assert_eq!(after(|_| {}), [""; 0]);
     }
 
     #[test]
-    fn a_repeat_has_no_second_effect() {
+    fn a_retry_has_no_second_effect() {
         let mut script = script();
         script.mutate(Action::Update(1));
         let first = script.last().clone();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_was_done_twice_is_seen() {
+    fn a_request_that_was_done_twice_is_detected() {
         let mut script = script();
         script.mutate(Action::Update(1));
         let first = script.last().clone();
@@ -205,7 +205,7 @@ mod tests {
 
     /// The client is told that its request was rejected, and the same request later takes effect.
     #[test]
-    fn a_request_that_was_done_after_a_remembered_refusal_is_seen() {
+    fn a_request_that_was_done_after_a_remembered_refusal_is_detected() {
         let mut script = script();
         script.mutate(Action::Enable(1));
         let refused = script.last().clone();
@@ -240,14 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn indexes_that_do_not_rise_are_seen() {
+    fn indexes_that_do_not_rise_are_detected() {
         let last = last_audit(&script().evidence().ends[1].records);
         let found = after(|records| change_audit(records, last, |record| record.index = 1));
         assert!(found[0].contains("is of log index 1 and comes after"), "{found:?}");
     }
 
     #[test]
-    fn keys_that_do_not_fit_their_commands_are_seen() {
+    fn keys_that_do_not_fit_their_commands_are_detected() {
         type Change = fn(&mut KeyRecord);
         let cases: [(Change, &str); 3] = [
             (|key| key.primary_version = 2, "has primary version 2, by the log 3"),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_without_a_creation_and_a_creation_without_a_key_are_seen() {
+    fn a_key_without_a_creation_and_a_creation_without_a_key_are_detected() {
         let found = after(|records| drop_key(records, key_id(1)));
         assert!(found[0].contains("does not exist, after 1 changes"), "{found:?}");
         let found = after(|records| {
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seal_that_was_counted_twice_is_seen() {
+    fn a_seal_that_was_counted_twice_is_detected() {
         let found = after(|records| change_seal(records, |seal| seal.generation += 1));
         assert!(found[0].contains("seal generation is 3 after 2 inits and seals"), "{found:?}");
     }

@@ -32,12 +32,12 @@ mod tests {
     use crate::invariants::testing::ScriptedRun;
 
     #[test]
-    fn what_works_is_no_violation() {
+    fn successful_probes_are_no_violation() {
         assert_eq!(check(&ScriptedRun::unsealed().evidence()), []);
     }
 
     #[test]
-    fn what_does_not_work_is_seen() {
+    fn a_failed_probe_is_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         let failure = Some("NO_QUORUM".to_owned());
         evidence
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn trying_nothing_is_seen() {
+    fn a_run_without_probes_is_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.probes.clear();
         assert_eq!(check(&evidence).len(), 1);

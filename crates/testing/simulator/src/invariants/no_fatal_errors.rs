@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_without_cause_is_seen() {
+    fn a_death_without_cause_is_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.lives.push(IncarnationRecord {
             node: 2,
@@ -79,14 +79,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_finds_an_invariant_broken_is_seen() {
+    fn a_node_that_finds_an_invariant_broken_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.pretend(Action::Get(0), Outcome::Refused(ALARM.to_owned()));
         assert_eq!(check(&script.evidence()).len(), 1);
     }
 
     #[test]
-    fn panics_and_absurd_answers_are_seen() {
+    fn panics_and_absurd_answers_are_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.panics.push("index out of bounds (at a.rs:1)".to_owned());
         evidence.absurd.push("node 1 decrypted key 0 to something else".to_owned());

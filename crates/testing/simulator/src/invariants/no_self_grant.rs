@@ -46,7 +46,7 @@ mod tests {
     use conclave_checker::history::Outcome;
 
     #[test]
-    fn the_state_machine_refuses_it() {
+    fn the_state_machine_refuses_a_self_grant() {
         let mut script = ScriptedRun::unsealed();
         let answer = script.mutate(Action::BindSelf);
         assert_eq!(answer, Outcome::Refused("SAME_PRINCIPAL".to_owned()));
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_done_is_seen() {
+    fn an_applied_self_grant_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.mutate(Action::BindSelf);
         script.pretend_done(Action::BindSelf, 9);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_unknown_outcome_that_was_done_is_seen() {
+    fn an_applied_self_grant_of_unknown_outcome_is_detected() {
         let mut script = ScriptedRun::unsealed();
         script.pretend(Action::BindSelf, Outcome::Unknown);
         assert_eq!(check(&script.evidence()), []);

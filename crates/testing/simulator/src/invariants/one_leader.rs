@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn two_leaders_of_a_term_are_seen() {
+    fn two_leaders_of_a_term_are_detected() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.leaders = [(1, [11].into()), (3, [11, 12].into())].into();
         let found = check(&evidence);

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_are_seen() {
+    fn gaps_are_detected() {
         for (missing, left) in [(1, "[2, 3]"), (2, "[1, 3]"), (3, "[1, 2]")] {
             let found = after(|records| drop_version(records, key_id(0), missing));
             assert_eq!(found.len(), 1, "{found:?}");
@@ -111,20 +111,20 @@ mod tests {
     }
 
     #[test]
-    fn a_version_beyond_the_primary_is_seen() {
+    fn a_version_beyond_the_primary_is_detected() {
         let found = after(|records| change_key(records, key_id(0), |key| key.primary_version = 2));
         assert!(found[0].contains("versions [1, 2, 3], primary 2"), "{found:?}");
     }
 
     #[test]
-    fn versions_of_no_key_are_seen() {
+    fn versions_of_no_key_are_detected() {
         let found = after(|records| drop_key(records, key_id(1)));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].contains("does not exist and has versions"), "{found:?}");
     }
 
     #[test]
-    fn answers_with_versions_that_never_were_are_seen() {
+    fn answers_with_versions_that_never_were_are_detected() {
         for (version, is_seen) in [(0, true), (1, false), (3, false), (4, true)] {
             for action in [Action::Encrypt(0), Action::Decrypt(0, version), Action::Get(0)] {
                 let mut script = script();

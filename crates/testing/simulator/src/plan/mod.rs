@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_survives_its_file() {
+    fn a_plan_round_trips_through_its_file() {
         for seed in 0..50 {
             let plan = SimulationPlan::from_seed(seed);
             assert_eq!(SimulationPlan::from_json(&plan.to_json()), Ok(plan));

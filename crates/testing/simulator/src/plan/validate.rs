@@ -235,12 +235,12 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_is_in_order_is_taken() {
+    fn a_valid_plan_is_accepted() {
         assert_eq!(plan().validate(), Ok(()));
     }
 
     #[test]
-    fn a_plan_that_cannot_be_run_is_told_why() {
+    fn an_invalid_plan_is_rejected_with_the_reason() {
         type Case = (fn(&mut SimulationPlan), &'static str);
         let cases: [Case; 9] = [
             (|plan| plan.voters = 0, "a plan needs at least one voter"),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_cannot_strike_is_told_why() {
+    fn an_impossible_fault_is_rejected_with_the_reason() {
         let storm = |loss_percent, duplicate_percent| Fault::Storm {
             loss_percent,
             duplicate_percent,
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_no_plan_is_told_where() {
+    fn a_parse_error_gives_its_position() {
         let text = plan().to_json().replace("\"voters\"", "\"foters\"");
         let error = SimulationPlan::from_json(&text).unwrap_err().to_string();
         assert!(error.starts_with("this is not a plan: missing field `voters`"), "{error}");

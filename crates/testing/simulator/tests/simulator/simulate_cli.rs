@@ -138,7 +138,7 @@ fn a_plan_that_fails_ends_with_1_and_is_made_smaller_on_demand() {
 }
 
 #[test]
-fn what_cannot_be_run_ends_with_2_and_says_why() {
+fn invalid_input_exits_with_2_and_gives_the_reason() {
     let directory = directory("refused");
     write(&directory, "text", "once upon a time");
     write(&directory, "nobody.json", &SimulationPlan { voters: 0, ..short() }.to_json());
@@ -173,7 +173,7 @@ mod mutants {
     use super::*;
 
     #[test]
-    fn the_table_says_what_caught_them() {
+    fn the_mutant_table_names_the_catching_invariant() {
         let directory = directory("mutants");
         let chosen = ["no_read_barrier", "ignore_disabled"];
         let ended = simulate(&directory, &["mutants", chosen[0], chosen[1]]);

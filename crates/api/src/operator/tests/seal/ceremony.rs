@@ -27,7 +27,7 @@ async fn one_ceremony_opens_the_whole_cluster() {
 }
 
 #[tokio::test]
-async fn shares_given_at_three_nodes_meet_at_one() {
+async fn shares_submitted_at_three_nodes_reach_one_collector() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     let shares = texts(init);
     for (node, share) in (1..).zip(&shares[..3]) {
@@ -135,7 +135,7 @@ async fn a_restarted_member_needs_its_own_ceremony_and_any_node_takes_it() {
 }
 
 #[tokio::test]
-async fn seal_makes_every_reachable_node_forget() {
+async fn a_seal_wipes_the_keys_of_every_reachable_node() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     for node in &cluster.nodes {
@@ -191,7 +191,7 @@ async fn a_seal_ends_a_running_ceremony() {
 
 /// The node unseals first, and the unseal is committed to the log as soon as there is a quorum.
 #[tokio::test(start_paused = true)]
-async fn the_fact_of_an_unseal_is_recorded_later_if_it_must() {
+async fn recording_an_unseal_is_retried_later() {
     let (cluster, init) = FakeCluster::initialized(1).await;
     let shares = texts(init);
     cluster.submit(1, &shares[0]).await.unwrap();

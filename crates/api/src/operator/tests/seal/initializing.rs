@@ -90,7 +90,7 @@ async fn a_lost_answer_of_init_is_unknown_and_init_runs_again() {
 }
 
 #[tokio::test]
-async fn one_share_may_be_the_whole_key_if_that_is_said() {
+async fn init_with_a_single_share_requires_an_explicit_option() {
     let cluster = FakeCluster::new(1);
     let request =
         v1::InitRequest { shares: 1, threshold: 1, allow_single_share: true, ..Default::default() };

@@ -60,7 +60,7 @@ async fn a_forged_share_is_wrong_by_its_commitment() {
 }
 
 #[tokio::test]
-async fn before_init_there_is_nothing_to_submit_to() {
+async fn a_share_is_refused_before_init() {
     let (_, init) = FakeCluster::initialized(1).await;
     let empty = FakeCluster::new(1);
     let refused = empty.submit(1, &texts(init)[0]).await.unwrap_err();
@@ -68,7 +68,7 @@ async fn before_init_there_is_nothing_to_submit_to() {
 }
 
 #[tokio::test]
-async fn without_a_quorum_a_share_waits_for_better_times() {
+async fn a_share_is_refused_without_a_quorum() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     cluster.quorum.store(false, Ordering::SeqCst);
     let refused = cluster.submit(1, &texts(init)[0]).await.unwrap_err();
@@ -76,7 +76,7 @@ async fn without_a_quorum_a_share_waits_for_better_times() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_of_a_share_is_made_good_by_submitting_it_again() {
+async fn a_share_can_be_resubmitted_after_a_lost_response() {
     let (cluster, init) = FakeCluster::initialized(1).await;
     let shares = texts(init);
     cluster.submit(1, &shares[0]).await.unwrap();
@@ -101,7 +101,7 @@ async fn a_share_that_is_not_needed_is_verified_all_the_same() {
 }
 
 #[tokio::test]
-async fn noise_is_limited_and_a_good_share_from_the_same_source_is_not() {
+async fn invalid_shares_are_rate_limited_but_a_valid_one_from_the_same_source_is_not() {
     let (cluster, init) = FakeCluster::initialized(1).await;
     let mut refusals = Vec::new();
     for _ in 0..20 {

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn another_node_is_believed_only_what_its_own_journal_can_have() {
+    fn search_results_from_another_node_are_limited_to_its_own_journal() {
         let (search, chain) = (search(5), |node| Some(JournalId { node, worker: 1 }));
         let own = |change: fn(&mut AuditSearchResult)| {
             let mut found = found(&search, &[20, 30]);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_given_must_hold() {
+    fn a_record_must_match_every_filter() {
         let (ann, key) = (PrincipalId(Uuid::from_u128(1)), KeyId(Uuid::from_u128(2)));
         let all = AuditSearchQuery {
             principal: Some(ann),

@@ -70,7 +70,7 @@ fn open(channel: Channel) -> MultiplexedStream {
 }
 
 #[tokio::test]
-async fn an_answer_finds_its_question_in_whatever_order_it_comes() {
+async fn responses_match_their_requests_in_any_order() {
     let multiplexed = multiplexed();
     let ask = |body: &[u8]| multiplexed.ask(body.to_vec()).unwrap().answer(PATIENCE);
     for _ in 0..10 {
@@ -81,7 +81,7 @@ async fn an_answer_finds_its_question_in_whatever_order_it_comes() {
 }
 
 #[tokio::test]
-async fn who_waits_learns_of_the_end_and_another_lane_is_needed() {
+async fn a_closed_stream_fails_pending_requests_and_needs_a_new_lane() {
     let multiplexed = multiplexed();
     let ask = |body: &[u8]| multiplexed.ask(body.to_vec()).unwrap().answer(PATIENCE);
     let (ended, waiting) = tokio::join!(ask(b""), ask(b""));
@@ -92,7 +92,7 @@ async fn who_waits_learns_of_the_end_and_another_lane_is_needed() {
 
 /// A request reported as not sent must never be sent later: the proposal may be retried on another member.
 #[tokio::test(start_paused = true)]
-async fn a_question_that_waits_for_the_stream_is_withdrawn() {
+async fn a_request_that_waits_for_the_stream_can_be_cancelled() {
     let never = service_fn(|_: http::Uri| {
         std::future::pending::<Result<TokioIo<tokio::io::DuplexStream>, io::Error>>()
     });

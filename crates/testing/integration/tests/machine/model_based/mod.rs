@@ -20,7 +20,7 @@ fn episodes() -> u64 {
 }
 
 #[test]
-fn the_state_machine_is_the_model() {
+fn the_state_machine_agrees_with_the_model() {
     let mut asked = BTreeMap::<CoverageCase, u64>::new();
     for seed in 0..episodes() {
         match Episode::new(seed).run(STEPS) {

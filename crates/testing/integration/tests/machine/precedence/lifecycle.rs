@@ -296,7 +296,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
 
 /// The one exception to the precedence order: a key's sub-resources are looked up only if its state allows the action.
 #[test]
-fn of_a_refused_action_the_state_is_told_before_what_is_missing() {
+fn a_state_refusal_precedes_a_missing_precondition() {
     let mut s = with_writer();
     s.admin().disable("present").unwrap();
     let missing = switch("present", 9, true);

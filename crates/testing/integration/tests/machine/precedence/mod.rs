@@ -13,7 +13,7 @@ use conclave_core::machine::outcome::Refusal;
 use std::collections::BTreeMap;
 
 #[test]
-fn the_order_of_refusals_and_what_each_says() {
+fn the_order_and_text_of_refusals_match_the_snapshots() {
     let mut table = String::new();
     for (place, refusal) in refusals().into_iter().enumerate() {
         assert_eq!(position_of_refusal(&refusal), place);
@@ -32,7 +32,7 @@ fn the_order_of_refusals_and_what_each_says() {
 type TwoRefusalScenario = fn(first: bool, second: bool) -> CommandResult;
 
 #[test]
-fn of_two_refusals_the_first_in_the_order_is_the_answer() {
+fn the_refusal_with_the_higher_precedence_wins() {
     let mut table = String::new();
     for (what, situation) in situations() {
         let clean = situation(false, false);

@@ -131,7 +131,7 @@ async fn is_believed(ahead_ms: u64) -> bool {
 
 /// A leader cannot advance time in small steps either: entry timestamps do not raise the accepted bound.
 #[tokio::test(start_paused = true)]
-async fn a_leader_does_not_get_ahead_step_by_step() {
+async fn a_leader_cannot_advance_time_in_small_steps() {
     let mut coup = ByzantineLeaderCluster::begin().await;
     let now = State(&*coup.members[0].node.state()).machine().time();
     let mut taken = 0;
@@ -146,14 +146,14 @@ async fn a_leader_does_not_get_ahead_step_by_step() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_makes_no_time_pass_that_has_not_come() {
+async fn a_leader_cannot_stamp_a_future_time() {
     assert!(is_believed(SECOND).await);
     assert!(!is_believed(DAY).await);
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_member_that_believes_any_time_is_caught() {
+fn a_member_that_trusts_any_time_is_caught() {
     let mutant = conclave_core::mutants::Mutant::AnyTimeCounts;
     assert!(crate::raft::test_cluster::under(mutant, is_believed(DAY)));
 }
@@ -171,14 +171,14 @@ async fn told_later(ahead_ms: u64) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_tells_readers_no_time_that_has_not_come() {
+async fn a_leader_cannot_give_readers_a_future_time() {
     assert_eq!(told_later(SECOND).await, SECOND);
     assert_eq!(told_later(DAY).await, 0);
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_reader_that_believes_any_time_is_caught() {
+fn a_reader_that_trusts_any_time_is_caught() {
     let mutant = conclave_core::mutants::Mutant::AnyTimeCounts;
     assert_eq!(crate::raft::test_cluster::under(mutant, told_later(DAY)), DAY);
 }
@@ -196,13 +196,13 @@ async fn go_on() -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_alone_does_not_say_whose_state_is_wrong() {
+async fn a_leader_alone_cannot_declare_a_state_diverged() {
     assert!(go_on().await);
 }
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_member_that_believes_a_digest_is_caught() {
+fn a_member_that_trusts_a_digest_is_caught() {
     assert!(!crate::raft::test_cluster::under(
         conclave_core::mutants::Mutant::DigestsBelieved,
         go_on()
@@ -281,7 +281,7 @@ async fn takes_a_foreign_state(others_have_the_entry: bool) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_member_makes_up_the_state_of_another() {
+async fn a_member_cannot_install_a_forged_state_on_another() {
     assert!(!takes_a_foreign_state(false).await);
     assert!(!takes_a_foreign_state(true).await);
 }
@@ -306,7 +306,7 @@ async fn serves_by_a_state_that_nobody_else_has() -> Unavailable {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_serves_nobody_by_a_state_that_nobody_else_has() {
+async fn a_member_does_not_serve_from_an_unconfirmed_state() {
     assert_eq!(serves_by_a_state_that_nobody_else_has().await, Unavailable::CatchingUp);
 }
 
@@ -342,7 +342,7 @@ async fn take_a_membership_made_up() -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_does_not_say_who_the_members_are() {
+async fn a_leader_cannot_forge_the_membership() {
     assert!(!take_a_membership_made_up().await);
 }
 

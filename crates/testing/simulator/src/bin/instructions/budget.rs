@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn a_budget_round_trips_through_its_file() {
         let mut budget = InstructionBudget {
             tolerance_percent: 3,
             rustc: "rustc 1.0".to_owned(),

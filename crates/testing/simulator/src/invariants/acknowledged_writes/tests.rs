@@ -42,7 +42,7 @@ fn refuse(script: &mut ScriptedRun, reason: &str, attempts: u32) {
 }
 
 #[test]
-fn what_the_state_machine_has_done_is_there() {
+fn applied_commands_are_no_violation() {
     assert_eq!(after(|_| {}), [""; 0]);
 }
 
@@ -56,7 +56,7 @@ fn a_repeat_is_answered_with_the_index_of_the_first() {
 }
 
 #[test]
-fn a_command_that_is_nowhere_is_lost() {
+fn a_missing_command_is_reported_as_lost() {
     let changes = [
         Action::Create(0),
         Action::Enable(0),
@@ -90,7 +90,7 @@ fn reads_and_shares_are_no_changes() {
 }
 
 #[test]
-fn another_command_in_its_place_is_seen() {
+fn another_command_in_its_place_is_detected() {
     let last = last_audit(&script().evidence().ends[1].records);
     // The position of the `Seal` record, which precedes the four entries of the unseal.
     let seal = last - 4;
@@ -109,14 +109,14 @@ fn another_command_in_its_place_is_seen() {
 }
 
 #[test]
-fn a_command_on_another_key_is_seen() {
+fn a_command_on_another_key_is_detected() {
     let mut evidence = script().evidence();
     evidence.keys.insert(0, key_id(1));
     assert!(check(&evidence)[0].text.contains("that is about another key"));
 }
 
 #[test]
-fn what_was_made_and_is_gone_is_seen() {
+fn a_created_object_that_disappeared_is_detected() {
     type Change = fn(&mut MemoryRecords);
     let cases: [(Change, &str); 5] = [
         (|records| drop_key(records, key_id(0)), "does not exist"),
@@ -149,7 +149,7 @@ fn a_member_that_is_behind_is_excused_for_what_came_after_the_heal() {
 }
 
 #[test]
-fn what_all_members_are_behind_of_is_lost() {
+fn a_write_that_no_member_has_applied_is_reported_as_lost() {
     let mut script = script();
     script.pretend_done(Action::Update(0), script.index() + 1);
     let mut evidence = script.evidence();
@@ -158,7 +158,7 @@ fn what_all_members_are_behind_of_is_lost() {
 }
 
 #[test]
-fn a_run_that_leaves_nobody_is_seen() {
+fn a_run_that_leaves_nobody_is_detected() {
     let mut evidence = script().evidence();
     evidence.ends.clear();
     assert_eq!(check(&evidence).len(), 1);
@@ -174,7 +174,7 @@ fn an_unknown_outcome_may_be_anything() {
 }
 
 #[test]
-fn a_request_that_was_refused_and_done_is_seen() {
+fn a_request_that_was_refused_and_done_is_detected() {
     // Columns: reason, attempts, whether the request definitely had no effect.
     let cases = [
         ("KEY_STATE", 1, true),

@@ -78,7 +78,7 @@ fn assert_seen(found: &[String], what: &str) {
 }
 
 #[test]
-fn what_the_state_machine_does_is_a_course() {
+fn deletions_by_the_state_machine_are_no_violation() {
     let evidence = script().evidence();
     assert_eq!(found(&evidence), [""; 0]);
     let state = Records_(&evidence.ends[0].records);
@@ -88,7 +88,7 @@ fn what_the_state_machine_does_is_a_course() {
 }
 
 #[test]
-fn what_is_purged_by_itself_leaves_a_tombstone() {
+fn an_automatic_purge_leaves_a_tombstone() {
     let mut script = script();
     script.wait_ms(60_000);
     script.tick();
@@ -99,7 +99,7 @@ fn what_is_purged_by_itself_leaves_a_tombstone() {
 }
 
 #[test]
-fn records_that_come_too_early_or_too_late_are_seen() {
+fn records_that_come_too_early_or_too_late_are_detected() {
     type Change = fn(&mut AuditRecord);
     let table: [((KeyNo, &str), Change, &str); 9] = [
         ((0, "PurgeKey"), |record| record.refused = None, "it can be purged from"),
@@ -119,7 +119,7 @@ fn records_that_come_too_early_or_too_late_are_seen() {
 }
 
 #[test]
-fn a_member_that_has_something_else_than_the_log_says_is_seen() {
+fn a_member_that_has_something_else_than_the_log_says_is_detected() {
     type Change = fn(&mut MemoryRecords);
     let table: [(Change, &str); 6] = [
         (|records| drop_key(records, short_id(3)), "is gone, by the log it is Destroyed"),
@@ -164,7 +164,7 @@ fn history_key(key: KeyNo, number: u64) -> Vec<u8> {
 }
 
 #[test]
-fn a_timer_that_does_not_run_is_seen() {
+fn a_timer_that_does_not_run_is_detected() {
     let mut script = script();
     script.wait_ms(3_600_000);
     script.mutate(Action::Create(0));

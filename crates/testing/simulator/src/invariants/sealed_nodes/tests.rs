@@ -28,7 +28,7 @@ fn a_node_is_used_while_it_is_unsealed() {
 }
 
 #[test]
-fn a_use_after_a_seal_is_seen() {
+fn a_use_after_a_seal_is_detected() {
     let mut script = script();
     script.seal();
     script.encrypt(2, 0);
@@ -37,7 +37,7 @@ fn a_use_after_a_seal_is_seen() {
 }
 
 #[test]
-fn a_use_after_a_seal_and_too_few_shares_is_seen() {
+fn a_use_after_a_seal_and_too_few_shares_is_detected() {
     let mut script = script();
     script.seal();
     let ceremony = script.ceremony();
@@ -150,7 +150,7 @@ fn a_share_in_the_log_is_no_older_than_what_stands_before_it() {
 }
 
 #[test]
-fn a_use_after_a_restart_without_any_share_is_seen() {
+fn a_use_after_a_restart_without_any_share_is_detected() {
     let mut script = script();
     script.restart(2);
     script.encrypt(2, 0);
@@ -189,7 +189,7 @@ fn a_share_that_is_being_answered_when_a_node_starts_may_open_it() {
 
 /// A response can arrive after the node that sent it has restarted.
 #[test]
-fn a_use_that_met_two_lives_may_be_of_the_first() {
+fn a_use_that_spans_a_restart_may_precede_it() {
     let mut script = script();
     script.restart(2);
     script.encrypt(2, 0);
@@ -199,7 +199,7 @@ fn a_use_that_met_two_lives_may_be_of_the_first() {
 }
 
 #[test]
-fn a_use_of_a_node_that_is_down_is_seen() {
+fn a_use_of_a_node_that_is_down_is_detected() {
     let mut script = script();
     script.restart(2);
     let mut evidence = script.evidence();
@@ -212,7 +212,7 @@ fn a_use_of_a_node_that_is_down_is_seen() {
 
 /// The key is used before any share has been submitted.
 #[test]
-fn a_use_before_the_first_unseal_is_seen() {
+fn a_use_before_the_first_unseal_is_detected() {
     let mut script = script();
     script.last().invoked = 0;
     script.last().returned = 0;

@@ -10,7 +10,7 @@ use super::recording_peer::vote;
 use super::*;
 
 #[test]
-fn in_good_weather_every_question_is_answered_soon() {
+fn without_faults_every_request_gets_a_prompt_response() {
     simulate(1, 2, |world| async move {
         let mut longest = Duration::ZERO;
         for number in 0..500 {
@@ -30,7 +30,7 @@ fn in_good_weather_every_question_is_answered_soon() {
 }
 
 #[test]
-fn questions_overtake_each_other() {
+fn requests_overtake_each_other() {
     simulate(2, 2, |world| async move {
         let answers = world.ask_at_once(1, 2, 200).await;
         assert!(answers.iter().all(Result::is_ok));
@@ -113,7 +113,7 @@ fn what_was_refused_is_not_repeated() {
 }
 
 #[test]
-fn a_question_goes_on_when_its_caller_has_gone() {
+fn a_request_goes_on_when_its_caller_has_gone() {
     simulate(7, 2, |world| async move {
         *world.side(2).work.lock().unwrap() = 3 * CALL;
         let (took, answer) = timed(world.ask(1, 2, 1)).await;
@@ -125,7 +125,7 @@ fn a_question_goes_on_when_its_caller_has_gone() {
 }
 
 #[test]
-fn questions_do_not_wait_for_each_other() {
+fn requests_do_not_wait_for_each_other() {
     simulate(8, 2, |world| async move {
         *world.side(2).work.lock().unwrap() = CALL / 2;
         let (took, answers) = timed(world.ask_at_once(1, 2, 50)).await;
@@ -135,7 +135,7 @@ fn questions_do_not_wait_for_each_other() {
 }
 
 #[test]
-fn who_is_not_there_is_not_reached() {
+fn an_absent_node_is_unreachable() {
     simulate(9, 2, |world| async move {
         let elsewhere = PeerTarget { address: "elsewhere:1".to_owned(), ..target(2) };
         let (took, answer) = timed(world.ask(1, 3, 1)).await;
@@ -156,7 +156,7 @@ fn the_callee_hears_who_calls_and_whom() {
 }
 
 #[test]
-fn a_question_longer_than_a_frame_is_not_sent() {
+fn a_request_longer_than_a_frame_is_not_sent() {
     simulate(11, 2, |world| async move {
         let request = |length| PeerRequest::Seal(vec![0; length]);
         assert!(world.call(1, 2, request(1_000)).await.is_ok());

@@ -7,7 +7,7 @@ use conclave_raft::transport::PeerHandler;
 use super::*;
 
 #[test]
-fn an_end_is_heard_by_all_who_wait_and_all_who_ask_later() {
+fn current_and_later_waiters_learn_of_a_crash() {
     simulate(30, 0, |_| async {
         let alive = RunningFlag::new();
         let waiting = [alive.clone(), alive.clone()].map(|alive| {
@@ -29,7 +29,7 @@ fn an_end_is_heard_by_all_who_wait_and_all_who_ask_later() {
 }
 
 #[test]
-fn the_dead_are_not_reached() {
+fn a_crashed_node_is_unreachable() {
     simulate(31, 2, |world| async move {
         world.nodes[&2].alive.end();
         assert!(is_not_sent(&world.ask(1, 2, 1).await));
@@ -40,7 +40,7 @@ fn the_dead_are_not_reached() {
 }
 
 #[test]
-fn the_dead_do_not_send() {
+fn a_crashed_node_sends_nothing() {
     simulate(32, 2, |mut world| async move {
         world.nodes[&1].alive.end();
         let (took, answer) = timed(world.ask(1, 2, 1)).await;
@@ -57,7 +57,7 @@ fn the_dead_do_not_send() {
 }
 
 #[test]
-fn a_start_ends_the_life_before() {
+fn a_start_ends_the_previous_process() {
     simulate(33, 1, |mut world| async move {
         let old = world.nodes[&1].alive.clone();
         world.start(1);
@@ -67,7 +67,7 @@ fn a_start_ends_the_life_before() {
 }
 
 #[test]
-fn a_question_on_its_way_to_a_life_does_not_reach_the_next() {
+fn a_request_in_flight_does_not_reach_the_restarted_node() {
     simulate(34, 2, |mut world| async move {
         world.net.storm(storm(0, 0, 500));
         let transport = world.nodes[&1].transport.clone();
@@ -89,7 +89,7 @@ fn a_question_on_its_way_to_a_life_does_not_reach_the_next() {
 }
 
 #[test]
-fn who_dies_over_a_question_does_not_finish_it() {
+fn a_crash_cancels_the_request_being_handled() {
     simulate(35, 2, |world| async move {
         *world.side(2).work.lock().unwrap() = CALL / 2;
         let (answer, ()) = futures::future::join(world.ask(1, 2, 1), async {

@@ -57,7 +57,7 @@ fn faults_are_healed_one_by_one_or_all_at_once() {
 }
 
 #[test]
-fn into_a_cut_messages_are_held_lost_or_refused() {
+fn a_partition_holds_drops_or_refuses_messages() {
     simulate(22, 2, |world| async move {
         let cut = world.net.cut(1, 2);
         // Use a timeout longer than a connection attempt takes to fail.
@@ -84,7 +84,7 @@ fn into_a_cut_messages_are_held_lost_or_refused() {
 }
 
 #[test]
-fn an_answer_may_be_held_too() {
+fn a_response_may_be_held_too() {
     simulate(23, 2, |world| async move {
         world.net.one_way(2, 1);
         let asked = world.ask_at_once(1, 2, 100);

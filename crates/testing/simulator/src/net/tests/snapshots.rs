@@ -78,7 +78,7 @@ fn a_snapshot_that_does_not_move_fails_on_both_sides() {
 }
 
 #[test]
-fn a_snapshot_without_an_answer_is_not_confirmed() {
+fn a_snapshot_without_a_response_is_not_confirmed() {
     simulate(63, 2, |world| async move {
         let (file, bytes) = snapshot();
         world.net.one_way(2, 1);
@@ -90,7 +90,7 @@ fn a_snapshot_without_an_answer_is_not_confirmed() {
 }
 
 #[test]
-fn who_gives_a_snapshot_up_does_not_seem_to_have_finished_it() {
+fn an_abandoned_snapshot_is_not_reported_as_complete() {
     simulate(64, 2, |world| async move {
         let sent = tokio::time::timeout(Duration::from_millis(10), world.send(snapshot().0)).await;
         assert!(sent.is_err());

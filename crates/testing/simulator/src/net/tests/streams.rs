@@ -128,7 +128,7 @@ fn what_a_storm_loses_is_sent_again_or_breaks_the_stream_silently() {
 }
 
 #[test]
-fn a_quiet_stream_is_a_good_stream() {
+fn an_idle_stream_stays_open() {
     simulate(43, 2, |world| async move {
         let mut sender = world.open(1, 2).await.unwrap();
         let heard = tokio::time::timeout(20 * IDLE, sender.answers.next()).await;
@@ -194,7 +194,7 @@ fn a_long_cut_breaks_a_stream_on_both_sides() {
 }
 
 #[test]
-fn answers_are_held_by_a_cut_of_their_way_alone() {
+fn responses_are_held_by_a_cut_of_their_way_alone() {
     simulate(47, 2, |world| async move {
         let sender = world.open(1, 2).await.unwrap();
         world.net.one_way(2, 1);

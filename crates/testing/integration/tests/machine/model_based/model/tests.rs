@@ -120,7 +120,7 @@ fn lengthen(windows: [Option<u64>; 4]) -> Command {
 }
 
 #[test]
-fn story_of_naver() {
+fn a_key_follows_the_naver_preset() {
     let mut script = ModelScript::with(Policy::scheduled(), None, Some(90 * DAY));
     script.at(DAY, rotate(), OK).at(2 * DAY, rotate(), OK).at(3 * DAY, switch(1, false), OK).at(
         4 * DAY,
@@ -155,7 +155,7 @@ fn story_of_naver() {
 }
 
 #[test]
-fn story_of_key_protect() {
+fn a_key_follows_the_key_protect_preset() {
     let mut script = ModelScript::with(Policy::soft_delete(), Some(200 * DAY), Some(30 * DAY));
     script
         .at(HOUR, disable(), OK)
@@ -473,7 +473,7 @@ fn own_windows_only_lengthen() {
 }
 
 #[test]
-fn a_window_of_nothing_goes_straight_on() {
+fn a_zero_length_window_is_skipped() {
     let no_restore = Policy { restore_window_ms: 0, ..Policy::layered() };
     let mut script = ModelScript::new(no_restore);
     script.at(0, delete(), OK).at(HOUR, delete_now(), OK).at(HOUR, restore(), KEY_STATE);
@@ -484,7 +484,7 @@ fn a_window_of_nothing_goes_straight_on() {
 
 /// The results and the final state do not depend on when timers are run.
 #[test]
-fn looking_changes_nothing() {
+fn reading_the_model_does_not_change_it() {
     let mut seed = 1_u64;
     let mut random = |below: u64| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
