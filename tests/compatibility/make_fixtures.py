@@ -10,7 +10,6 @@ import gzip
 import io
 import json
 import os
-import random
 import re
 import shutil
 import signal
@@ -41,6 +40,7 @@ from generator.cluster import NAME, NODES, Cluster, FixtureError, wait
 from generator.contents import Contents
 from generator.probe import Probe
 from generator.probes import Result
+from harness import HarnessError
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 # A version, or a commit for the releases before 0.2.0.
@@ -77,14 +77,12 @@ def main() -> None:
 def make_in_new_cluster(binary: Path, example: Path, is_killed: bool) -> tuple[bytes, bytes]:
     """Runs `make` in a temporary folder, which stays after a failure."""
     work = Path(tempfile.mkdtemp(prefix="conclave-fixture-"))
-    # The harness draws its networks from 127.64/10, so they never meet these.
-    network = (random.randrange(128, 255), random.randrange(256))
-    cluster = Cluster(binary.resolve(), work / "cluster", network)
+    cluster = Cluster(binary.resolve(), work / "cluster")
     cluster.root.mkdir()
     try:
         with socket.create_server((cluster.ip(1), extensions.RECEIVER_PORT)):
             made = make(cluster, example, is_killed)
-    except FixtureError as error:
+    except HarnessError as error:
         sys.exit(f"{error}\nThe logs of the nodes are in {work}")
     finally:
         cluster.stop(signal.SIGKILL)

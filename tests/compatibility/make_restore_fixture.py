@@ -7,7 +7,6 @@ It has a backup, and a ledger from which that release restores the wrong state. 
 import argparse
 import base64
 import os
-import random
 import shutil
 import signal
 import tempfile
@@ -32,7 +31,7 @@ def main() -> None:
         parser.error(f"{FIXTURE}.json exists; the fixtures of a published release must not change")
     os.umask(0o077)
     work = Path(tempfile.mkdtemp(prefix="conclave-fixture-"))
-    cluster = Cluster(binary, work / "cluster", (random.randrange(128, 255), random.randrange(256)))
+    cluster = Cluster(binary, work / "cluster")
     cluster.root.mkdir()
     try:
         cluster.configure(lambda _: erasure.FREQUENT_PASSES)

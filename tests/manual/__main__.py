@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from ..python.harness.scale import FULL
 from . import coverage, page
 
 CLONE = Path(__file__).resolve().parents[2]
@@ -81,7 +82,7 @@ def unused_block(path: Path) -> str | None:
 def tracked_pages() -> list[Path]:
     """Returns the tracked pages that have commands, starting with the slowest: online pages, then those with hosts."""
     pages = [path for path in tracked_files() if page.has_commands(path.read_text()) and not needs_more(path)]
-    if os.environ.get("CONCLAVE_TEST_SCALE") != "full":
+    if not FULL:
         pages = [path for path in pages if not page.is_for_full_scale(path.read_text())]
     # These run as the beginning of the page that continues them.
     continued = {page.earlier_page(path, path.read_text()) for path in pages}

@@ -1,19 +1,22 @@
 """Starts clusters and other programs on loopback addresses. `CONCLAVE_BIN` names the program under test."""
 
 import contextlib
-import errno
 import glob
 import http.server
 import json
 import os
-import random
-import shlex
 import socket
 import subprocess
 import sys
 import threading
 import time
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "python"))
+
+from harness.cluster import development_cluster, node_configuration, reserve_network
+from harness.processes import spawn, stop, wait
+from harness.scale import FULL as FULL
 
 CONCLAVE = os.environ["CONCLAVE_BIN"]
 # No process of a test inherits a proxy or a cluster from the machine.
@@ -22,14 +25,6 @@ ENVIRONMENT = {"PATH": os.environ["PATH"]}
 SCRIPT_TIMEOUT_S = 900
 # Not the command `faketime`, which fails if a killed process with its ID has left a semaphore behind.
 [LIBFAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-
-
-def wait(what, look, seconds=90):
-    deadline = time.monotonic() + seconds
-    while not (found := look()):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(0.1)
-    return found
 
 
 def listens(host, port):
@@ -42,35 +37,13 @@ def read(path):
     return path.read_text() if path.exists() else ""
 
 
-def stop(process):
-    """Lets a process end its own children, which `kill` would leave running. Returns its exit code."""
-    process.terminate()
-    return process.wait(60)
-
-
-def reserve_subnet():
-    """Returns a loopback subnet that no other test uses. A bound socket reserves it until this process ends, because a
-    test's listener threads can outlive the test."""
-    while True:
-        subnet = f"127.{random.randrange(128, 255)}.{random.randrange(256)}"
-        with socket.socket() as reservation:
-            try:
-                reservation.bind((f"{subnet}.254", 7400))
-            except OSError as error:
-                if error.errno != errno.EADDRINUSE:
-                    raise
-            else:
-                reservation.detach()
-                return subnet
-
-
 class Site:
     """A directory with a CA, and a loopback subnet. Node N is at `ip(N)`, and other programs are at `ip(100)`."""
 
     def __init__(self, directory: Path, cleanup: contextlib.ExitStack, niceness: int = 0):
         self.directory, self.cleanup, self.nodes = directory, cleanup, {}
         self.server_program = ["nice", f"--adjustment={niceness}", CONCLAVE]
-        self.subnet = reserve_subnet()
+        self.subnet = "127.{}.{}".format(*reserve_network())
         self.host = self.ip(100)
         self.environment = ENVIRONMENT | {"CONCLAVE_CA_CERT": "pki/ca.pem"}
         self.run("pki", "init", "--dir", "pki", "--cluster", "test")
@@ -93,9 +66,7 @@ class Site:
 
     def spawn(self, name, *command, environment=()):
         """Starts a process whose output goes to `NAME.log`."""
-        with open(self.directory / f"{name}.log", "a") as log:
-            options = {"cwd": self.directory, "env": ENVIRONMENT | dict(environment), "stdout": log, "stderr": log}
-            process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, **options)
+        process = spawn(command, self.directory, self.directory / f"{name}.log", ENVIRONMENT | dict(environment))
         self.cleanup.callback(process.wait)
         self.cleanup.callback(process.kill)
         return process
@@ -106,19 +77,13 @@ class Site:
         return self.directory / f"pki/node-{node}.pem", self.directory / f"pki/node-{node}.key"
 
     def configure(self, count=1, extra="", api=""):
-        ids = range(1, count + 1)
-        members = ", ".join(f'{{id = {n}, peer = "{self.ip(n)}:7401", api = "{self.ip(n)}:7400"}}' for n in ids)
-        for node in ids:
-            ip = self.ip(node)
-            cert, key = self.issue(node, ip, self.host)
-            (self.directory / f"{node}.toml").write_text(
-                f'[cluster]\nname = "test"\ninitial_members = [{members}]\n'
-                f'[node]\nid = {node}\ndata_dir = "{self.directory}/data-{node}"\n'
-                f'[api]\nlisten = "{ip}:7400"\n{api}\n[peer]\nlisten = "{ip}:7401"\n[local]\nlisten = "{ip}:7402"\n'
-                f'[tls]\ncert = "{cert}"\nkey = "{key}"\nca = "{self.directory}/pki/ca.pem"\n{extra}\n'
-            )
+        ips = {node: self.ip(node) for node in range(1, count + 1)}
+        for node, ip in ips.items():
+            self.issue(node, ip, self.host)
+            text = node_configuration("test", ips, node, self.directory / f"data-{node}", self.directory / "pki", api)
+            (self.directory / f"{node}.toml").write_text(f"{text}{extra}\n")
             self.nodes[node] = None
-        self.environment["CONCLAVE_ADDR"] = ",".join(f"{self.ip(node)}:7400" for node in ids)
+        self.environment["CONCLAVE_ADDR"] = ",".join(f"{ip}:7400" for ip in ips.values())
 
     def start(self, *nodes, environment=()):
         for node in nodes or self.nodes:
@@ -179,17 +144,15 @@ class Site:
 
     def development_cluster(self, *options):
         """Starts `conclave dev`, which must stop cleanly after the test, and returns its directory."""
-        directory, log = self.directory / "dev", self.directory / "dev.log"
-        process = self.spawn("dev", *self.server_program, "dev", "--dir", directory, "--base-port", 0, *options)
+        launcher = development_cluster(self.server_program, self.directory, ENVIRONMENT, options)
+        cluster = self.cleanup.enter_context(launcher)
 
         @self.cleanup.callback
         def stop_cleanly():
-            assert stop(process) == 0, read(log)
+            assert stop(cluster.process) == 0, read(cluster.log)
 
-        wait("the cluster is ready", lambda: "ready" in read(log).splitlines() or process.poll() is not None)
-        assert process.poll() is None, read(log)
-        self.environment |= dict(word.split("=", 1) for word in shlex.split(read(directory / "env")) if "=" in word)
-        return directory
+        self.environment |= cluster.client_variables()
+        return cluster.directory
 
     def script(self, path, *arguments, environment=()):
         """Runs a Python script of this directory against the cluster. The script must succeed."""

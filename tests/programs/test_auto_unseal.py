@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import re
 import shutil
 import socket
@@ -13,7 +12,7 @@ import uuid
 from pathlib import Path
 
 import pytest
-from support import Site, listens, read, wait
+from support import FULL, Site, listens, read, wait
 
 NODES = [1, 2, 3]
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
@@ -27,7 +26,6 @@ ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs/operations/auto-unseal.md"
 # The options with which the manual creates an AES key and an RSA key pair.
 NEW_AES_KEY, NEW_RSA_KEY = (it.split() for it in re.findall(r"`(--key(?:pair)?gen [^`]+)`", MANUAL.read_text()))
-FULL = os.environ.get("CONCLAVE_TEST_SCALE") == "full"
 OLD_SHARES = ["--share-file=shares/share-1.txt", "--share-file=shares/share-2.txt"]
 NEW_SHARES = [f"--share-file=new-shares/share-{index}.txt" for index in NODES]
 
@@ -500,7 +498,7 @@ def test_a_witness_with_a_working_device_stays_sealed(site):
     class WithWitness(Tokens):
         def provide(self, node):
             config = site.directory / f"{node}.toml"
-            config.write_text(read(config).replace("{id = 3, ", "{id = 3, witness = true, "))
+            config.write_text(read(config).replace("{ id = 3, ", "{ id = 3, witness = true, "))
             return super().provide(node)
 
         def wait_ready(self):

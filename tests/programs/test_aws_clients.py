@@ -11,9 +11,9 @@ from aws_cryptographic_material_providers.mpl import AwsCryptographicMaterialPro
 from aws_cryptographic_material_providers.mpl.config import MaterialProvidersConfig
 from aws_cryptographic_material_providers.mpl.models import CreateAwsKmsKeyringInput
 from aws_support import ACCOUNT, REGION, Aws
-from support import listens, read, wait
+from support import FULL, listens, read, wait
 from tink.integration import awskms
-from vault_support import FULL, kill_leader
+from vault_support import kill_leader
 
 TOFU = """
 terraform {

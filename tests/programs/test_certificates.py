@@ -9,8 +9,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from pkcs11_support import Token, certify
-from support import read
-from vault_support import FULL, start_conclave, start_openbao
+from support import FULL, read
+from vault_support import start_conclave, start_openbao
 
 # Version 3.5 or later, for ML-DSA.
 OPENSSL = os.environ.get("OPENSSL", "openssl")

@@ -10,8 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from kmip.core.enums import State
 from kmip_support import Client, attribute, creation, key_registration, named, refuses, secret_registration, start
-from support import read, stop, wait
-from vault_support import FULL
+from support import FULL, read, stop, wait
 
 KEY = bytes(range(32))
 SHARES = [f"--share-file=shares/share-{it}.txt" for it in (1, 2)]

@@ -18,8 +18,7 @@ from kmip_support import (
     start,
     tls_context,
 )
-from support import read, wait
-from vault_support import FULL
+from support import FULL, read, wait
 
 
 def nested(levels):

@@ -3,7 +3,6 @@
 import datetime
 import http.client
 import json
-import os
 import shutil
 import signal
 import socket
@@ -16,14 +15,14 @@ import pytest
 import yaml
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.unknown_fields import UnknownFieldSet
-from support import CONCLAVE, LIBFAKETIME, read, stop, wait
+from support import CONCLAVE, FULL, LIBFAKETIME, read, stop, wait
 
 ROOT = Path(__file__).parents[2]
 SEED = bytes(range(32))
 HEALTH_PORT = 7405
 DAY = 86_400
 # Only the full run builds the last release, which has no calendar.
-RELEASES = ["d65ea7e5"] if os.environ.get("CONCLAVE_TEST_SCALE") == "full" else []
+RELEASES = ["d65ea7e5"] if FULL else []
 
 
 class Plugin:

@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from support import stop, wait
+from support import FULL, stop, wait
 from test_python_sdk import ROOT, client_of
 
 import conclave
@@ -33,7 +33,7 @@ DRIVERS = {
 }
 TEXT = b"attack at dawn"
 # The default run shares its cores with other tests. The keys' cache age is an hour, so it still proves a withdrawal.
-WITHDRAWAL_S = 2 if os.environ.get("CONCLAVE_TEST_SCALE") == "full" else 20
+WITHDRAWAL_S = 2 if FULL else 20
 
 
 class Driver:

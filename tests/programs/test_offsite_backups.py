@@ -6,8 +6,7 @@ import time
 
 import pytest
 from offsite_support import FIXTURES, SECRET, SHARES, AcknowledgedChanges, Bucket, refused
-from support import read, stop, wait
-from vault_support import FULL
+from support import FULL, read, stop, wait
 from wide_area import private_network
 
 pytestmark = pytest.mark.slow

@@ -8,8 +8,7 @@ import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding
 from pkcs11_support import MODULE, Token, certify
-from support import read, wait
-from vault_support import FULL
+from support import FULL, read, wait
 
 import conclave
 

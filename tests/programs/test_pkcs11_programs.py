@@ -11,8 +11,8 @@ import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding
 from pkcs11_support import MODULE, Token, certify
-from support import listens, read, stop, wait
-from vault_support import FULL, kill_leader
+from support import FULL, listens, read, stop, wait
+from vault_support import kill_leader
 
 # Long enough for pkcs11-tool to sign it in parts.
 MESSAGE = b"release 1.0\n" * 200

@@ -8,7 +8,8 @@ from aws_support import Aws
 from botocore.exceptions import ClientError
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
-from vault_support import BAO, FULL, b64, private_der, public_pem, start_conclave, start_openbao, wrap_for
+from support import FULL
+from vault_support import BAO, b64, private_der, public_pem, start_conclave, start_openbao, wrap_for
 
 import conclave
 from conclave import errors

@@ -9,9 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from offsite_support import SHARES, URL, AcknowledgedChanges, Bucket, refused
-from support import read, stop, wait
+from support import FULL, read, stop, wait
 from test_python_sdk import ROOT, client_of
-from vault_support import FULL
 from wide_area import StretchedCluster
 
 pytestmark = pytest.mark.slow

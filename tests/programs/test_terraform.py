@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 from aws_support import Aws
+from support import FULL
 from terraform_recording import Player, Recorder, load, requests_of, save
 from terraform_support import Tofu, exercised_attributes, type_of
-from vault_support import FULL, Server, b64, client_environment, start_conclave
+from vault_support import Server, b64, client_environment, start_conclave
 
 CONFIGURATIONS = Path(__file__).parent / "terraform"
 UPDATE = os.environ.get("UPDATE_RECORDINGS") == "1"

@@ -12,9 +12,9 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from support import Site, listens, read, wait
+from support import FULL, Site, listens, read, wait
 from tink.integration import hcvault
-from vault_support import BAO, FULL, Server, b64, client_environment, kill_leader, start_conclave, wrap_for
+from vault_support import BAO, Server, b64, client_environment, kill_leader, start_conclave, wrap_for
 
 # Replaces the fixture of hvac's tests that starts a Vault. A new client for each test makes a new connection.
 HVAC_CONFTEST = """

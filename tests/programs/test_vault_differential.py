@@ -3,7 +3,8 @@
 import random
 
 import pytest
-from vault_support import FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao
+from support import FULL
+from vault_support import KEYS, assert_interchangeable, b64, start_conclave, start_openbao
 
 TYPES = ["aes256-gcm96", "chacha20-poly1305", "ed25519", "ecdsa-p256", "rsa-2048", "mldsa-44"]
 PARTS = ["encryption-key", "signing-key", "hmac-key", "public-key"]

@@ -9,10 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from support import CONCLAVE, Site, wait
+from support import CONCLAVE, FULL, Site, wait
 from vault_support import (
     BAO,
-    FULL,
     KEYS,
     assert_interchangeable,
     b64,

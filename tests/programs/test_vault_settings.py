@@ -4,7 +4,8 @@ import itertools
 import os
 
 import pytest
-from vault_support import BAO, FULL, b64, start_conclave, start_openbao, wrap_for
+from support import FULL
+from vault_support import BAO, b64, start_conclave, start_openbao, wrap_for
 
 # Members that name one server's own objects or build.
 OWN = {"accessor", "uuid", "running_plugin_version"}

@@ -12,8 +12,8 @@ import jwt
 import pytest
 from aws_support import ACCOUNT, Aws
 from cryptography.hazmat.primitives.asymmetric import ec
-from support import Site, listens, read, wait
-from vault_support import BAO, FULL, Server, b64, client_environment, start_conclave
+from support import FULL, Site, listens, read, wait
+from vault_support import BAO, Server, b64, client_environment, start_conclave
 
 SUBJECT = "system:serviceaccount:shop:api"
 SHORT_JWT_SECONDS = 4

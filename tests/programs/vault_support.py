@@ -18,7 +18,6 @@ from cryptography.hazmat.primitives import hashes, keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import padding
 from support import ENVIRONMENT, listens, wait
 
-FULL = os.environ.get("CONCLAVE_TEST_SCALE") == "full"
 BAO = shutil.which("bao", path=Path(sys.executable).parent)
 # A node closes an HTTP/1 connection that has been idle for a minute.
 MAX_IDLE_SECONDS = 30

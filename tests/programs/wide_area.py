@@ -91,7 +91,7 @@ class StretchedCluster(Site):
             self.edit(node, f"{self.ip(node)}:7402", "127.0.0.1:7402")
             for member, site in self.sites.items():
                 witness = "witness = true, " if site == "w" else ""
-                self.edit(node, f"{{id = {member}, ", f'{{id = {member}, site = "{site}", {witness}')
+                self.edit(node, f"{{ id = {member}, ", f'{{ id = {member}, site = "{site}", {witness}')
         self.use(*(node for node, site in self.sites.items() if site != "w"))
 
     def edit(self, node, old, new):

@@ -1,24 +1,22 @@
 """Runs programs and waits for conditions."""
 
-import os
 import subprocess
-import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+
+from harness.processes import inherited_environment, wait
 
 from guards.api import GuardError
 
 # Far longer than any step needs, also on a busy machine.
 TIMEOUT_S = 60
-POLL_INTERVAL_S = 0.05
 
 Command = Sequence[str | Path]
 
 
 def environment(variables: Mapping[str, str] | None = None) -> dict[str, str]:
     """Returns this process's environment without the caller's Conclave settings, plus `variables`."""
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE_")}
-    return inherited | {"NO_COLOR": "1"} | dict(variables or {})
+    return inherited_environment() | {"NO_COLOR": "1"} | dict(variables or {})
 
 
 def run(
@@ -59,8 +57,4 @@ def output(
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
     """Polls until `condition` returns a true value."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise GuardError(f"timed out waiting until {what}")
-        time.sleep(POLL_INTERVAL_S)
+    wait(what, condition, TIMEOUT_S)

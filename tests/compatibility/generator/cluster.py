@@ -1,11 +1,9 @@
 """Runs three nodes of a release on loopback, in the layout of the Rust test harness."""
 
 import json
-import os
 import shlex
 import signal
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
@@ -13,35 +11,32 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness import HarnessError, processes
+from harness.cluster import node_configuration, reserve_network, wait_until_ready
+
 # The name in deploy/conclave.example.toml, so that the example fits the certificates.
 NAME = "example"
 NODES = (1, 2, 3)
 PATIENCE_S = 120
 ADMIN = "--token-file admin.token"
 
+wait = partial(processes.wait, seconds=PATIENCE_S)
 
-class FixtureError(Exception):
+
+class FixtureError(HarnessError):
     """The release did not do what the script expects."""
-
-
-def wait(what: str, condition: Callable[[], object]) -> None:
-    """Polls until `condition` is true."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise FixtureError(f"timed out waiting for {what}")
-        time.sleep(0.1)
 
 
 class Cluster:
     """A cluster in `root`. All commands run there, so their paths are relative."""
 
-    def __init__(self, binary: Path, root: Path, network: tuple[int, int]) -> None:
+    def __init__(self, binary: Path, root: Path) -> None:
         self.binary = binary
         self.root = root
-        self.network = network
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.env = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE_")}
+        self.network = reserve_network()
+        self.starts = 0
+        self.processes: dict[int, processes.Process] = {}
+        self.env = processes.inherited_environment()
         self.env["PATH"] = f"{root}/bin:{self.env['PATH']}"
 
     def ip(self, node: int) -> str:
@@ -103,35 +98,24 @@ class Cluster:
         """Issues certificates and writes the configuration of each node."""
         self.ok(f"pki init --dir pki --cluster {NAME}")
         self.ok("pki issue --dir pki --operator operator")
-        members = ", ".join(f'{{ id = {n}, peer = "{self.ip(n)}:7401", api = "{self.ip(n)}:7400" }}' for n in NODES)
-        for node in NODES:
-            ip, pki = self.ip(node), self.root / "pki"
+
+        ips = {node: self.ip(node) for node in NODES}
+        for node, ip in ips.items():
             self.ok(f"pki issue --dir pki --node {node} --host {ip}")
-            self.write(
-                f"node-{node}/conclave.toml",
-                f'[cluster]\nname = "{NAME}"\ninitial_members = [{members}]\n'
-                f'[node]\nid = {node}\ndata_dir = "{self.root}/node-{node}/data"\n'
-                f'[api]\nlisten = "{ip}:7400"\nworkers = 2\n'
-                f'[peer]\nlisten = "{ip}:7401"\n'
-                f'[local]\nlisten = "{ip}:7402"\n'
-                f'[tls]\ncert = "{pki}/node-{node}.pem"\n'
-                f'key = "{pki}/node-{node}.key"\nca = "{pki}/ca.pem"\n' + extra(node),
-            )
+            data = self.root / f"node-{node}/data"
+            text = node_configuration(NAME, ips, node, data, self.root / "pki", api="workers = 2")
+            self.write(f"node-{node}/conclave.toml", text + extra(node))
 
     def start(self, nodes: Iterable[int] = NODES) -> None:
         """Starts nodes and waits until they are ready."""
-        for node in nodes:
-            with (self.root.parent / f"node-{node}.log").open("ab") as log:
-                self.processes[node] = subprocess.Popen(
-                    [self.binary, "server", "--config", f"node-{node}/conclave.toml"],
-                    cwd=self.root,
-                    env=self.env,
-                    stdout=subprocess.PIPE,
-                    stderr=log,
-                )
-        for node, process in self.processes.items():
-            if process.stdout is None or process.stdout.readline() != b"ready\n":
-                raise FixtureError(f"node {node} did not start")
+        self.starts += 1
+        logs = {node: self.root.parent / f"start-{self.starts}-node-{node}.log" for node in nodes}
+        for node, log in logs.items():
+            command = [str(self.binary), "server", "--config", f"node-{node}/conclave.toml"]
+            self.processes[node] = processes.spawn(command, self.root, log, self.env)
+
+        for node, log in logs.items():
+            wait_until_ready(self.processes[node], log)
 
     def unseal(self, shares: str) -> None:
         """Unseals every running node with the shares in the folder `shares`."""
@@ -159,10 +143,11 @@ class Cluster:
 
     def stop(self, how: signal.Signals) -> None:
         """Sends a signal to all nodes at once and waits for their end."""
-        processes, self.processes = self.processes, {}
-        for process in processes.values():
+        running = self.processes
+        self.processes = {}
+        for process in running.values():
             process.send_signal(how)
-        for node, process in processes.items():
-            process.communicate()
+        for node, process in running.items():
+            process.wait()
             if how == signal.SIGTERM and process.returncode != 0:
                 raise FixtureError(f"node {node} exited with {process.returncode}")

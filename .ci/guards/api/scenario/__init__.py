@@ -5,6 +5,8 @@ Add steps for new verbs and routes. Do not change or remove a step: the baseline
 
 from pathlib import Path
 
+from harness import HarnessError
+
 from guards.api import GuardError
 from guards.api.cluster import development_cluster
 from guards.api.facts import Facts
@@ -64,7 +66,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             survivor = operations.membership(session, nodes)
         operations.restore(session, survivor)
         operations.migration(session)
-    except (GuardError, OSError) as error:
+    except (GuardError, HarnessError, OSError) as error:
         session.problems.append(f"the scenario stopped early: {error}")
     return session
 

@@ -5,9 +5,11 @@ import re
 import signal
 from pathlib import Path
 
+from harness.processes import background
+
 from guards import ROOT
-from guards.api.cluster import Node, background, free_addresses
-from guards.api.process import TIMEOUT_S, output, wait_until
+from guards.api.cluster import Node, free_addresses
+from guards.api.process import TIMEOUT_S, environment, output, wait_until
 from guards.api.scenario import monitoring, notifications
 from guards.api.session import Session
 from guards.api.shapes import pick
@@ -49,7 +51,7 @@ def first_start(s: Session) -> None:
     s.fails("exit 2", "server --config missing.toml")
     s.fails("UNREACHABLE", "status --timeout 1s")
     command = [str(s.program), "server", "--config", "node.toml"]
-    with background(command, s.work / "node.log", notifications.settings(s)) as process:
+    with background(command, s.work / "node.log", environment(notifications.settings(s))) as process:
         s.wait_for("cluster", "status")
         s.fails("exit 1", "server --config node.toml")
         operator = "--client-cert pki/alice.pem --client-key pki/alice.key"
@@ -83,7 +85,8 @@ def audit(s: Session) -> None:
 
 def interruption(s: Session) -> None:
     """Interrupts a command that waits for its input."""
-    with background([s.program, "encrypt", "orders"], s.work / "interrupted.log", s.variables) as process:
+    log = s.work / "interrupted.log"
+    with background([s.program, "encrypt", "orders"], log, environment(s.variables)) as process:
         wait_until(
             "`conclave encrypt` handles SIGINT", lambda: process.poll() is not None or handles_sigint(process.pid)
         )
