@@ -86,6 +86,9 @@ def describe_value(facts: Facts, path: str, value: Any, *, has_self: bool = Fals
     elif inspect.isroutine(value):
         facts.add(path, "async function" if inspect.iscoroutinefunction(value) else "function")
         describe_parameters(facts, path, value, has_self=has_self)
+    elif path.endswith(".__version__"):
+        # Each release has another value.
+        facts.add(path)
     else:
         facts.add(path, *([repr(value)] if isinstance(value, str) else []))
 

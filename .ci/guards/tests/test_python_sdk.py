@@ -8,7 +8,8 @@ from guards.api import GuardError, python_sdk
 from guards.api.history import History
 
 PACKAGE = {
-    "__init__.py": 'from ._client import Client, Error\n__all__ = ["Client", "Error"]\n',
+    "__init__.py": 'from ._client import Client, Error\n__all__ = ["Client", "Error", "__version__"]\n'
+    '__version__ = "0.1.0"\n',
     "_client.py": """
 class Error(Exception):
     reason = "UNKNOWN"
@@ -76,6 +77,7 @@ class PythonSdkTest(unittest.TestCase):
             ("class Error(Exception)", "class Error(RuntimeError)"),
             ("self.keys = self._cache = None", "pass\n    @property\n    def keys(self): ..."),
             ("_retry", "_repeat"),
+            ("0.1.0", "0.2.0"),
             ("Base", "Closable"),
         ]:
             self.assertEqual(self.changed(old, new), [], new)
@@ -83,6 +85,7 @@ class PythonSdkTest(unittest.TestCase):
     def test_removals_fail(self):
         for old, new, message in [
             ('["Client", ', "[", "Client: is missing"),
+            (', "__version__"', "", "__version__: is missing"),
             ("def close(self): ...", "pass", "Client.close: is missing"),
             ("    def __enter__(self): ...\n", "", "Client.__enter__: is missing"),
             (", *, version=0", "", "Client.encrypt() accepts: lost version"),
