@@ -3,6 +3,8 @@
 //!
 //! The feature `server` adds what only a node needs: the protocol between nodes, dispatch of calls to handlers,
 //! and buffering of requests.
+//!
+//! Tests: `.ci/test proto` in Conclave's repository.
 
 /// The public API.
 pub mod v1 {
