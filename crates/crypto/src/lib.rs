@@ -5,6 +5,8 @@
 //! control it. The exceptions are where a library draws its own: ECDSA, ECDH, RSA and ML-KEM keys, randomized
 //! signatures, and the ephemeral keys of a hand-over and of an age file.
 //! The crate deliberately has no clocks, files, sockets or state.
+//!
+//! Tests: `.ci/test crypto`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

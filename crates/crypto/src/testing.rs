@@ -1,26 +1,9 @@
 //! Deterministic entropy for this crate's tests.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use conclave_core::ports::platform::Entropy;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
-
-/// A deterministic entropy source based on a seeded RNG.
-pub(crate) struct SeededEntropy(Mutex<StdRng>);
-
-impl SeededEntropy {
-    pub(crate) fn new(seed: u64) -> SeededEntropy {
-        SeededEntropy(Mutex::new(StdRng::seed_from_u64(seed)))
-    }
-}
-
-impl Entropy for SeededEntropy {
-    fn fill(&self, buffer: &mut [u8]) {
-        self.0.lock().unwrap().fill_bytes(buffer);
-    }
-}
+pub(crate) use conclave_testkit::SeededEntropy;
 
 /// An entropy source that repeats a fixed byte sequence, for golden vectors and for tests that choose each random byte.
 pub(crate) struct FixedEntropy {

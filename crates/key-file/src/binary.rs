@@ -3,7 +3,6 @@
 use conclave_crypto::key_pair::der;
 use conclave_crypto::key_pair::import::{ImportError, OPENSSH_MAGIC};
 use conclave_formats::Algorithm;
-use num_bigint::BigUint;
 use ssh_key::EcdsaCurve;
 use ssh_key::public::KeyData;
 
@@ -18,8 +17,8 @@ pub(crate) const PUBLIC_KEY: &str = "a public key";
 /// No key in DER is as short as an AES key.
 const MIN_DER_LEN: usize = 33;
 /// The numbers of an RSA public key differ in size, unlike those of an ECDSA signature.
-const MIN_MODULUS_BITS: u64 = 512;
-const MAX_EXPONENT_BITS: u64 = 64;
+const MIN_MODULUS_BITS: usize = 512;
+const MAX_EXPONENT_BITS: usize = 64;
 
 /// Something that was found in a file.
 pub(crate) enum Item {
@@ -83,9 +82,11 @@ fn of_der(bytes: &[u8]) -> Option<Item> {
         let what = if at == 2 { "a certificate request" } else { "a certificate" };
         return public(what, &signed[at]);
     }
-    match der::read_integers(bytes).as_deref() {
-        Some([n, e])
-            if n.bits() >= MIN_MODULUS_BITS && e.bits() <= MAX_EXPONENT_BITS && e.bit(0) =>
+    match der::read_integer_bytes(bytes).as_deref() {
+        Some([n, e @ [.., last]])
+            if der::bit_len(n) >= MIN_MODULUS_BITS
+                && der::bit_len(e) <= MAX_EXPONENT_BITS
+                && last % 2 == 1 =>
         {
             public(PUBLIC_KEY, &der::public_key(Algorithm::Rsa2048, bytes))
         }
@@ -96,7 +97,7 @@ fn of_der(bytes: &[u8]) -> Option<Item> {
 }
 
 fn is_spki(bytes: &[u8]) -> bool {
-    der::read_public_key(bytes).is_some_and(|(identifier, _)| der::fields(&identifier).is_some())
+    der::split_public_key(bytes).is_some_and(|(identifier, _)| der::fields(&identifier).is_some())
 }
 
 fn secret(bytes: &[u8]) -> Option<Item> {
@@ -136,8 +137,8 @@ fn spki_of_ssh(key: &KeyData) -> Option<Vec<u8>> {
             der::public_key(algorithm, key.as_sec1_bytes())
         }
         KeyData::Rsa(key) => {
-            let numbers = [key.n(), key.e()].map(|it| BigUint::from_bytes_be(it.as_bytes()));
-            der::public_key(Algorithm::Rsa2048, &der::integers(&numbers))
+            let numbers = [key.n().as_bytes(), key.e().as_bytes()];
+            der::public_key(Algorithm::Rsa2048, &der::integers_of_bytes(&numbers))
         }
         _ => return None,
     })

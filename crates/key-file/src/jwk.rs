@@ -2,8 +2,8 @@
 
 use conclave_crypto::key_pair::der::{self, Der};
 use conclave_crypto::key_pair::import::ImportError;
+use conclave_crypto::key_pair::rsa_numbers::RsaNumbers;
 use conclave_formats::Algorithm;
-use num_bigint::BigUint;
 use serde_json::Value;
 
 use crate::error::KeyFileError;
@@ -20,9 +20,8 @@ const CURVES: [(&str, usize, Algorithm, Option<Algorithm>); 5] = [
     ("P-256K", 32, Algorithm::EcdsaSecp256k1, None),
 ];
 /// The size of the largest supported RSA key. It bounds the arithmetic on a key's numbers.
-const MAX_RSA_BITS: u64 = 4_096;
+const MAX_RSA_BITS: usize = 4_096;
 const UNSUPPORTED: KeyFileError = KeyFileError::Key(ImportError::Unsupported);
-const DAMAGED: KeyFileError = KeyFileError::Key(ImportError::Damaged);
 
 /// A JSON object with a key type.
 #[derive(Clone, Copy)]
@@ -73,7 +72,7 @@ impl<'a> Jwk<'a> {
         };
         // With the public key attached, an import checks that the two halves belong together.
         let pkcs8 =
-            der::private_key_with_public(&der::identifier(public.family), &inner, &public.key);
+            der::private_key_info(&der::identifier(public.family), &inner, Some(&public.key));
         let algorithm = public.for_encryption.filter(|_| self.is_for_encryption());
         Ok(Key::Private(PrivateKey { algorithm, ..PrivateKey::parse(&pkcs8)? }))
     }
@@ -81,11 +80,12 @@ impl<'a> Jwk<'a> {
     fn public_half(self) -> Result<PublicHalf, KeyFileError> {
         let (family, for_encryption, key) = match (self.key_type(), self.text("crv")) {
             ("RSA", _) => {
-                let numbers = [self.number("n")?, self.number("e")?];
-                let bits = usize::try_from(numbers[0].bits()).ok();
+                let modulus = self.number("n")?;
+                let exponent = self.number("e")?;
+                let bits = Some(der::bit_len(&modulus));
                 // The algorithms for decryption follow those for signing.
                 let oaep = Algorithm::ALL.into_iter().rfind(|it| it.rsa_bits() == bits);
-                (Algorithm::Rsa2048, oaep, der::integers(&numbers))
+                (Algorithm::Rsa2048, oaep, der::integers_of_bytes(&[&modulus, &exponent]))
             }
             ("EC", curve) => {
                 let (_, len, ecdsa, ecdh) =
@@ -112,17 +112,20 @@ impl<'a> Jwk<'a> {
         if !self.0["oth"].is_null() {
             return Err(UNSUPPORTED);
         }
-        let (n, e, d) = (self.number("n")?, self.number("e")?, self.number("d")?);
-        let (p, q) = match self.text("p") {
-            "" => primes(&n, &e, &d).ok_or(DAMAGED)?,
-            _ => (self.number("p")?, self.number("q")?),
+
+        let private_exponent = self.number("d")?;
+        let primes = match self.text("p") {
+            "" => None,
+            _ => Some([self.number("p")?, self.number("q")?]),
         };
-        if p.bits() < 2 || q.bits() < 2 || &p * &q != n {
-            return Err(DAMAGED);
-        }
-        let (dp, dq) = (&d % (&p - 1_u8), &d % (&q - 1_u8));
-        let inverse = q.modinv(&p).ok_or(DAMAGED)?;
-        Ok(Der::new(der::integers(&[BigUint::ZERO, n, e, d, p, q, dp, dq, inverse])))
+        let numbers = RsaNumbers {
+            modulus: &self.number("n")?,
+            public_exponent: &self.number("e")?,
+            private_exponent: &private_exponent,
+            primes: primes.as_ref().map(|[p, q]| [&p[..], &q[..]]),
+            coefficient: None,
+        };
+        Ok(numbers.to_pkcs1()?)
     }
 
     fn has_operation(self, names: &[&str]) -> bool {
@@ -158,36 +161,18 @@ impl<'a> Jwk<'a> {
             .ok_or(KeyFileError::Jwk(member))
     }
 
-    fn number(self, member: &'static str) -> Result<BigUint, KeyFileError> {
-        let number = BigUint::from_bytes_be(&self.bytes(member)?);
-        if number.bits() > MAX_RSA_BITS { Err(UNSUPPORTED) } else { Ok(number) }
+    fn number(self, member: &'static str) -> Result<Der, KeyFileError> {
+        let number = self.bytes(member)?;
+        if der::bit_len(&number) > MAX_RSA_BITS { Err(UNSUPPORTED) } else { Ok(number) }
     }
 
     /// Returns a number with exactly `len` bytes. Some libraries drop leading zeros, and Java adds one.
     fn padded(self, member: &'static str, len: usize) -> Result<Der, KeyFileError> {
         let bytes = self.bytes(member)?;
-        let digits = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+        let digits = der::without_leading_zeros(&bytes);
         let zeros = len.checked_sub(digits.len()).ok_or(KeyFileError::Jwk(member))?;
         let mut padded = Der::new(vec![0; len]);
         padded[zeros..].copy_from_slice(digits);
         Ok(padded)
     }
-}
-
-/// Recovers the primes of an RSA key without exponentiation (NIST SP 800-56B, appendix C.2). The caller checks their product.
-fn primes(n: &BigUint, e: &BigUint, d: &BigUint) -> Option<(BigUint, BigUint)> {
-    if [n, e, d].iter().any(|it| it.bits() < 2) {
-        return None;
-    }
-    let multiple = d * e - 1_u8;
-    let (mut divisor, mut rest) = (n - 1_u8, multiple.clone());
-    while rest != BigUint::ZERO {
-        let next = &divisor % &rest;
-        divisor = std::mem::replace(&mut rest, next);
-    }
-    let a = multiple * divisor;
-    let sum = (n - &a % n) / (&a / n + 1_u8) + 1_u8;
-    let (square, product) = (&sum * &sum, n * 4_u8);
-    let difference = (square > product).then(|| (&square - &product).sqrt())?;
-    Some(((&sum + &difference) / 2_u8, (&sum - &difference) / 2_u8))
 }

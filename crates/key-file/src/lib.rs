@@ -2,6 +2,8 @@
 //!
 //! Nodes use this crate for imports and for their TLS key. Only the command line decrypts, so no passphrase reaches a node.
 //! The crate reads no files and checks no key's strength. `docs/reference/key-files.md` describes its rules.
+//!
+//! Tests: `.ci/test key-file`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -1,9 +1,16 @@
 //! The DER structures around keys: PKCS #8 (RFC 5958), SubjectPublicKeyInfo (RFC 5280) and SEC 1 (RFC 5915).
+//!
+//! The crates `pkcs8`, `spki` and `sec1` encode them. This module maps our algorithms to their types.
 
 use conclave_formats::Algorithm;
-use der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
+use der::asn1::{
+    Any, AnyRef, BitStringRef, ContextSpecific, ObjectIdentifier, OctetStringRef, UintRef,
+};
 use der::{Decode, Encode, Tag, TagNumber, Tagged};
 use num_bigint::BigUint;
+use pkcs8::PrivateKeyInfoRef;
+use sec1::{EcParameters, EcPrivateKey};
+use spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfo, SubjectPublicKeyInfoRef};
 use zeroize::Zeroizing;
 
 /// The first byte of a SEQUENCE.
@@ -29,8 +36,8 @@ pub(crate) fn oid(dotted: &str) -> Vec<u8> {
 }
 
 /// Returns the object identifier of an ECDSA or ECDH algorithm's curve.
-pub(super) fn curve(algorithm: Algorithm) -> Option<Vec<u8>> {
-    Some(oid(match algorithm {
+pub(super) fn curve(algorithm: Algorithm) -> Option<ObjectIdentifier> {
+    Some(ObjectIdentifier::new_unwrap(match algorithm {
         Algorithm::EcdsaP256 | Algorithm::EcdhP256 => "1.2.840.10045.3.1.7",
         Algorithm::EcdsaP384 | Algorithm::EcdhP384 => "1.3.132.0.34",
         Algorithm::EcdsaP521 | Algorithm::EcdhP521 => "1.3.132.0.35",
@@ -39,8 +46,13 @@ pub(super) fn curve(algorithm: Algorithm) -> Option<Vec<u8>> {
     }))
 }
 
+/// Returns the named curve in the parameters of a key in SEC 1.
+pub(super) fn read_curve(field: &[u8]) -> Option<ObjectIdentifier> {
+    ContextSpecific::<EcParameters>::from_der(field).ok()?.value.named_curve()
+}
+
 /// Returns the AlgorithmIdentifier of a key pair.
-pub fn identifier(algorithm: Algorithm) -> Vec<u8> {
+pub fn identifier(algorithm: Algorithm) -> AlgorithmIdentifierOwned {
     let (name, parameters) = match algorithm {
         Algorithm::Ed25519 => ("1.3.101.112", None),
         Algorithm::X25519 => ("1.3.101.110", None),
@@ -49,12 +61,15 @@ pub fn identifier(algorithm: Algorithm) -> Vec<u8> {
         Algorithm::MlDsa87 => ("2.16.840.1.101.3.4.3.19", None),
         Algorithm::MlKem768 => ("2.16.840.1.101.3.4.4.2", None),
         Algorithm::MlKem1024 => ("2.16.840.1.101.3.4.4.3", None),
-        _ if algorithm.rsa_bits().is_some() => {
-            ("1.2.840.113549.1.1.1", Some(encode(Tag::Null, &[])))
-        }
-        _ => ("1.2.840.10045.2.1", curve(algorithm)),
+        _ if algorithm.rsa_bits().is_some() => ("1.2.840.113549.1.1.1", Some(Any::null())),
+        _ => ("1.2.840.10045.2.1", curve(algorithm).map(Any::from)),
     };
-    sequence(&[&oid(name), &parameters.unwrap_or_default()])
+    AlgorithmIdentifierOwned { oid: ObjectIdentifier::new_unwrap(name), parameters }
+}
+
+/// Encodes an AlgorithmIdentifier.
+pub fn encode_identifier(identifier: &AlgorithmIdentifierOwned) -> Vec<u8> {
+    identifier.to_der().expect(IS_SHORT)
 }
 
 /// Encodes a SEQUENCE of encoded fields.
@@ -87,27 +102,46 @@ pub(crate) fn read_seed(der: &[u8]) -> Option<Der> {
     content(SEED, der)
 }
 
-/// Encodes a SEQUENCE of non-negative INTEGERs.
+/// Encodes a SEQUENCE of non-negative INTEGERs that are public.
 pub fn integers(numbers: &[BigUint]) -> Vec<u8> {
-    let bytes: Vec<Der> = numbers.iter().map(|it| Der::new(it.to_bytes_be())).collect();
-    let numbers: Result<Vec<_>, _> = bytes.iter().map(|it| UintRef::new(it)).collect();
-    numbers.and_then(|it| it.to_der()).expect(IS_SHORT)
+    let bytes = Vec::from_iter(numbers.iter().map(BigUint::to_bytes_be));
+    integers_of_bytes(&Vec::from_iter(bytes.iter().map(Vec::as_slice)))
+}
+
+/// Like [`integers`], for big-endian numbers. It makes no other copy of them, so they may be secret.
+pub fn integers_of_bytes(numbers: &[&[u8]]) -> Vec<u8> {
+    let numbers: Result<Vec<_>, _> = numbers
+        .iter()
+        .map(|&bytes| UintRef::new(if bytes.is_empty() { &[0] } else { bytes }))
+        .collect();
+    numbers.and_then(|numbers| numbers.to_der()).expect(IS_SHORT)
 }
 
 /// Decodes a SEQUENCE of non-negative INTEGERs, such as an ECDSA signature or an RSA key in PKCS #1.
 pub fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
-    Some(
-        Vec::<UintRef<'_>>::from_der(der)
-            .ok()?
-            .iter()
-            .map(|it| BigUint::from_bytes_be(it.as_bytes()))
-            .collect(),
-    )
+    Some(read_integer_bytes(der)?.into_iter().map(BigUint::from_bytes_be).collect())
+}
+
+/// Like [`read_integers`], but borrows the big-endian bytes of the numbers.
+pub fn read_integer_bytes(der: &[u8]) -> Option<Vec<&[u8]>> {
+    Some(Vec::<UintRef<'_>>::from_der(der).ok()?.iter().map(UintRef::as_bytes).collect())
+}
+
+/// Returns the significant bytes of a big-endian number.
+pub fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|byte| **byte == 0).count()..]
+}
+
+/// Returns how many significant bits a big-endian number has.
+pub fn bit_len(number: &[u8]) -> usize {
+    let digits = without_leading_zeros(number);
+    digits.first().map_or(0, |first| 8 * digits.len() - first.leading_zeros() as usize)
 }
 
 /// Encodes an elliptic-curve private key in SEC 1, without its optional fields.
 pub fn ec_private_key(scalar: &[u8]) -> Der {
-    Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar)]))
+    let key = EcPrivateKey { private_key: scalar, parameters: None, public_key: None };
+    Der::new(key.to_der().expect(IS_SHORT))
 }
 
 /// Encodes an elliptic-curve private key in SEC 1, with its curve and its public point.
@@ -116,38 +150,38 @@ pub(crate) fn full_ec_private_key(
     scalar: &[u8],
     point: &[u8],
 ) -> Option<Der> {
-    let tagged = |number, der: &[u8]| {
-        encode(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, der)
-    };
-    let (curve, point) = (
-        tagged(0, &curve(algorithm)?),
-        tagged(1, &encode(Tag::BitString, &[&[0], point].concat())),
-    );
-    Some(Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar), &curve, &point])))
+    let parameters = Some(EcParameters::NamedCurve(curve(algorithm)?));
+    let key = EcPrivateKey { private_key: scalar, parameters, public_key: Some(point) };
+    Some(Der::new(key.to_der().expect(IS_SHORT)))
 }
 
 /// Encodes a private key in PKCS #8. `inner` is in the algorithm's own format.
 pub fn private_key(algorithm: Algorithm, inner: &[u8]) -> Der {
-    identified_private_key(&identifier(algorithm), inner)
+    private_key_info(&identifier(algorithm), inner, None)
 }
 
-/// Like [`private_key`], with an encoded AlgorithmIdentifier.
-pub(super) fn identified_private_key(identifier: &[u8], inner: &[u8]) -> Der {
-    Der::new(sequence(&[&encode(Tag::Integer, &[0]), identifier, &octet_string(inner)]))
+/// Like [`private_key`], for any algorithm. With the bare public key, the result is in version 2 of PKCS #8.
+pub fn private_key_info(
+    identifier: &AlgorithmIdentifierOwned,
+    inner: &[u8],
+    public: Option<&[u8]>,
+) -> Der {
+    let info = PrivateKeyInfoRef {
+        algorithm: identifier.into(),
+        private_key: OctetStringRef::new(inner).expect(IS_SHORT),
+        public_key: public.map(|key| BitStringRef::from_bytes(key).expect(IS_SHORT)),
+    };
+    Der::new(info.to_der().expect(IS_SHORT))
 }
 
-/// Encodes a private key in version 2 of PKCS #8, which carries the bare public key.
-pub fn private_key_with_public(identifier: &[u8], inner: &[u8], public: &[u8]) -> Der {
-    let public = encode(PUBLIC_KEY, &[&[0], public].concat());
-    Der::new(sequence(&[&encode(Tag::Integer, &[1]), identifier, &octet_string(inner), &public]))
-}
-
-/// Returns the AlgorithmIdentifier and the inner key of a private key in PKCS #8.
+/// Returns the encoded AlgorithmIdentifier and the inner key of a private key in PKCS #8.
+///
+/// It decodes only the required fields. `PrivateKeyInfoRef` refuses a key whose optional fields have the wrong tag or do
+/// not match its version, and such keys must import.
 pub fn read_private_key(der: &[u8]) -> Option<(Vec<u8>, Der)> {
     let [version, identifier, inner, ..] = &fields(der)?[..] else { return None };
-    let is_pkcs8 =
-        u8::from_der(version).is_ok_and(|it| it <= 1) && identifier.first() == Some(&SEQUENCE);
-    is_pkcs8.then_some((identifier.to_vec(), octets(inner)?))
+    pkcs8::Version::from_der(version).ok()?;
+    (identifier[0] == SEQUENCE).then_some((identifier.to_vec(), octets(inner)?))
 }
 
 /// Returns the public key that a private key in PKCS #8 may carry.
@@ -157,11 +191,19 @@ pub(super) fn attached_public_key(der: &[u8]) -> Option<Vec<u8>> {
 
 /// Encodes a SubjectPublicKeyInfo.
 pub fn public_key(algorithm: Algorithm, key: &[u8]) -> Vec<u8> {
-    sequence(&[&identifier(algorithm), &encode(Tag::BitString, &[&[0], key].concat())])
+    let subject_public_key = BitStringRef::from_bytes(key).expect(IS_SHORT);
+    let info = SubjectPublicKeyInfo { algorithm: identifier(algorithm), subject_public_key };
+    info.to_der().expect(IS_SHORT)
 }
 
 /// Returns the AlgorithmIdentifier and the key of a SubjectPublicKeyInfo.
-pub fn read_public_key(der: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+pub fn read_public_key(der: &[u8]) -> Option<(AlgorithmIdentifierOwned, Vec<u8>)> {
+    let info = SubjectPublicKeyInfoRef::from_der(der).ok()?;
+    Some((info.algorithm.into(), info.subject_public_key.as_bytes()?.to_vec()))
+}
+
+/// Like [`read_public_key`], but leaves the AlgorithmIdentifier encoded, and so accepts a malformed one.
+pub fn split_public_key(der: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     let [identifier, key] = &fields(der)?[..] else { return None };
     Some((identifier.to_vec(), BitStringRef::from_der(key).ok()?.as_bytes()?.to_vec()))
 }

@@ -1,7 +1,7 @@
 //! Reads private keys in PKCS #8, PKCS #1, SEC 1 and OpenSSH format, as PEM or DER, and refuses weak ones.
 
 use super::der::{self, Der};
-use super::{openssh, post_quantum_forms};
+use super::{openssh, post_quantum_forms, rsa_numbers};
 use crate::algorithm::LoadedKey;
 use crate::algorithm::rsa_oaep::OaepHash;
 use crate::algorithm::signing::{self, SignatureRequest};
@@ -11,6 +11,8 @@ use conclave_formats::signature::Hash;
 use conclave_formats::text::{InputError, InputText};
 use conclave_formats::{Algorithm, KeyKind, wiping_deep_stack};
 use num_bigint::BigUint;
+use spki::AlgorithmIdentifierOwned;
+use spki::der::Decode;
 
 pub use super::openssh::MAGIC as OPENSSH_MAGIC;
 
@@ -29,9 +31,8 @@ const MIN_DIFFERENT_BYTES: usize = 8;
 const SMALL_NUMBER: [u8; 8] = [0; 8];
 /// The length of an ML-DSA seed, and of the value that ends both forms of an ML-KEM key.
 const SEED_LEN: usize = 32;
-/// The limits of FIPS 186-5, appendix A.1: on the public exponent, and on how many leading bits the primes may share.
+/// The smallest public exponent that FIPS 186-5 allows (appendix A.1).
 pub(super) const MIN_RSA_EXPONENT: u32 = 65_537;
-const MAX_SHARED_PRIME_BITS: u64 = 100;
 
 /// Why a private key cannot be imported. No error holds any part of the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,7 +79,7 @@ pub enum ImportError {
 
 /// A private key that has been parsed, but not yet checked.
 pub struct ParsedPrivateKey {
-    identifier: Vec<u8>,
+    identifier: AlgorithmIdentifierOwned,
     inner: Der,
     /// The public key, if the file has it outside `inner`.
     public: Option<Vec<u8>>,
@@ -118,6 +119,8 @@ impl ParsedPrivateKey {
             return Self::of_binary(&openssh::to_pkcs8(bytes)?);
         }
         if let Some((identifier, inner)) = der::read_private_key(bytes) {
+            let identifier = AlgorithmIdentifierOwned::from_der(&identifier)
+                .map_err(|_| ImportError::Unsupported)?;
             let (inner, public) =
                 post_quantum_forms::standardize(&identifier, &inner).unwrap_or((inner, None));
             let public = public.or_else(|| der::attached_public_key(bytes));
@@ -133,10 +136,9 @@ impl ParsedPrivateKey {
         match &der::fields(bytes).ok_or(ImportError::Damaged)?[..] {
             [_, _, _, _, _, _, _, _, _, ..] => bare(Algorithm::Rsa2048),
             [_, scalar, curve, ..] if der::octets(scalar).is_some() => {
-                let is_its = |it: &Algorithm| {
-                    der::curve(*it).is_some_and(|oid| curve.get(2..) == Some(&oid))
-                };
-                bare(Algorithm::ALL.into_iter().find(is_its).ok_or(ImportError::Unsupported)?)
+                let curve = der::read_curve(curve).ok_or(ImportError::Unsupported)?;
+                let has_curve = |algorithm: &Algorithm| der::curve(*algorithm) == Some(curve);
+                bare(Algorithm::ALL.into_iter().find(has_curve).ok_or(ImportError::Unsupported)?)
             }
             [scheme, data]
                 if scheme.first() == Some(&der::SEQUENCE) && der::octets(data).is_some() =>
@@ -152,22 +154,19 @@ impl ParsedPrivateKey {
             {
                 Err(ImportError::Public)
             }
-            _ if der::read_public_key(bytes).is_some() => Err(ImportError::Public),
+            _ if der::split_public_key(bytes).is_some() => Err(ImportError::Public),
             _ => Err(ImportError::NotAKey),
         }
     }
 
     /// Returns the key in version 1 of PKCS #8, which every library reads.
     pub fn pkcs8(&self) -> Der {
-        der::identified_private_key(&self.identifier, &self.inner)
+        der::private_key_info(&self.identifier, &self.inner, None)
     }
 
     /// Like [`Self::pkcs8`], but keeps a public key that the file has beside the private one, so that an import checks it.
     pub fn pkcs8_with_public_key(&self) -> Der {
-        match &self.public {
-            Some(public) => der::private_key_with_public(&self.identifier, &self.inner, public),
-            None => self.pkcs8(),
-        }
+        der::private_key_info(&self.identifier, &self.inner, self.public.as_deref())
     }
 
     /// Whether both are the same key, which their formats may write with different optional fields.
@@ -182,7 +181,7 @@ impl ParsedPrivateKey {
 
     /// Returns `wanted` if the key fits it. Without a wish, returns the key's algorithm, preferring one that signs.
     pub fn algorithm(&self, wanted: Option<Algorithm>) -> Result<Algorithm, ImportError> {
-        let bits = self.rsa_numbers()?.map(|[n, ..]| n.bits() as usize);
+        let bits = self.rsa_numbers()?.map(|[n, ..]| der::bit_len(n));
         if bits.is_some_and(|bits| bits < 2_048) {
             return Err(ImportError::Weak("an RSA key needs at least 2048 bits"));
         }
@@ -197,12 +196,12 @@ impl ParsedPrivateKey {
     }
 
     /// Returns the modulus, the public exponent and the primes, if this is an RSA key.
-    fn rsa_numbers(&self) -> Result<Option<[BigUint; 4]>, ImportError> {
+    fn rsa_numbers(&self) -> Result<Option<[&[u8]; 4]>, ImportError> {
         if self.identifier != der::identifier(Algorithm::Rsa2048) {
             return Ok(None);
         }
         let numbers =
-            der::read_integers(&self.inner).and_then(|all| <[BigUint; 9]>::try_from(all).ok());
+            der::read_integer_bytes(&self.inner).and_then(|all| <[&[u8]; 9]>::try_from(all).ok());
         let [_, n, e, _, p, q, ..] = numbers.ok_or(ImportError::Unsupported)?;
         Ok(Some([n, e, p, q]))
     }
@@ -237,20 +236,12 @@ impl ParsedPrivateKey {
     /// Returns the inner key in the form that aws-lc loads, unless it is weak.
     fn checked_inner(&self, algorithm: Algorithm) -> Result<Der, ImportError> {
         if let Some([n, e, p, q]) = self.rsa_numbers()? {
-            let distance = if p > q { &p - &q } else { &q - &p };
-            return match () {
-                () if e < MIN_RSA_EXPONENT.into() => {
-                    Err(ImportError::Weak("the public exponent is below 65537"))
-                }
-                () if distance.bits() + MAX_SHARED_PRIME_BITS <= n.bits() / 2 => {
-                    Err(ImportError::Weak("its primes are too close"))
-                }
-                () if p.bits().abs_diff(q.bits()) > 1 => {
-                    Err(ImportError::Weak("its primes differ in size"))
-                }
-                () => Ok(self.inner.clone()),
-            };
+            if BigUint::from_bytes_be(e) < MIN_RSA_EXPONENT.into() {
+                return Err(ImportError::Weak("the public exponent is below 65537"));
+            }
+            return rsa_numbers::check_primes(n, p, q).map(|()| self.inner.clone());
         }
+
         let fields = der::fields(&self.inner).unwrap_or_default();
         let octets = |der: &[u8]| der::octets(der).ok_or(ImportError::Damaged);
         let is_kem = algorithm.spec().kind == KeyKind::Encapsulation;

@@ -7,3 +7,4 @@ mod openssh;
 mod post_quantum_forms;
 pub mod public_import;
 pub mod public_key;
+pub mod rsa_numbers;

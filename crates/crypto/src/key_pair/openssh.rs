@@ -2,10 +2,10 @@
 
 use super::der::{self, Der};
 use super::import::ImportError;
+use super::rsa_numbers::RsaNumbers;
 use conclave_formats::Algorithm;
-use num_bigint::BigUint;
 use ssh_key::private::KeypairData;
-use ssh_key::{EcdsaCurve, Mpint, PrivateKey};
+use ssh_key::{EcdsaCurve, PrivateKey};
 use zeroize::Zeroizing;
 
 /// The first bytes of an OpenSSH private key, after base64 decoding.
@@ -28,18 +28,15 @@ pub(super) fn to_pkcs8(bytes: &[u8]) -> Result<Der, ImportError> {
             Ok(der::private_key(algorithm, &der::ec_private_key(pair.private_key_bytes())))
         }
         KeypairData::Rsa(pair) => {
-            let number = |it: &Mpint| BigUint::from_bytes_be(it.as_bytes());
-            let (public, private) = (pair.public(), pair.private());
-            let [n, e, d, p, q, inverse] =
-                [public.n(), public.e(), private.d(), private.p(), private.q(), private.iqmp()]
-                    .map(number);
-            if p.bits() < 2 || q.bits() < 2 {
-                return Err(ImportError::Damaged);
-            }
-            // OpenSSH omits the two exponents for the Chinese remainder theorem.
-            let (dp, dq) = (&d % (&p - 1_u8), &d % (&q - 1_u8));
-            let pkcs1 = Der::new(der::integers(&[BigUint::ZERO, n, e, d, p, q, dp, dq, inverse]));
-            Ok(der::private_key(Algorithm::Rsa2048, &pkcs1))
+            let private = pair.private();
+            let numbers = RsaNumbers {
+                modulus: pair.public().n().as_bytes(),
+                public_exponent: pair.public().e().as_bytes(),
+                private_exponent: private.d().as_bytes(),
+                primes: Some([private.p().as_bytes(), private.q().as_bytes()]),
+                coefficient: Some(private.iqmp().as_bytes()),
+            };
+            Ok(der::private_key(Algorithm::Rsa2048, &numbers.to_pkcs1()?))
         }
         _ => Err(ImportError::Unsupported),
     }

@@ -2,6 +2,7 @@
 
 use super::der::{self, Der};
 use conclave_formats::Algorithm;
+use spki::AlgorithmIdentifierOwned;
 
 /// The lengths of each algorithm's seed, expanded private key and public key (FIPS 203 and FIPS 204).
 const LENGTHS: [(Algorithm, usize, usize, usize); 5] = [
@@ -14,9 +15,12 @@ const LENGTHS: [(Algorithm, usize, usize, usize); 5] = [
 
 /// Returns the standard form of a key in OpenSSL's form `bare-seed`, `bare-priv` or `oqskeypair`, and the public key that
 /// the last one carries. Their lengths tell these forms from each other and from the standard ones.
-pub(super) fn standardize(identifier: &[u8], inner: &[u8]) -> Option<(Der, Option<Vec<u8>>)> {
+pub(super) fn standardize(
+    identifier: &AlgorithmIdentifierOwned,
+    inner: &[u8],
+) -> Option<(Der, Option<Vec<u8>>)> {
     let (_, seed_len, private_len, public_len) =
-        LENGTHS.into_iter().find(|(algorithm, ..)| der::identifier(*algorithm) == identifier)?;
+        LENGTHS.into_iter().find(|(algorithm, ..)| der::identifier(*algorithm) == *identifier)?;
     if inner.len() == seed_len {
         return Some((der::seed(inner), None));
     }

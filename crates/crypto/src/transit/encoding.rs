@@ -3,6 +3,7 @@
 use crate::algorithm::signing::ecdsa_format::{fitted, scalar_len};
 use crate::key_pair::der::{self, Der};
 use crate::key_pair::public_key::labelled_pem;
+use crate::key_pair::rsa_numbers::RsaNumbers;
 use conclave_formats::Algorithm;
 use data_encoding::BASE64;
 use num_bigint::BigUint;
@@ -123,16 +124,23 @@ pub fn numbers(algorithm: Algorithm, material: &[u8], spki: &[u8]) -> Option<Vec
 /// Reverses [`numbers`]; ECDSA needs only d. The result is unchecked, and in PKCS #8.
 pub fn material_of_numbers(algorithm: Algorithm, decimals: &[&str]) -> Option<Der> {
     let parse = |text: &&str| {
-        (text.len() <= MAX_DIGITS).then(|| text.parse::<BigUint>().ok())?.filter(|it| it.bits() > 1)
+        let number = (text.len() <= MAX_DIGITS).then(|| text.parse::<BigUint>().ok())??;
+        (number.bits() > 1).then(|| Der::new(number.to_bytes_be()))
     };
-    let numbers: Vec<BigUint> = decimals.iter().map(parse).collect::<Option<_>>()?;
+    let numbers: Vec<Der> = decimals.iter().map(parse).collect::<Option<_>>()?;
+
     let inner = match (scalar_len(algorithm), &numbers[..]) {
-        (Some(len), [d, ..]) if d.bits() <= 8 * len as u64 => {
-            der::ec_private_key(&fitted(&d.to_bytes_be(), len))
-        }
-        (None, [_, _, d, p, q]) => {
-            let remainders = [d % (p - 1u8), d % (q - 1u8), q.modinv(p)?];
-            Der::new(der::integers(&[&[BigUint::ZERO], &numbers[..], &remainders].concat()))
+        (Some(len), [d, ..]) if d.len() <= len => der::ec_private_key(&Der::new(fitted(d, len))),
+        (None, [modulus, public_exponent, private_exponent, p, q]) => {
+            let primes = Some([&p[..], &q[..]]);
+            let numbers = RsaNumbers {
+                modulus,
+                public_exponent,
+                private_exponent,
+                primes,
+                coefficient: None,
+            };
+            numbers.to_pkcs1().ok()?
         }
         _ => return None,
     };

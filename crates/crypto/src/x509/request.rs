@@ -2,7 +2,7 @@
 
 use super::{X509Error, names, read_objects};
 use crate::algorithm::signing::SignatureRequest;
-use crate::key_pair::der::{encode, identifier, oid, sequence};
+use crate::key_pair::der::{encode, encode_identifier, identifier, oid, sequence};
 use crate::key_pair::public_key::labelled_pem;
 use conclave_formats::Algorithm;
 use conclave_formats::signature::{Hash, Padding};
@@ -87,7 +87,7 @@ pub fn pem(algorithm: Algorithm, signed: &[u8], signature: &[u8]) -> String {
 /// Returns the AlgorithmIdentifier of a signature with the key's default hash (RFC 4055, 5758, 8410 and 9881).
 fn signature_identifier(algorithm: Algorithm) -> Vec<u8> {
     match Hash::default_for(algorithm) {
-        None => identifier(algorithm),
+        None => encode_identifier(&identifier(algorithm)),
         Some(_) if algorithm.rsa_bits().is_some() => {
             sequence(&[&oid("1.2.840.113549.1.1.11"), &encode(Tag::Null, &[])])
         }

@@ -1,22 +1,20 @@
 //! Derives a cipher's key from a passphrase.
+//!
+//! `pkcs5::pbes2::Kdf` cannot do this: it refuses salts of more than 32 bytes, and does not wipe the key.
 
 use std::num::NonZeroU32;
 
 use aws_lc_rs::pbkdf2;
-use conclave_crypto::key_pair::der::{Der, fields, octets};
-use conclave_crypto::key_pair::import::ImportError;
-use der::Decode;
-use der::asn1::{ObjectIdentifier, UintRef};
+use conclave_crypto::key_pair::der::Der;
+use der::asn1::{AnyRef, UintRef};
 use md5::{Digest, Md5};
+use pkcs5::AlgorithmIdentifierRef;
+use pkcs5::pbes2::{PBKDF2_OID, Pbkdf2Prf, SCRYPT_OID};
 
+use super::{DAMAGED, UNSUPPORTED, algorithm, fields, octets};
 use crate::error::KeyFileError;
 use crate::limits::{MAX_PBKDF2_ITERATIONS, MAX_SCRYPT_BYTES};
 
-pub(super) const DAMAGED: KeyFileError = KeyFileError::Key(ImportError::Damaged);
-pub(super) const UNSUPPORTED: KeyFileError = KeyFileError::Cipher { is_openssh: false };
-
-const PBKDF2: &str = "1.2.840.113549.1.5.12";
-const SCRYPT: &str = "1.3.6.1.4.1.11591.4.11";
 /// The size of one block of scrypt, which `r` multiplies.
 const SCRYPT_BLOCK_LEN: usize = 128;
 
@@ -40,16 +38,16 @@ impl Derivation {
     }
 
     /// Reads the AlgorithmIdentifier of PBKDF2 (RFC 8018) or scrypt (RFC 7914).
-    pub(super) fn parse(identifier: &[u8]) -> Result<Self, KeyFileError> {
-        let (name, parameters) = algorithm(identifier).ok_or(DAMAGED)?;
-        let parameters = fields(&parameters).unwrap_or_default();
-        let function = match (name.as_str(), &parameters[..]) {
-            (PBKDF2, [_, iterations, optional @ ..]) => pbkdf2_function(iterations, optional)?,
-            (SCRYPT, [_, n, r, p, ..]) => scrypt_function(number(n)?, number(r)?, number(p)?)?,
-            (PBKDF2 | SCRYPT, _) => return Err(DAMAGED),
+    pub(super) fn parse(identifier: AnyRef<'_>) -> Result<Self, KeyFileError> {
+        let (oid, parameters) = algorithm(identifier).ok_or(DAMAGED)?;
+        let parameters = fields(parameters);
+        let function = match (oid, &parameters[..]) {
+            (PBKDF2_OID, [_, iterations, optional @ ..]) => pbkdf2_function(iterations, optional)?,
+            (SCRYPT_OID, [_, n, r, p, ..]) => scrypt_function(number(n)?, number(r)?, number(p)?)?,
+            (PBKDF2_OID | SCRYPT_OID, _) => return Err(DAMAGED),
             _ => return Err(UNSUPPORTED),
         };
-        Ok(Self { function, salt: octets(&parameters[0]).ok_or(DAMAGED)?.to_vec() })
+        Ok(Self { function, salt: octets(parameters[0]).ok_or(DAMAGED)?.to_vec() })
     }
 
     /// Returns a key of `len` bytes.
@@ -76,23 +74,23 @@ impl Derivation {
     }
 }
 
-/// Returns the object identifier and the parameters of an AlgorithmIdentifier.
-pub(super) fn algorithm(identifier: &[u8]) -> Option<(String, Der)> {
-    let mut fields = fields(identifier)?.into_iter();
-    let name = <ObjectIdentifier>::from_der(&fields.next()?).ok()?.to_string();
-    Some((name, fields.next().unwrap_or_default()))
-}
-
 /// `optional` may hold the key's length, which the cipher determines, and the hash.
-fn pbkdf2_function(iterations: &[u8], optional: &[Der]) -> Result<Function, KeyFileError> {
-    let hash = optional.iter().find_map(|field| algorithm(field)).map(|(name, _)| name);
-    let hash = match hash.as_deref() {
-        None | Some("1.2.840.113549.2.7") => pbkdf2::PBKDF2_HMAC_SHA1,
-        Some("1.2.840.113549.2.9") => pbkdf2::PBKDF2_HMAC_SHA256,
-        Some("1.2.840.113549.2.10") => pbkdf2::PBKDF2_HMAC_SHA384,
-        Some("1.2.840.113549.2.11") => pbkdf2::PBKDF2_HMAC_SHA512,
-        Some(_) => return Err(UNSUPPORTED),
+fn pbkdf2_function(
+    iterations: &AnyRef<'_>,
+    optional: &[AnyRef<'_>],
+) -> Result<Function, KeyFileError> {
+    let prf = match optional.iter().copied().find_map(algorithm) {
+        Some((oid, _)) => AlgorithmIdentifierRef { oid, parameters: None }.try_into(),
+        None => Ok(Pbkdf2Prf::default()),
     };
+    let hash = match prf {
+        Ok(Pbkdf2Prf::HmacWithSha1) => pbkdf2::PBKDF2_HMAC_SHA1,
+        Ok(Pbkdf2Prf::HmacWithSha256) => pbkdf2::PBKDF2_HMAC_SHA256,
+        Ok(Pbkdf2Prf::HmacWithSha384) => pbkdf2::PBKDF2_HMAC_SHA384,
+        Ok(Pbkdf2Prf::HmacWithSha512) => pbkdf2::PBKDF2_HMAC_SHA512,
+        _ => return Err(UNSUPPORTED),
+    };
+
     let iterations = number(iterations)?;
     if iterations > MAX_PBKDF2_ITERATIONS {
         let (limit, unit) = (MAX_PBKDF2_ITERATIONS, "PBKDF2 iterations");
@@ -115,8 +113,8 @@ fn scrypt_function(n: usize, r: usize, p: usize) -> Result<Function, KeyFileErro
 }
 
 /// Reads an INTEGER. One that is too large for `usize` becomes its maximum.
-fn number(field: &[u8]) -> Result<usize, KeyFileError> {
-    let number = UintRef::from_der(field).map_err(|_| DAMAGED)?;
+fn number(field: &AnyRef<'_>) -> Result<usize, KeyFileError> {
+    let number = field.decode_as::<UintRef<'_>>().map_err(|_| DAMAGED)?;
     let append = |sum: usize, byte: &u8| sum.saturating_mul(256).saturating_add(usize::from(*byte));
     Ok(number.as_bytes().iter().fold(0, append))
 }

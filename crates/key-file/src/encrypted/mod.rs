@@ -3,16 +3,20 @@
 mod cipher;
 mod derivation;
 
-use conclave_crypto::key_pair::der;
 use conclave_crypto::key_pair::import::{ImportError, OPENSSH_MAGIC, ParsedPrivateKey};
+use conclave_formats::wiping_deep_stack;
 use data_encoding::HEXLOWER_PERMISSIVE;
+use der::Decode;
+use der::asn1::{AnyRef, ObjectIdentifier, OctetStringRef};
+use pkcs5::pbes2::{EncryptionScheme, PBES2_OID};
 
 use crate::error::KeyFileError;
 use crate::limits::MAX_BCRYPT_ROUNDS;
-use cipher::Cipher;
-use derivation::{DAMAGED, Derivation, UNSUPPORTED, algorithm};
+use derivation::Derivation;
 
-const PBES2: &str = "1.2.840.113549.1.5.13";
+const DAMAGED: KeyFileError = KeyFileError::Key(ImportError::Damaged);
+const UNSUPPORTED: KeyFileError = KeyFileError::Cipher { is_openssh: false };
+
 /// The prefixes of the object identifiers of older schemes: PKCS #5, PKCS #12 and Java's own.
 const OLD_SCHEMES: [&str; 3] = ["1.2.840.113549.1.5.", "1.2.840.113549.1.12.", "1.3.6.1.4.1.42.2."];
 /// How much of the IV is the salt in traditional PEM.
@@ -26,23 +30,25 @@ pub struct EncryptedKey {
 }
 
 enum Scheme {
-    Cbc { derivation: Derivation, cipher: Cipher, iv: Vec<u8> },
+    Cbc { derivation: Derivation, cipher: EncryptionScheme },
     OpenSsh,
 }
 
 impl EncryptedKey {
     /// Decrypts the key, which can take seconds.
     pub fn decrypt(&self, passphrase: &[u8]) -> Result<ParsedPrivateKey, KeyFileError> {
-        let plain = match &self.scheme {
-            Scheme::Cbc { derivation, cipher, iv } => derivation
-                .derive(passphrase, cipher.key_len())
-                .and_then(|key| cipher.decrypt(&key, iv, &self.data))
+        // The ciphers leave copies of their round keys on the stack.
+        let plain = wiping_deep_stack(|| match &self.scheme {
+            Scheme::Cbc { derivation, cipher } => derivation
+                .derive(passphrase, cipher.key_size())
+                .and_then(|key| cipher::decrypt(cipher, &key, &self.data))
                 // One in 256 wrong passphrases gives valid padding.
-                .filter(|plain| der::fields(plain).is_some_and(|fields| fields.len() > 1)),
+                .filter(|plain| AnyRef::from_der(plain).is_ok_and(|key| fields(key).len() > 1)),
             Scheme::OpenSsh => ssh_key::PrivateKey::from_bytes(&self.data)
                 .and_then(|key| key.decrypt(passphrase)?.to_bytes())
                 .ok(),
-        };
+        });
+
         match ParsedPrivateKey::parse(&plain.ok_or(KeyFileError::WrongPassphrase)?) {
             Err(ImportError::NotAKey) => Err(ImportError::Unsupported.into()),
             key => Ok(key?),
@@ -54,13 +60,16 @@ impl EncryptedKey {
         if bytes.starts_with(OPENSSH_MAGIC) {
             return Self::of_openssh(bytes);
         }
-        let fields = der::fields(bytes)?;
-        let [identifier, data] = &fields[..] else { return None };
-        let ((name, parameters), data) = (algorithm(identifier)?, der::octets(data)?);
-        if name == PBES2 {
-            return Some(Self::of_pbes2(&parameters, &data));
+
+        let [identifier, data] = fields(AnyRef::from_der(bytes).ok()?)[..] else { return None };
+        let (oid, parameters) = algorithm(identifier)?;
+        let data = octets(data)?;
+        if oid == PBES2_OID {
+            return Some(Self::of_pbes2(parameters, data));
         }
-        OLD_SCHEMES.into_iter().any(|it| name.starts_with(it)).then_some(Err(UNSUPPORTED))
+
+        let name = oid.to_string();
+        OLD_SCHEMES.into_iter().any(|prefix| name.starts_with(prefix)).then_some(Err(UNSUPPORTED))
     }
 
     /// Reads a PEM section from the two values of its `DEK-Info` header, and its content.
@@ -69,39 +78,25 @@ impl EncryptedKey {
         iv: &str,
         data: Option<&[u8]>,
     ) -> Result<Self, KeyFileError> {
-        let cipher =
-            Cipher::named(cipher).ok_or(if cipher.is_empty() { DAMAGED } else { UNSUPPORTED })?;
-        let iv = HEXLOWER_PERMISSIVE.decode(iv.as_bytes()).map_err(|_| DAMAGED)?;
+        let iv = HEXLOWER_PERMISSIVE.decode(iv.as_bytes()).unwrap_or_default();
+        let data = data.unwrap_or_default();
+
+        let cipher = cipher::parse(cipher, &iv, data)?;
         let derivation = Derivation::of_pem(iv.get(..PEM_SALT_LEN).ok_or(DAMAGED)?);
-        Self::cbc(derivation, cipher, &iv, data.ok_or(DAMAGED)?)
+        Ok(Self { scheme: Scheme::Cbc { derivation, cipher }, data: data.to_vec() })
     }
 
     pub(crate) fn is_same_file(&self, other: &Self) -> bool {
         self.data == other.data
     }
 
-    fn of_pbes2(parameters: &[u8], data: &[u8]) -> Result<Self, KeyFileError> {
-        let fields = der::fields(parameters).unwrap_or_default();
-        let [derivation, encryption] = &fields[..] else { return Err(DAMAGED) };
-        let (name, iv) = algorithm(encryption).ok_or(DAMAGED)?;
-        let cipher = Cipher::named(&name).ok_or(UNSUPPORTED)?;
-        Self::cbc(Derivation::parse(derivation)?, cipher, &der::octets(&iv).ok_or(DAMAGED)?, data)
-    }
+    fn of_pbes2(parameters: AnyRef<'_>, data: &[u8]) -> Result<Self, KeyFileError> {
+        let [derivation, encryption] = fields(parameters)[..] else { return Err(DAMAGED) };
+        let (oid, iv) = algorithm(encryption).ok_or(DAMAGED)?;
 
-    fn cbc(
-        derivation: Derivation,
-        cipher: Cipher,
-        iv: &[u8],
-        data: &[u8],
-    ) -> Result<Self, KeyFileError> {
-        let block = cipher.block_len();
-        if iv.len() != block || data.is_empty() || !data.len().is_multiple_of(block) {
-            return Err(DAMAGED);
-        }
-        Ok(Self {
-            scheme: Scheme::Cbc { derivation, cipher, iv: iv.to_vec() },
-            data: data.to_vec(),
-        })
+        let cipher = cipher::parse(&oid.to_string(), octets(iv).unwrap_or_default(), data)?;
+        let derivation = Derivation::parse(derivation)?;
+        Ok(Self { scheme: Scheme::Cbc { derivation, cipher }, data: data.to_vec() })
     }
 
     /// Reads the header itself, because the library reports an unknown cipher or a huge work factor as invalid data.
@@ -121,6 +116,21 @@ impl EncryptedKey {
             Err(DAMAGED)
         })
     }
+}
+
+/// Returns the object identifier and the parameters of an AlgorithmIdentifier, and ignores any further fields.
+fn algorithm(identifier: AnyRef<'_>) -> Option<(ObjectIdentifier, AnyRef<'_>)> {
+    let mut fields = fields(identifier).into_iter();
+    Some((fields.next()?.decode_as().ok()?, fields.next().unwrap_or(AnyRef::NULL)))
+}
+
+/// Returns the fields of a SEQUENCE. Any other value has none.
+fn fields(sequence: AnyRef<'_>) -> Vec<AnyRef<'_>> {
+    sequence.decode_as().unwrap_or_default()
+}
+
+fn octets(field: AnyRef<'_>) -> Option<&[u8]> {
+    field.decode_as().ok().map(OctetStringRef::as_bytes)
 }
 
 /// Splits off a string that is preceded by its length (RFC 4251, section 5).

@@ -1,5 +1,6 @@
 use super::*;
 use crate::testing::{FixedEntropy, SeededEntropy};
+use conclave_testkit::scale;
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -68,9 +69,8 @@ fn every_choice_of_enough_shares_gives_the_secret_and_fewer_do_not() {
 /// For each secret byte and each pair of indexes, the 65 536 polynomials of degree 2 produce each of the 65 536 pairs
 /// of values exactly once. So two shares reveal nothing if the threshold is three.
 #[test]
-fn fewer_shares_than_needed_say_nothing() {
-    let is_full = std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full");
-    for secret_byte in (0..=u8::MAX).step_by(if is_full { 1 } else { 17 }) {
+fn shares_below_the_threshold_reveal_nothing() {
+    for secret_byte in (0..=u8::MAX).step_by(scale::pick(17, 1)) {
         let secret = secret(&[secret_byte]);
         let mut seen = vec![[0u32; 3]; 65_536];
         for coefficients in 0..=u16::MAX {

@@ -1,5 +1,7 @@
 //! The fixtures hold one P-256 key in many formats. `tests/programs/test_key_files.py` tests the commands with current tools.
 
+mod irregular;
+
 use std::path::PathBuf;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
