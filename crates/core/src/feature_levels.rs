@@ -7,7 +7,7 @@
 /// The highest feature level that this release supports. Level 2 added approvals, 3 clock jump detection, 4 command
 /// signatures, 5 key import and export, 6 backup schedules and quotas, 7 audit files, 8 usage counts and notifications,
 /// 9 sessions, 10 drills, and 11 renewals, recoveries and usage limits. The constants below describe later ones.
-pub const SUPPORTED: u32 = 14;
+pub const SUPPORTED: u32 = 15;
 
 /// From this level on, approval policies exist.
 pub const APPROVALS: u32 = 2;
@@ -173,3 +173,6 @@ pub const SITES: u32 = 14;
 
 /// From this level on, a key can be an object, and a principal can have pinned certificates.
 pub const OBJECTS: u32 = 14;
+
+/// From this level on, a restore cooldown applies only if it is shorter than the restore window.
+pub const BOUNDED_RESTORE_COOLDOWN: u32 = 15;

@@ -6,6 +6,8 @@
 //!
 //! Deliberately absent: clocks, entropy, hash maps, ciphers and I/O of any kind. The only cryptography is hashing and
 //! signature verification. Time, ids and wrapped material arrive inside log entries.
+//!
+//! Tests: `.ci/test core`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

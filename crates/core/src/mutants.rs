@@ -132,6 +132,18 @@ crate::named_enum::named_enum! {
     RewriteMissesChanges => "rewrite_misses_changes",
     /// A key that is locked against export becomes exportable through its policy or a restore.
     ExportLockIgnored => "export_lock_ignored",
+    /// The job that rotates keys ends soon after the node starts.
+    JobEnds => "job_ends",
+    /// A node's view misses a change of a binding's restriction, because the role and the scope are the same.
+    StaleRestriction => "stale_restriction",
+    /// The bindings of a replaced access policy stay in force.
+    ReplacedPolicyStays => "replaced_policy_stays",
+    /// A node that starts or installs a snapshot does not load the revocations of logins.
+    LoginRevocationsNotLoaded => "login_revocations_not_loaded",
+    /// The index of objects keeps the entries of former attributes and of destroyed objects.
+    StaleObjectIndex => "stale_object_index",
+    /// Only the first check of a `WatchKeys` stream waits for a read barrier.
+    WatchSkipsBarrier => "watch_skips_barrier",
 }
 
 impl Mutant {

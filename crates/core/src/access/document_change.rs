@@ -8,6 +8,7 @@ use super::{Authenticated, HeldRoles, Resource, binding_limits_and_gc, principal
 use crate::keys::model::KeyRecord;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
+use crate::mutants::Mutant;
 use crate::state::State;
 
 /// A new document that has passed all checks.
@@ -71,7 +72,11 @@ impl DocumentChange {
     /// Stores the document and its bindings. The key must be stored.
     pub(crate) fn write(self, step: &mut ApplyContext) {
         if let Some(replaced) = &self.replaced {
-            remove(step, replaced);
+            if Mutant::ReplacedPolicyStays.active() {
+                step.state.delete_access_document(replaced);
+            } else {
+                remove(step, replaced);
+            }
         }
         step.state.put_access_document(&self.record);
         for binding in self.bindings {

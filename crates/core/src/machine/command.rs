@@ -53,7 +53,7 @@ macro_rules! commands {
             }
 
             /// The feature level that introduced this kind of command.
-            pub(super) fn introduced_at(&self) -> u32 {
+            pub fn introduced_at(&self) -> u32 {
                 match self {
                     $(Command::$name(_) => 1_u32$(.max($level))?,)*
                 }

@@ -1,6 +1,7 @@
 //! The traits through which other crates supply replication, time and entropy.
 
 pub mod eraser;
+pub mod manual_clock;
 pub mod platform;
 pub mod replica;
 use std::future::Future;

@@ -13,6 +13,7 @@ use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{KeyId, RingId};
 use crate::keys::model::KeyRecord;
 use crate::keys::object::attributes::Attribute;
+use crate::mutants::Mutant;
 
 /// Stands for a name and a value.
 type Term = [u8; 16];
@@ -121,7 +122,9 @@ impl StateMut<'_> {
     /// Updates the index for a key that was created, changed or purged.
     pub(crate) fn index_object(&mut self, before: Option<&KeyRecord>, after: Option<&KeyRecord>) {
         let [was, is] = [before, after].map(|key| key.map(index_entries).unwrap_or_default());
-        was.difference(&is).for_each(|entry| self.0.delete(Table::ObjectAttributes, entry));
+        if !Mutant::StaleObjectIndex.active() {
+            was.difference(&is).for_each(|entry| self.0.delete(Table::ObjectAttributes, entry));
+        }
         is.difference(&was)
             .for_each(|entry| self.0.put(Table::ObjectAttributes, entry, Vec::new()));
     }

@@ -12,6 +12,7 @@ use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::instances::model::InstanceRecord;
 use crate::membership::MembersRecord;
+use crate::mutants::Mutant;
 use crate::seal::model::SealRecord;
 use crate::state::{self, State};
 use crate::time::EntryTime;
@@ -259,6 +260,9 @@ impl AccessIndex {
         for (key, value) in
             state.0.range(Table::LoginRevocations, Bound::Unbounded, Bound::Unbounded, usize::MAX)
         {
+            if Mutant::LoginRevocationsNotLoaded.active() {
+                break;
+            }
             access.revoked_logins.insert_mut(id_of(&key), Arc::new(state::decode_record(&value)));
         }
         for record in state.issuers() {
@@ -301,6 +305,12 @@ impl AccessIndex {
             Table::Bindings => {
                 let subject = state::subject_of(key).expect(VALID_TABLE_KEY);
                 let bindings = state.bindings_of(&subject);
+                if Mutant::StaleRestriction.active()
+                    && let Some(known) = self.bindings.get(&subject)
+                    && known.iter().map(|old| &old.grant).eq(bindings.iter().map(|new| &new.grant))
+                {
+                    return;
+                }
                 set(&mut self.bindings, subject, Some(bindings).filter(|found| !found.is_empty()));
             }
             _ => {}

@@ -37,7 +37,9 @@ impl CommandRules for RestoreKey {
                     from_ms.map_or(0, |at| at.saturating_add(key.policy.restore_window_ms));
                 return Err(Refusal::WindowOver { over_ms });
             }
-            let cooldown_ms = key.policy.restore_cooldown_ms;
+
+            let cooldown_ms =
+                key.policy.effective_restore_cooldown_ms(step.machine.feature_level());
             not_before(KeyAction::Restore, destroyed_at_ms, cooldown_ms, now_ms)?;
             Ok(next)
         })

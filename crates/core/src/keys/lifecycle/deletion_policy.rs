@@ -210,6 +210,14 @@ impl DeletionPolicy {
         self.preset().map_or("custom", DeletionPreset::name)
     }
 
+    /// Returns how long a restore must wait. A cooldown that covers the whole restore window is ignored, because the key
+    /// could never be restored. Refusing such a policy would not help the keys that already have it.
+    pub(crate) fn effective_restore_cooldown_ms(&self, feature_level: u32) -> u64 {
+        let is_ignored = feature_level >= feature_levels::BOUNDED_RESTORE_COOLDOWN
+            && self.restore_cooldown_ms >= self.restore_window_ms;
+        if is_ignored { 0 } else { self.restore_cooldown_ms }
+    }
+
     /// Checks that the policy is consistent and respects `floor_ms`, the cluster's minimum time from a deletion request
     /// until the material is unrecoverable.
     pub fn check(&self, floor_ms: u64) -> Result<(), DeletionPolicyError> {
