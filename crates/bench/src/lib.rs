@@ -7,6 +7,8 @@
 //! loopback) and *OpenBao* (one or three nodes on loopback).
 //!
 //! Reading order: [`plan`] (the measurements and their baselines), [`rounds`], [`report`], then the workloads.
+//!
+//! Tests: `.ci/test bench`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
@@ -65,14 +67,5 @@ pub fn measure<'a>(
         let target = target_cluster::TargetCluster::find(options).await?;
         let report = rounds::run(&target, &measured, options, build, progress).await?;
         Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
-    })
-}
-
-/// Makes a command's options ignore their environment variables if those are empty, as they do if those are unset.
-/// The `conclave` command, which depends on this crate, applies it too.
-pub fn without_empty_variables(command: clap::Command) -> clap::Command {
-    command.mut_args(|arg| {
-        let value = arg.get_env().and_then(std::env::var_os);
-        if value.is_some_and(|it| it.is_empty()) { arg.env(None::<&str>) } else { arg }
     })
 }

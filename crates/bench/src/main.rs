@@ -58,7 +58,7 @@ async fn main() -> ExitCode {
 
 fn parse(build: Build) -> Args {
     let (short, long) = (build.short_version().leak(), build.long_version().leak());
-    let command = conclave_bench::without_empty_variables(Args::command());
+    let command = conclave_conventions::environment::without_empty_variables(Args::command());
     let matches = command.version(&*short).long_version(&*long).get_matches();
     Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }

@@ -78,8 +78,6 @@ pub enum CliCommand {
     /// Create the certificate authority (CA) and the TLS certificates of a cluster
     #[command(subcommand)]
     Pki(pki::PkiSubcommand),
-    /// Measure the performance of the cluster and compare it with baselines
-    Bench(conclave_bench::BenchArgs),
     /// Migrate data from an earlier release, or keys from Vault
     #[command(subcommand)]
     Migrate(migrate::MigrateSubcommand),

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use conclave_client::{Error, Reason};
 
-use crate::exit;
+use conclave_conventions::exit;
 
 /// The error of a CLI command, classified as wrong usage or a failed operation.
 #[derive(Debug)]
-pub(crate) enum CliError {
+pub enum CliError {
     /// Wrong usage or configuration, found before anything was sent.
     Usage(Box<Error>),
     /// An API call or a local file operation failed.
@@ -35,7 +35,7 @@ impl CliError {
     }
 
     /// Classifies the error of a command that checks its arguments itself: an invalid argument is wrong usage.
-    pub(crate) fn of_local_work(error: Error) -> Self {
+    pub fn of_local_work(error: Error) -> Self {
         match error.reason {
             Reason::InvalidArgument => Self::Usage(Box::new(error)),
             _ => error.into(),

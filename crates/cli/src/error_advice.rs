@@ -1,11 +1,9 @@
-//! Translates the next-step advice in errors into command-line terms.
-//!
-//! Nodes and the SDK put API names in backticks: a call (`EnableKey`) or a setting (`timeout`). This module replaces
-//! each name with the equivalent command or option, and the placeholders in those with the values of the failed command.
+//! Fills the placeholders in advice, such as `KEY`, with the values of the failed command.
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use conclave_client::{Error, Reason};
+use conclave_conventions::advice::translate;
 use conclave_core::access::roles::Action;
 use conclave_formats::text::redact;
 
@@ -28,90 +26,7 @@ const INSTANCE_GROUPS: [&str; 15] = [
     "decapsulate",
 ];
 
-/// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 74] = [
-    ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
-    ("AcceptTime", "conclave operator accept-time"),
-    ("AddCredential", "conclave principal credential add"),
-    ("Approve", "conclave approval approve"),
-    ("BindRole", "conclave role bind ROLE --principal PRINCIPAL --scope SCOPE"),
-    ("CancelDeletion", "conclave key cancel-deletion KEY"),
-    ("ChangeMember", "conclave operator members promote NODE"),
-    ("ConfirmRestore", "conclave operator confirm-restore"),
-    ("CreateCsr", "conclave key csr KEY --subject SUBJECT"),
-    ("CreateImportParams", "conclave key import-params --out FILE"),
-    ("CreateKey", "conclave key create NAME"),
-    ("DeleteKey", "conclave key delete KEY"),
-    ("DeleteNow", "conclave key delete-now KEY"),
-    ("Drill", "conclave operator drill"),
-    ("EnableKey", "conclave key enable KEY"),
-    ("ExportKey", "conclave key export KEY --out FILE"),
-    ("ListErasures", "conclave erasure list"),
-    ("GetKey", "conclave key show KEY"),
-    ("GetInstance", "conclave instance show NAME"),
-    ("GetImpact", "conclave key impact KEY"),
-    ("ImportKey", "conclave key import"),
-    ("ImportPublicKey", "conclave key import NAME --public-key-file FILE"),
-    ("Init", "conclave operator init"),
-    ("InviteMember", "conclave operator members add NODE --token-out FILE"),
-    ("ListApprovalPolicies", "conclave policy list"),
-    ("ListInstances", "conclave instance list"),
-    ("ListSubscriptions", "conclave notify list"),
-    ("ListUnacceptedApprovers", "conclave policy unaccepted SCOPE"),
-    ("PurgeKey", "conclave key purge KEY"),
-    ("RemoveAccessPolicy", "conclave role revoke aws-policy:ID --key KEY"),
-    ("ReopenInstance", "conclave instance reopen INSTANCE"),
-    ("RestoreKey", "conclave key restore KEY"),
-    ("RevokeGrant", "conclave role revoke aws-grant:ID --key KEY"),
-    ("RotateKey", "conclave key rotate KEY"),
-    ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),
-    ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
-    ("SetKeyExpiry", "conclave key policy KEY --expires DATE"),
-    ("SetPublication", "conclave key policy KEY --publish-ahead off"),
-    ("SetSite", "conclave operator members site NODE NAME"),
-    ("SetCacheAge", "conclave key policy KEY --max-cache-age 5m"),
-    ("UpdateObject", "conclave kmip reinstate KEY"),
-    ("SetQuota", "conclave instance quota INSTANCE"),
-    ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
-    ("SetVersionLimit", "conclave key policy KEY --max-versions N"),
-    ("Status", "conclave status"),
-    ("StopRecovery", "conclave operator recover stop"),
-    ("SubmitShare", "conclave operator unseal"),
-    ("addrs", "--addr or CONCLAVE_ADDR"),
-    ("algorithm", "--algorithm"),
-    ("approval_reason", "--reason"),
-    ("ca_cert", "--ca-cert or CONCLAVE_CA_CERT; after `conclave dev` run: . conclave-dev/env"),
-    ("client_cert", "--client-cert"),
-    ("client_key", "--client-key"),
-    ("exportable", "--exportable"),
-    ("force", "--force"),
-    ("digest", "--digest"),
-    ("hash", "--hash"),
-    ("salt_length", "--salt-length"),
-    ("alternative_names", "--san"),
-    ("template", "--template"),
-    ("typ", "--typ"),
-    ("jwt_algorithm", "--jwt-algorithm"),
-    ("publish_ahead_s", "--publish-ahead"),
-    ("label", "--label"),
-    ("version", "--version"),
-    ("instance", "--instance or CONCLAVE_INSTANCE"),
-    ("into", "--into KEY"),
-    ("literal", "--literal"),
-    ("request_id", "--request-id"),
-    ("signature", "--sign-key FILE"),
-    ("timeout", "--timeout"),
-    ("token_file", "--token-file"),
-    ("usage_limit", "conclave key policy KEY --max-uses N"),
-    ("allow_failing_nodes", "--allow-failing-nodes"),
-];
-
-/// Replaces the API names in advice from a node or the SDK with the equivalent commands and options.
-pub fn with_cli_names(advice: &str) -> String {
-    translate(advice, &|_| None)
-}
-
-/// Like [`with_cli_names`], with the values that `error` and the command line have for placeholders such as `KEY`.
+/// Translates the advice of `error`, with the values that `error` and the command line have for its placeholders.
 pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
     let group = root.subcommand_name().unwrap_or_default();
     let mut matches = root;
@@ -158,38 +73,4 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
             && redact(value) == *value
     };
     translate(&error.next, &|placeholder| value(placeholder).filter(is_word))
-}
-
-fn translate(advice: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
-    let mut parts = advice.split('`');
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    while let Some(name) = parts.next() {
-        match CLI_EQUIVALENTS.iter().find(|(known, _)| *known == name) {
-            Some((_, words)) => {
-                let filled =
-                    words.split(' ').map(|word| value(word).unwrap_or_else(|| word.to_owned()));
-                text.push_str(&filled.collect::<Vec<_>>().join(" "));
-            }
-            None => text.push_str(&format!("`{name}`")),
-        }
-        text.push_str(parts.next().unwrap_or_default());
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_the_api_become_commands_and_options() {
-        for (advice, expected) in [
-            ("wait", "wait"),
-            ("enable it: `EnableKey`", "enable it: conclave key enable KEY"),
-            ("delete with `force`, or wait", "delete with --force, or wait"),
-            ("`Status`, then `Unheard`", "conclave status, then `Unheard`"),
-        ] {
-            assert_eq!(with_cli_names(advice), expected);
-        }
-    }
 }

@@ -1,13 +1,13 @@
 //! `conclave notify …`: manages webhook and email subscriptions to event notifications.
 
 use crate::error::CliError;
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty};
 use crate::io::{table, text_file};
 use conclave_client::v1;
 use conclave_client::v1::add_subscription_request::To;
+use conclave_conventions::exit;
 use conclave_formats::token::find_webhook_secret;
 use std::path::PathBuf;
 
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subscription_has_the_promised_fields() {
+    fn a_subscription_has_its_stable_json_fields() {
         let subscription = v1::Subscription {
             name: "hook".to_owned(),
             owner: "app".to_owned(),

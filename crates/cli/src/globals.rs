@@ -122,7 +122,7 @@ impl GlobalArgs {
     }
 
     /// Returns the configured node addresses, or the default address if there are none.
-    pub(crate) fn addrs(&self) -> Vec<String> {
+    pub fn addrs(&self) -> Vec<String> {
         let given = self.addr.iter().map(|addr| addr.trim().to_owned());
         let given: Vec<_> = given.filter(|addr| !addr.is_empty()).collect();
         if given.is_empty() { vec![DEFAULT_ADDR.to_owned()] } else { given }

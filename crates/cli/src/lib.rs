@@ -1,7 +1,9 @@
-//! The commands of the `conclave` CLI, one module per command group. The binary adds `server` and `dev`.
+//! The commands of the `conclave` CLI, one module per command group. The binary adds `server`, `dev` and `bench`.
 //!
 //! Only the result goes to stdout; progress, warnings and errors go to stderr. With `-o json`, exactly one JSON value
 //! is printed on stdout, even if the command fails.
+//!
+//! Tests: `.ci/test cli`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
@@ -11,9 +13,9 @@ mod command;
 mod command_line;
 mod erasure;
 mod error;
-pub mod error_advice;
+mod error_advice;
 mod events;
-pub mod exit;
+pub mod extension;
 pub mod fuzzing;
 pub mod globals;
 pub mod help;
@@ -26,19 +28,17 @@ pub mod manual;
 pub mod pki;
 
 mod audit;
-mod bench;
 mod crypto;
 mod migrate;
 pub mod offline;
 mod operator;
 pub mod run;
-#[cfg(test)]
-mod scenarios;
 mod status;
+#[cfg(test)]
+mod tests;
 
-pub use audit::record_json;
 pub use command::CliCommand;
 pub use command_line::parse;
 pub use globals::GlobalArgs;
 pub use io::output::OutputFormat;
-pub use run::{run, usage_error};
+pub use run::{Invocation, run, usage_error};

@@ -8,10 +8,10 @@ use conclave_client::{Error, Reason};
 use conclave_formats::names::instance_of_mount;
 
 use crate::error::CliError;
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::{OfflineRunner, OfflineTask, VaultSource};
+use conclave_conventions::exit;
 
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]

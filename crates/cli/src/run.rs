@@ -5,16 +5,15 @@ use crate::approvals::{self, policy};
 use crate::command::CliCommand;
 use crate::command_line::own_input::names_stream;
 use crate::command_line::{completions, man_pages};
+use crate::extension::ExtensionCommand;
 use crate::globals::GlobalArgs;
 use crate::instances::{self, key_ring};
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use crate::offline::OfflineRunner;
-use crate::{
-    audit, bench, crypto, error_advice, events, exit, keys, migrate, operator, pki, status,
-};
+use crate::{audit, crypto, error_advice, events, keys, migrate, operator, pki, status};
 use conclave_client::{Error, Reason, RequestId};
+use conclave_conventions::exit;
 use conclave_formats::text::redact;
-use conclave_version::Build;
 use std::borrow::Cow;
 use std::pin::Pin;
 
@@ -23,9 +22,28 @@ use clap::error::ErrorKind;
 /// How long an interrupted command has to remove its temporary files.
 const CLEANUP_TIME: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Runs `verb`, prints its result, and returns the exit code. `command` is the binary's full clap definition, used for
-/// shell completions; `arguments` fill in the commands that errors suggest; `offline` runs the tasks that need a node's files;
-/// `build` is named in benchmark reports.
+/// A parsed command that is ready to run.
+pub enum Invocation {
+    /// A command of this crate, and the function that runs the tasks that need a node's files.
+    BuiltIn(Box<CliCommand>, OfflineRunner),
+    /// A command that the program adds.
+    Extension(ExtensionCommand),
+}
+
+impl Invocation {
+    async fn execute(self, globals: &GlobalArgs, define: &dyn Fn() -> clap::Command) -> CliResult {
+        match self {
+            Self::BuiltIn(verb, offline) => dispatch(*verb, globals, define, offline).await,
+            Self::Extension(run) => {
+                globals.ask_for_client_key_passphrase().await?;
+                run(globals).await
+            }
+        }
+    }
+}
+
+/// Runs a command, prints its result, and returns the exit code. `define` builds the binary's clap definition, which only
+/// completions and man pages need; `arguments` fill in the commands that errors suggest.
 ///
 /// On Ctrl-C or SIGTERM the command is dropped, which removes its partly written files, and the exit code is 130. A
 /// thread may still be blocked reading a terminal or a pipe, so exit with [`std::process::exit`] instead of waiting for
@@ -33,41 +51,44 @@ const CLEANUP_TIME: std::time::Duration = std::time::Duration::from_secs(1);
 ///
 /// The future is boxed so that the commands are compiled in this crate, not in the one that awaits them.
 pub fn run(
-    verb: CliCommand,
+    invocation: Invocation,
     globals: GlobalArgs,
-    command: clap::Command,
+    define: Box<dyn Fn() -> clap::Command>,
     arguments: clap::ArgMatches,
-    offline: OfflineRunner,
-    build: Build,
 ) -> Pin<Box<dyn Future<Output = u8>>> {
-    Box::pin(run_verb(verb, globals, command, arguments, offline, build))
+    Box::pin(run_verb(invocation, globals, define, arguments))
 }
 
 async fn run_verb(
-    verb: CliCommand,
+    invocation: Invocation,
     mut globals: GlobalArgs,
-    command: clap::Command,
+    define: Box<dyn Fn() -> clap::Command>,
     arguments: clap::ArgMatches,
-    offline: OfflineRunner,
-    build: Build,
 ) -> u8 {
     // Generate the request id up front, so that the error after an interruption can include it.
     let id = globals.ensure_request_id();
-    let of_verb = match &verb {
-        CliCommand::Operator(verb) => operator::interruption(verb),
-        CliCommand::Migrate(verb) => Some(migrate::interruption(verb)),
-        CliCommand::Key(verb) => keys::interruption(verb),
+
+    let verb = match &invocation {
+        Invocation::BuiltIn(verb, _) => Some(&**verb),
+        Invocation::Extension(_) => None,
+    };
+    let of_verb = match verb {
+        Some(CliCommand::Operator(verb)) => operator::interruption(verb),
+        Some(CliCommand::Migrate(verb)) => Some(migrate::interruption(verb)),
+        Some(CliCommand::Key(verb)) => keys::interruption(verb),
         _ => None,
     };
-    let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());
-    if names_stream(&command, &arguments) {
+    let goes_on = matches!(verb, Some(CliCommand::Audit(verb)) if verb.runs_until_interrupted());
+    if names_stream(&arguments) {
         exit_if_blocked();
     }
+
     let outcome = tokio::select! {
-        outcome = dispatch(verb, &globals, &command, offline, build) => outcome,
+        outcome = invocation.execute(&globals, &define) => outcome,
         () = interrupted(), if goes_on => Ok(CommandOutput::written()),
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
+
     let outcome = match outcome {
         Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
         done => done,
@@ -101,9 +122,8 @@ pub fn usage_error(error: &clap::Error) -> u8 {
 pub(crate) async fn dispatch(
     verb: CliCommand,
     globals: &GlobalArgs,
-    command: &clap::Command,
+    define: &dyn Fn() -> clap::Command,
     offline: OfflineRunner,
-    build: Build,
 ) -> CliResult {
     if !matches!(verb, CliCommand::Pki(_) | CliCommand::Completions(_) | CliCommand::ManPages(_)) {
         globals.ask_for_client_key_passphrase().await?;
@@ -127,10 +147,9 @@ pub(crate) async fn dispatch(
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
         CliCommand::Pki(verb) => pki::run(verb).await,
-        CliCommand::Bench(args) => bench::run(args, globals, build).await,
         CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
-        CliCommand::Completions(args) => Ok(completions::run(&args, command.clone())),
-        CliCommand::ManPages(args) => man_pages::run(&args, command.clone()),
+        CliCommand::Completions(args) => Ok(completions::run(&args, define())),
+        CliCommand::ManPages(args) => man_pages::run(&args, define()),
     }
 }
 

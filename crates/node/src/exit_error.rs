@@ -3,7 +3,7 @@
 use conclave_formats::text::redact;
 use std::fmt;
 
-use conclave_cli::error_advice::with_cli_names;
+use conclave_conventions::advice::with_cli_names;
 use conclave_storage::{DataLossKind, OpenError};
 
 use crate::exit;
@@ -57,7 +57,7 @@ impl From<conclave_client::Error> for ExitError {
         };
         Self {
             text: format!("error[{}]: {}{next}", error.reason, error.message),
-            code: conclave_cli::exit::of(&error),
+            code: conclave_conventions::exit::of(&error),
             lost: None,
         }
     }

@@ -5,6 +5,8 @@
 //!
 //! Request handling is in `conclave-api`, the state machine in `conclave-core`, and replication in `conclave-raft`. This
 //! crate is optimised in a release build, so code that does not run in a node belongs in `conclave-server`.
+//!
+//! Tests: `.ci/test node`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

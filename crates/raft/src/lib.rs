@@ -6,6 +6,8 @@
 //! The one exception is the gRPC transport, which has a weak handle to `local`.
 //!
 //! Deliberately absent: command semantics, cryptography and the client API.
+//!
+//! Tests: `.ci/test raft`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

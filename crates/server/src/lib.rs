@@ -1,15 +1,20 @@
 //! The `conclave` program: its command line, and the commands that need the server's libraries but are not a node.
 //!
-//! These are the development cluster (`dev`), the Kubernetes plugin (`kms-plugin`), and the [`offline`] commands, which
-//! restore, migrate and verify files. `server` runs `conclave-node`, and the other subcommands are in `conclave-cli`.
+//! These are the development cluster (`dev`), the Kubernetes plugin (`kms-plugin`), `bench`, and the [`offline`] commands,
+//! which restore, migrate and verify files. `server` runs `conclave-node`, and the other subcommands are in `conclave-cli`.
 //!
 //! A release build does not optimise this crate, so nothing in it may run for each request or handle a node's secrets.
+//!
+//! Tests: `.ci/test server`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod audit;
+mod bench;
 mod dev;
 pub mod fuzzing;
+#[cfg(test)]
+mod kmip_tests;
 mod kms_plugin;
 mod migrate;
 mod offline;
@@ -18,7 +23,7 @@ mod reference;
 mod restore;
 
 use conclave_cli::manual::{self, ManualArgs, ManualFiles};
-use conclave_cli::{CliCommand, GlobalArgs};
+use conclave_cli::{CliCommand, GlobalArgs, Invocation};
 use conclave_node::command::{self, ServerArgs};
 use conclave_node::process::logging;
 use conclave_node::{ExitError, tls_copier, unseal_helper};
@@ -64,6 +69,8 @@ enum TopLevelCommand {
     CopyTls(tls_copier::CopyTlsArgs),
     #[command(flatten)]
     Verb(Box<CliCommand>),
+    /// Measure the performance of the cluster and compare it with baselines
+    Bench(conclave_bench::BenchArgs),
 }
 
 /// Runs the command line, and ends the process with its exit code.
@@ -82,8 +89,16 @@ pub fn main(build: Build, pages: ManualFiles) -> ! {
 }
 
 fn command_line(build: Build) -> clap::Command {
-    let (short, long) = (build.short_version().leak(), build.long_version().leak());
-    ConclaveArgs::command().version(&*short).long_version(&*long)
+    let short = build.short_version().leak();
+    let long = build.long_version().leak();
+    let mut command = ConclaveArgs::command().version(&*short).long_version(&*long);
+
+    // Completions and man pages list these after `bench`. `mut_subcommand` moves a subcommand to the end.
+    for name in ["migrate", "completions", "man-pages"] {
+        command = command.mut_subcommand(name, |subcommand| subcommand);
+    }
+    let mut positions = 0..;
+    command.mut_subcommands(|subcommand| subcommand.display_order(positions.next().unwrap_or(0)))
 }
 
 fn run(
@@ -93,6 +108,11 @@ fn run(
     build: Build,
     pages: ManualFiles,
 ) -> u8 {
+    let run_client = |invocation, globals| {
+        let define = Box::new(move || command_line(build));
+        block_on(conclave_cli::run(invocation, globals, define, arguments))
+    };
+
     let outcome = match command {
         TopLevelCommand::Server(args) => command::run(&args, build),
         TopLevelCommand::Dev(args) => block_on(dev::run(args, build)).and_then(|code| code),
@@ -102,14 +122,8 @@ fn run(
         TopLevelCommand::Manual(args) => Ok(manual::run(&args, pages, globals.output)),
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
         TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
-        TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
-            *verb,
-            globals,
-            command_line(build),
-            arguments,
-            offline::run,
-            build,
-        )),
+        TopLevelCommand::Verb(verb) => run_client(Invocation::BuiltIn(verb, offline::run), globals),
+        TopLevelCommand::Bench(args) => run_client(bench::invocation(args, build), globals),
     };
     outcome.unwrap_or_else(|failure| {
         logging::print(&format!("{failure}\n"));
@@ -149,6 +163,19 @@ mod tests {
             assert_eq!(printed, format!("conclave {release}{suffix}\n"));
             assert_eq!(build.node_version(), format!("{release}{node_suffix}"));
         }
+    }
+
+    #[test]
+    fn completions_and_man_pages_list_bench_between_pki_and_migrate() {
+        let command = command_line(Build::default());
+
+        let names: Vec<_> = command.get_subcommands().map(clap::Command::get_name).collect();
+
+        assert!(
+            names.ends_with(&["pki", "bench", "migrate", "completions", "man-pages"]),
+            "{names:?}"
+        );
+        assert!(command.get_subcommands().is_sorted_by_key(clap::Command::get_display_order));
     }
 
     /// Returns the first subcommand or option of `line` that does not exist. Values and placeholders are not checked.

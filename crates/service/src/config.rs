@@ -61,6 +61,9 @@ pub struct ApiConfig {
     pub cached_records: usize,
     /// The sites and witnesses that initializing the cluster records.
     pub initial_sites: SiteLayout,
+    /// Keeps blocking reads and slow key operations on the runtime's thread. Only the simulator sets it, because other
+    /// threads would make its runs unrepeatable.
+    pub single_threaded: bool,
 }
 
 /// The limits on the `WatchKeys` streams at one node.
@@ -118,6 +121,7 @@ impl ApiConfig {
             initial_sites: SiteLayout::default(),
             cached_keys: CACHE_ENTRIES_DEFAULT,
             cached_records: CACHE_ENTRIES_DEFAULT,
+            single_threaded: false,
         }
     }
 }

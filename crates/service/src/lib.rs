@@ -4,6 +4,8 @@
 //! `conclave-api` has the gRPC handlers on top of it. Replication is behind [`conclave_core::ports::replica::Replica`].
 //!
 //! Deliberately absent: gRPC services, sockets, TLS, files, and a clock or entropy of its own.
+//!
+//! Tests: `.ci/test service`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -13,9 +13,11 @@ use crate::io::key_file::KeyFile;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use crate::io::{pagination, table};
-use crate::{exit, instances, keys};
+use crate::{instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_conventions::exit;
+use conclave_core::machine::command_name::CommandName;
 use std::path::PathBuf;
 
 use crate::io::choice;
@@ -94,7 +96,7 @@ pub enum ApprovalSubcommand {
 }
 
 /// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
-const USE: &str = "UseKey";
+const USE: &str = CommandName::UseKey.as_str();
 
 /// The argument that names an approval request.
 #[derive(Debug, Args)]
@@ -416,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_has_the_promised_fields() {
+    fn a_request_has_its_stable_json_fields() {
         assert_eq!(
             request_json(&example()),
             json!({"id": "a1", "command": "DeleteKey", "target": "key:k1",
@@ -432,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_people() {
+    fn a_request_renders_as_text() {
         assert_eq!(
             text(&example()),
             "request    a1\ncommand    delete key orders\nrequester  wendy\nreason     CHG-7\n\

@@ -3,25 +3,22 @@
 mod export;
 mod tail;
 
+use conclave_conventions::audit_json::{record_json, verdict};
 use conclave_formats::values::duration::{self, DurationError};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::error::CliError;
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::value_formats::{
-    parse_seconds, parse_time, text_json, time_json, time_or_empty, time_text,
-};
+use crate::io::value_formats::{parse_seconds, parse_time, time_json, time_or_empty, time_text};
 use crate::offline::{OfflineRunner, OfflineTask};
 use clap::{Args, Subcommand};
 use conclave_client::v1;
+use conclave_conventions::exit;
 use prost_types::Timestamp;
-use serde_json::{Value, json};
-
-use data_encoding::HEXLOWER;
+use serde_json::json;
 
 /// Maximum number of audit records that a node returns in one response.
 const PAGE: usize = 1_000;
@@ -212,50 +209,6 @@ fn warn_damaged(nodes: &[u32]) {
     }
 }
 
-/// Returns the JSON form of an audit record, used by `audit tail -o json` and for export to other systems.
-pub fn record_json(record: &v1::AuditRecord) -> Value {
-    let of_a_use = record.node != 0;
-    json!({
-        "seq": record.seq,
-        "prev": HEXLOWER.encode(&record.prev),
-        "hash": HEXLOWER.encode(&record.hash),
-        "at": time_json(record.at),
-        "node": of_a_use.then_some(record.node),
-        "thread": of_a_use.then_some(record.thread),
-        "index": record.log_index,
-        "principal": text_json(&record.principal),
-        "action": record.action,
-        "key_id": text_json(&record.key_id),
-        "version": (record.version > 0).then_some(record.version),
-        "verdict": verdict(record),
-        "reason": text_json(&record.reason),
-        "request_id": text_json(&record.request_id),
-        "bytes": record.bytes,
-        "about": (!record.about.is_empty()).then(|| json!(record.about)),
-        "principal_id": text_json(&record.principal_id),
-        "source": text_json(&record.source),
-        "credential": text_json(&record.credential),
-        "subject": text_json(&record.subject),
-        "session": text_json(&record.session),
-        "access_key_id": text_json(&record.access_key_id),
-        "correlation_id": text_json(&record.correlation_id),
-        "approved_by": record.approved_by,
-        "key_aliases": record.key_aliases,
-        "key_instance": text_json(&record.key_instance),
-        "chains": (!record.chains.is_empty()).then(|| record.chains.iter().map(end_json).collect::<Vec<_>>()),
-    })
-}
-
-fn end_json(end: &v1::AuditChainEnd) -> Value {
-    json!({
-        "member": end.member.to_string(),
-        "node": end.node,
-        "thread": end.thread,
-        "records": end.records,
-        "hash": HEXLOWER.encode(&end.hash),
-    })
-}
-
 fn text(
     records: &[v1::AuditRecord],
     back_to: Timestamp,
@@ -329,14 +282,6 @@ fn line(record: &v1::AuditRecord) -> [String; 9] {
     ]
 }
 
-fn verdict(record: &v1::AuditRecord) -> &'static str {
-    match record.verdict() {
-        v1::AuditVerdict::Refused => "refused",
-        v1::AuditVerdict::Failed => "failed",
-        _ => "ok",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -350,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn records_for_programs_and_for_people() {
+    fn records_render_as_json_and_as_text() {
         let time = |after: i64| Timestamp { seconds: 1_795_255_100 + after, nanos: 0 };
         let disabled = v1::AuditRecord {
             seq: 7,

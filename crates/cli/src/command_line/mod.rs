@@ -18,7 +18,7 @@ use crate::help::with_help;
 pub fn parse<C: FromArgMatches>(
     define: impl Fn() -> Command,
 ) -> Result<(C, ArgMatches), clap::Error> {
-    let define = || conclave_bench::without_empty_variables(define());
+    let define = || conclave_conventions::environment::without_empty_variables(define());
     let mut command = define();
     let matches = command.try_get_matches_from_mut(std::env::args_os());
     let matches = matches.map_err(|error| {

@@ -39,10 +39,14 @@ fn paths<'a>(
 }
 
 /// Whether any path argument is a pipe or a device.
-pub(crate) fn names_stream(command: &Command, matches: &ArgMatches) -> bool {
-    let mut command = command.clone();
-    command.build();
-    paths(&command, matches).1.iter().any(|(_, path)| is_stream(path))
+pub(crate) fn names_stream(mut matches: &ArgMatches) -> bool {
+    // The innermost subcommand also has the values of the global options.
+    while let Some((_, inner)) = matches.subcommand() {
+        matches = inner;
+    }
+
+    let paths = matches.ids().filter_map(|id| matches.try_get_many::<PathBuf>(id.as_str()).ok()?);
+    paths.flatten().any(|path| is_stream(path))
 }
 
 /// Returns a message if an output option or stdout is a file that the command also reads, or if two inputs are stdin.
@@ -116,4 +120,28 @@ fn check_stdout<'a>(mut inputs: impl Iterator<Item = &'a Path>) -> Result<(), St
         "{name} is both an input and the target of `>` or `>>`; with `>`, the shell has already emptied it, so restore it \
          from a copy. To replace a file safely, use --out"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Subcommand};
+
+    use super::*;
+    use crate::{CliCommand, GlobalArgs};
+
+    #[test]
+    fn a_stream_is_found_in_any_path_argument_but_not_in_a_text() {
+        let command =
+            CliCommand::augment_subcommands(GlobalArgs::augment_args(Command::new("conclave")));
+
+        for (line, expected) in [
+            ("conclave encrypt orders /dev/null", true),
+            ("conclave --token-file /dev/null key list", true),
+            ("conclave key list --token-file -", true),
+            ("conclave encrypt orders Cargo.toml --aad /dev/null", false),
+        ] {
+            let matches = command.clone().try_get_matches_from(line.split(' ')).unwrap();
+            assert_eq!(names_stream(&matches), expected, "{line}");
+        }
+    }
 }

@@ -13,10 +13,10 @@ use serde_json::json;
 
 use super::message::{Message, SchemeArgs};
 use crate::error::CliError;
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::input;
 use crate::io::output::{self, CliResult, CommandOutput};
+use conclave_conventions::exit;
 
 /// The signature formats of other tools: what marks one, its name, and the command that verifies it.
 const FOREIGN_SIGNATURES: [(&str, &str, &str); 3] = [

@@ -3,11 +3,11 @@
 use super::render::{nodes, trimmed_versions};
 use crate::approvals::trust_file;
 use crate::error::CliError;
-use crate::exit;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::{table, text_file};
 use conclave_client::{Error, Reason, v1};
+use conclave_conventions::exit;
 use conclave_core::erasure::receipt::{RECEIPT_FORMAT, is_signed_text};
 use conclave_core::erasure::statement::STATEMENT_FORMAT;
 use conclave_formats::text::{InputError, InputText, LINE_BREAK};

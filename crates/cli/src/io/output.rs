@@ -9,15 +9,15 @@ pub(crate) use conclave_formats::names::escape_hidden_chars;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
-use crate::error_advice::with_cli_names;
-use crate::exit;
+use conclave_conventions::advice::with_cli_names;
+use conclave_conventions::exit;
 
 /// Whether an output option names stdout.
 static STDOUT_IS_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
-pub(crate) struct CommandOutput {
+pub struct CommandOutput {
     /// The output for `-o json`. `None` if the command has already written its result itself.
     json: Option<Value>,
     /// The human-readable output, including its final newline.
@@ -27,7 +27,7 @@ pub(crate) struct CommandOutput {
 }
 
 /// The result of running a CLI command.
-pub(crate) type CliResult = Result<CommandOutput, CliError>;
+pub type CliResult = Result<CommandOutput, CliError>;
 
 #[cfg(test)]
 impl CommandOutput {
@@ -39,7 +39,7 @@ impl CommandOutput {
 
 impl CommandOutput {
     /// Creates a successful result from its JSON and human-readable forms.
-    pub(crate) fn new(json: Value, text: impl Into<String>) -> Self {
+    pub fn new(json: Value, text: impl Into<String>) -> Self {
         let mut text = text.into();
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
@@ -205,7 +205,7 @@ mod tests {
 
     /// Covers terminal control sequences and characters that reorder a line.
     #[test]
-    fn what_hides_in_a_text_is_spelled_out_for_people_and_exact_in_json() {
+    fn hidden_characters_are_escaped_in_text_and_exact_in_json() {
         let text = "a\u{202e}b\u{1b}[2Jc\td é می‌خواهم";
         let answer = CommandOutput::new(json!({"text": text}), format!("{text}\nnext"));
         let shown = "a\\u{202e}b\\u{1b}[2Jc\\u{9}d é می‌خواهم\nnext\n";

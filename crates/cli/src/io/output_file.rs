@@ -17,7 +17,7 @@ use crate::error::CliError;
 const MAX_LINKS: usize = 40;
 
 /// The file of an output option.
-pub(crate) struct OutputFile {
+pub struct OutputFile {
     destination: Destination,
     /// The path as the user gave it.
     target: PathBuf,
@@ -31,7 +31,7 @@ enum Destination {
 
 /// Whether an existing file may be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OverwritePolicy {
+pub enum OverwritePolicy {
     /// Replace an existing file atomically.
     Replace,
     /// Fail if the file exists.
@@ -40,7 +40,7 @@ pub(crate) enum OverwritePolicy {
 
 impl OutputFile {
     /// Opens the output, which also checks that it is writable.
-    pub(crate) fn create(target: &Path, existing: OverwritePolicy) -> Result<Self, CliError> {
+    pub fn create(target: &Path, existing: OverwritePolicy) -> Result<Self, CliError> {
         let failed = |error: io::Error| CliError::file(target, "written", &error);
         let stream =
             |file| Ok(Self { destination: Destination::Stream(file), target: target.to_owned() });
@@ -144,7 +144,7 @@ impl OutputFile {
     }
 
     /// Writes `line` and a newline, then finishes the file.
-    pub(crate) fn finish_with_line(
+    pub fn finish_with_line(
         mut self,
         line: &str,
         existing: OverwritePolicy,
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_not_be_overwritten_is_not() {
+    fn a_protected_file_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
         let early = OutputFile::create(&target, OverwritePolicy::Keep).unwrap();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_client::v1;
+pub(crate) use conclave_conventions::json::{text_json, time_json, time_text};
 pub(crate) use conclave_formats::values::counted;
 use conclave_formats::values::duration;
 pub(crate) use conclave_formats::values::duration::format as seconds_text;
@@ -73,12 +74,6 @@ pub(crate) fn parse_label(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Formats a timestamp as RFC 3339 in UTC; `None` if it is absent or invalid.
-pub(crate) fn time_text(time: Option<prost_types::Timestamp>) -> Option<String> {
-    let time = time?;
-    UtcTime::from_unix(time.seconds, time.nanos).map(|time| time.to_string())
-}
-
 /// Formats a timestamp to the minute, for tables: `2026-11-24 10:00Z`.
 pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
     let time = UtcTime::from_unix(time.seconds, time.nanos)?;
@@ -88,16 +83,6 @@ pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
 /// Formats a timestamp as RFC 3339 in UTC; empty if it is absent or invalid.
 pub(crate) fn time_or_empty(time: Option<prost_types::Timestamp>) -> String {
     time_text(time).unwrap_or_default()
-}
-
-/// Formats a timestamp as an RFC 3339 JSON string; `null` if it is absent or invalid.
-pub(crate) fn time_json(time: Option<prost_types::Timestamp>) -> Value {
-    time_text(time).map_or(Value::Null, Value::String)
-}
-
-/// Converts a string to JSON, mapping the empty string to `null`.
-pub(crate) fn text_json(text: &str) -> Value {
-    if text.is_empty() { Value::Null } else { Value::String(text.to_owned()) }
 }
 
 /// Formats the description of a node's scheduled backup as JSON.
@@ -129,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_that_may_be_none() {
+    fn optional_durations_are_parsed() {
         assert_eq!(parse_seconds("0s"), Ok(0));
         assert_eq!(parse_seconds("72h"), Ok(259_200));
         for (seconds, text) in
@@ -141,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn times_go_both_ways() {
+    fn times_round_trip() {
         let time = parse_time("2026-12-31T00:00:00Z").unwrap();
         assert_eq!(time_text(Some(time)).unwrap(), "2026-12-31T00:00:00Z");
         let offset = parse_time("2026-12-31T02:00:00.25+02:00").unwrap();

@@ -1,15 +1,16 @@
 //! `conclave kmip …`.
 
+mod aes_key;
 mod client_files;
 mod enroll;
 mod principal;
 
+pub use aes_key::new_aes_key;
 pub use enroll::enroll_for_development;
 
 use clap::Subcommand;
 use conclave_client::v1::{self, update_object_request::Change};
 
-use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::CliResult;
 use crate::keys;
@@ -49,8 +50,7 @@ pub(crate) async fn run(verb: KmipSubcommand, globals: &GlobalArgs) -> CliResult
     let answer = match verb {
         KmipSubcommand::Enroll(args) => return enroll::run(args, globals, &client).await,
         KmipSubcommand::Create { name, ring, not_exportable } => {
-            let key = conclave_kmip::new_aes_key(&name, !not_exportable)
-                .map_err(|error| CliError::usage(error.to_string(), "choose another name"))?;
+            let key = new_aes_key(&name, !not_exportable);
             client.create_object(v1::CreateObjectRequest { request_id, ring, ..key }).await?
         }
         KmipSubcommand::Reinstate { key } => {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::exit;
+use conclave_conventions::exit;
 
 const FILES: ManualFiles = &[
     ("README.md", "# Manual\n\nSee the [changelog](../CHANGELOG.md).\n"),

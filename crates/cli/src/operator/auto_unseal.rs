@@ -3,7 +3,6 @@
 use super::custodian::CustodianClient;
 use super::share_input::ShareInputArgs;
 use crate::error::CliError;
-use crate::error_advice::with_cli_names;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
@@ -13,6 +12,7 @@ use crate::status::auto_unseal::{self, device_of, wire_device};
 use clap::{ArgGroup, Args, Subcommand};
 use conclave_client::v1::submit_proof_request::Intent;
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_conventions::advice::with_cli_names;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::auto_unseal::UnsealDevice;

@@ -3,10 +3,10 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
+use conclave_conventions::exit;
 
 /// Has each node run its own diagnostics. An unavailable node is reported as a finding too.
 pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
@@ -22,7 +22,7 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
                     what: "reach".to_owned(),
                     level: v1::FindingLevel::Error.into(),
                     text: error.message,
-                    next: crate::error_advice::with_cli_names(&error.next),
+                    next: conclave_conventions::advice::with_cli_names(&error.next),
                 };
                 found.push((addr, finding));
             }

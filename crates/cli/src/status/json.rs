@@ -52,7 +52,7 @@ fn alarm(alarm: &v1::Alarm) -> Value {
         "node": (alarm.node != 0).then_some(alarm.node),
         "since": time_json(alarm.since),
         "text": alarm.text,
-        "next": crate::error_advice::with_cli_names(&alarm.next),
+        "next": conclave_conventions::advice::with_cli_names(&alarm.next),
     })
 }
 

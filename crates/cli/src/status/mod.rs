@@ -8,9 +8,9 @@ mod text;
 
 use clap::Args;
 
-use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use conclave_conventions::exit;
 
 pub(crate) use json::state;
 

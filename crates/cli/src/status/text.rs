@@ -2,10 +2,10 @@
 
 use super::json;
 use crate::erasure::render::pass_line;
-use crate::error_advice::with_cli_names;
 use crate::io::table;
 use crate::io::value_formats::{counted, time_or_empty, time_text};
 use conclave_client::v1;
+use conclave_conventions::advice::with_cli_names;
 use std::collections::BTreeMap;
 
 pub(super) fn status(status: &v1::StatusAnswer) -> String {

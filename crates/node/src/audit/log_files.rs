@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 use conclave_core::audit::journal::DataPlaneLog;
+use conclave_service::node::supervisor::job_span;
 use conclave_service::ports::AuditLogHandles;
 use conclave_storage::audit::journal::REFUSED;
 use conclave_storage::{AuditJournals, AuditLogFiles, Disk, FatalHook, JournalConfig};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
+use tracing::Instrument;
 
 use crate::exit_error::ExitError;
 use crate::node::data_dir::DataDirIdentity;
@@ -93,7 +95,7 @@ fn sync(
     let work = async move {
         tokio::select! {
             _ = stopped => {}
-            () = journals.keep_synced() => {}
+            () = journals.keep_synced().instrument(job_span("audit-sync")) => {}
         }
     };
     thread::Builder::new().name("audit-sync".to_owned()).spawn(move || runtime.block_on(work))

@@ -3,6 +3,7 @@
 
 mod erasure;
 
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,7 +63,7 @@ pub struct CurrentBackupFile {
 
 impl BackupWriter<'_> {
     /// Keeps this node's newest backup up to date while a schedule is set. Runs until the future is dropped.
-    pub async fn keep_writing(&self, services: &Services) {
+    pub async fn keep_writing(&self, services: &Services) -> Infallible {
         let backups = services.backups();
         let identity = self.identity.clone();
         backups.set_pruning_preview(Box::new(move |schedule, now_ms| {

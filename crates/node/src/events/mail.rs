@@ -152,7 +152,11 @@ impl MailServer {
     ) -> Result<AsyncSmtpConnection, DeliveryError> {
         let (smtp, failure) = (&self.config, |error| self.failure(&error));
         let host = smtp.host.clone().unwrap_or_default();
-        let tls = if smtp.tls == SmtpTls::Tls { Some(system_tls().await?) } else { None };
+        let tls = if smtp.tls == SmtpTls::Tls {
+            Some(system_tls().await.map_err(|error| error.to_string())?)
+        } else {
+            None
+        };
         let stream = connect(&format!("{host}:{}", smtp.port), tls).await;
         let stream = stream.map_err(|error| self.unreachable(&error))?;
         let stream = Box::new(ReadLimitedStream { stream, left: MAX_SMTP_READ_BYTES });
@@ -316,7 +320,7 @@ mod tests {
 
     /// A server that never finishes its first line must not exhaust the node's memory.
     #[tokio::test]
-    async fn a_mail_server_that_says_too_much_is_left() {
+    async fn an_oversized_smtp_response_ends_the_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let talk = tokio::spawn(async move {

@@ -4,19 +4,14 @@ mod allowlist;
 mod mail;
 mod webhook;
 
-use std::io;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use conclave_core::ports::replica::BoxFuture;
-use conclave_service::node::Services;
 use conclave_service::ports::{
     DeliveryError, MailNotification, NotificationTransport, NotificationTransportHandle,
     WebhookRequest,
 };
-use tokio::runtime::Builder;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use allowlist::WebhookAllowlist;
@@ -31,30 +26,6 @@ pub fn of(config: &Config) -> NotificationTransportHandle {
     let allowed = WebhookAllowlist(config.notice.allow.clone().into());
     let smtp = MailServer::of(config);
     NotificationTransportHandle(Some(Arc::new(SmtpWebhookTransport { smtp, allowed })))
-}
-
-/// A handle to the thread that delivers notifications. Dropping the handle stops the thread.
-pub struct NotifierThread {
-    _running: oneshot::Sender<()>,
-}
-
-impl NotifierThread {
-    /// Starts the notifier in its own thread, so that notifying many recipients does not delay requests or Raft.
-    ///
-    /// # Errors
-    /// Fails if the thread or its runtime cannot be started.
-    pub fn start(services: Services) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let (running, stopped) = oneshot::channel();
-        let work = async move {
-            tokio::select! {
-                _ = stopped => {}
-                () = services.run_notifier() => {}
-            }
-        };
-        thread::Builder::new().name("notices".to_owned()).spawn(move || runtime.block_on(work))?;
-        Ok(Self { _running: running })
-    }
 }
 
 struct SmtpWebhookTransport {

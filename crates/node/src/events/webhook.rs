@@ -1,5 +1,6 @@
 //! Sends webhook requests, and interprets the responses as Standard Webhooks describes.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::time::timeout;
 
 use super::allowlist::{UNREACHABLE, WebhookAllowlist};
 use crate::outbound::http_client::{self, Connecting, Dialer};
-use crate::outbound::system_tls;
+use crate::outbound::{OutboundError, system_tls};
 
 /// The timeout for connecting, divided among the host's addresses.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,8 +46,11 @@ pub(super) async fn send(
         let addresses = addresses.map_err(|why| if is_name { unreachable(why) } else { why })?;
         Arc::new(move |url| connect(addresses.clone(), &url))
     };
-    let answer =
-        http_client::send(request, system_tls().await?, dial).await.map_err(unreachable)?;
+
+    let tls = system_tls().await.map_err(|error| error.to_string())?;
+    let answer = http_client::send(request, tls, dial)
+        .await
+        .map_err(|error| unreachable(error.to_string()))?;
     let retry = match answer.status() {
         status if status.is_success() => return Ok(()),
         StatusCode::GONE => Retry::Gone,
@@ -63,15 +67,15 @@ fn connect(addresses: Vec<SocketAddr>, url: &Uri) -> Connecting {
     let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("http") { 80 } else { 443 });
     let each = CONNECT_TIMEOUT / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     Box::pin(async move {
-        let mut why = "the connection timed out".to_owned();
+        let mut cause = io::Error::new(io::ErrorKind::TimedOut, "the connection timed out");
         for address in addresses {
             match timeout(each, TcpStream::connect((address.ip(), port))).await {
                 Ok(Ok(stream)) => return Ok(TokioIo::new(stream)),
-                Ok(Err(error)) => why = error.to_string(),
+                Ok(Err(error)) => cause = error,
                 Err(_) => {}
             }
         }
-        Err(why)
+        Err(OutboundError::Transport(cause.into()))
     })
 }
 

@@ -1,6 +1,7 @@
 //! Publishes when the client certificates that read this node's metrics expire. Monitoring would stop at that date.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +40,7 @@ impl Scrapers {
     }
 
     /// Withdraws the deadlines of certificates that are no longer used. Never returns.
-    pub async fn keep_forgetting(&self) {
+    pub async fn keep_forgetting(&self) -> Infallible {
         loop {
             sleep(SELF_CHECK_INTERVAL).await;
             self.publish();

@@ -1,5 +1,6 @@
 //! Checks the node's certificate and disk at intervals, and raises an alarm for each problem.
 
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,7 @@ pub type SelfCheckFinding = Option<(String, String)>;
 
 impl CertAndDiskMonitor<'_> {
     /// Checks at intervals; runs until it is dropped.
-    pub async fn keep_checking(&self) {
+    pub async fn keep_checking(&self) -> Infallible {
         let mut forecast = SpaceForecast::default();
         loop {
             self.certificate();
@@ -123,7 +124,7 @@ impl CertAndDiskMonitor<'_> {
 
     /// Monitors the disk headroom that the node needs for its writes as a follower. While free space is below it, the
     /// node does not act as leader. Runs until the future is dropped.
-    pub async fn monitor_disk_headroom(&self) {
+    pub async fn monitor_disk_headroom(&self) -> Infallible {
         let mut is_full = false;
         loop {
             if let Ok((free, size)) = self.free_and_size().await {
@@ -206,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_told_of_thirty_days_before_its_end() {
+    fn a_certificate_is_reported_thirty_days_before_it_expires() {
         const DAY: u64 = 86_400;
         let now = 1_000 * DAY;
         for (ends, expected) in [

@@ -1,5 +1,6 @@
 //! A client port and its accept loop.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 
@@ -28,8 +29,9 @@ pub struct Listener {
 impl Listener {
     /// Accepts connections and passes them to the workers in turn, until the future is dropped. When authenticated
     /// clients hold all connection slots, further connections wait in the kernel's backlog.
-    pub async fn accept(&self, workers: &ApiWorkerPool) {
-        for (worker, handler) in self.handlers.iter().enumerate().cycle() {
+    pub async fn accept(&self, workers: &ApiWorkerPool) -> Infallible {
+        let mut worker = 0;
+        loop {
             let (stream, source) = self.next_socket().await;
             let connection = AcceptedConnection {
                 stream,
@@ -37,9 +39,11 @@ impl Listener {
                 is_proxy: is_trusted(&self.trusted_proxies, source.ip()),
                 slot: Arc::new(workers.slots().take(source.ip()).await),
                 tls: self.tls.clone(),
-                handler: handler.clone(),
+                handler: self.handlers[worker].clone(),
             };
+
             workers.hand_over(worker, connection);
+            worker = (worker + 1) % self.handlers.len();
         }
     }
 

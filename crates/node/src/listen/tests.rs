@@ -60,7 +60,7 @@ impl TestListener {
                     handlers: vec![handler; 2],
                 };
                 tokio::select! {
-                    () = listener.accept(&workers) => {}
+                    never = listener.accept(&workers) => match never {},
                     _ = stopping => {}
                 }
                 drop(listener);

@@ -1,6 +1,7 @@
 //! Joining a running cluster: one of its nodes supplies the member addresses, and a join token authorises this node.
 
 use conclave_formats::text::{FileError, InputText};
+use std::convert::Infallible;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -55,7 +56,7 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
 
 /// While this node has no quorum, asks the node in `cluster.join` where the members are, since they may all have moved.
 /// Never returns.
-pub async fn keep_finding_members(config: &Config, member: &RaftNode) {
+pub async fn keep_finding_members(config: &Config, member: &RaftNode) -> Infallible {
     let client = config.cluster.join.as_deref().and_then(|address| client(config, address).ok());
     let Some(client) = client else { return std::future::pending().await };
     loop {

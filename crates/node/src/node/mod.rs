@@ -5,6 +5,7 @@ pub mod command;
 pub mod data_dir;
 mod erasure;
 mod front_ends;
+mod job_thread;
 mod join;
 mod listeners;
 mod preflight;
@@ -16,7 +17,6 @@ mod seal_observer;
 use crate::audit::sinks::AuditSinks;
 use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
-use crate::events::NotifierThread;
 use crate::exit;
 use crate::exit_error::ExitError;
 use crate::health::scrapers::Scrapers;
@@ -43,6 +43,7 @@ use conclave_core::health::alarms::Alarms;
 use conclave_crypto::self_test;
 use conclave_raft::RaftNode;
 use conclave_service::node::Services;
+use conclave_service::node::supervisor::{Job, supervise};
 use conclave_storage::{DataLossKind, LOST_NODE};
 use conclave_version::Build;
 use data_dir::DataDir;
@@ -51,7 +52,6 @@ use std::io::Write;
 use std::sync::Arc;
 
 use assembly::{StartedNodeParts, start};
-use futures::future::OptionFuture;
 use listeners::{ListenerSockets, kmip_listener, metrics_listener};
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
@@ -60,8 +60,8 @@ use tokio::sync::oneshot;
 /// Starts the node, serves until a stop signal arrives, and shuts down gracefully.
 ///
 /// # Errors
-/// Fails if a resource that the node needs is unavailable. A later failure to make a write durable does not return an
-/// error: it exits the process with [`exit::FATAL`].
+/// Fails if a resource that the node needs is unavailable, or a background job ends. A failure to make a write durable
+/// does not return an error: it exits the process with [`exit::FATAL`].
 pub fn run(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     if build.is_debug {
         tracing::warn!(
@@ -110,6 +110,7 @@ async fn live(
         joined = join_cluster(config, &directory) => joined?,
         () = stop.asked() => return Ok(exit::DONE),
     }
+
     let offsite = OffsiteSettings::of(&config.offsite)?;
     let api_tls = tls.api()?;
     let api = tokio::net::TcpListener::from_std(sockets.api).map_err(|e| cannot_run(&e))?;
@@ -122,6 +123,7 @@ async fn live(
         start(files, directory, sockets.peer, &drain_signal, alarms.clone(), build)?;
     let sinks =
         AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
+
     let on = front_ends::EnabledFrontEnds {
         console: config.console.enabled,
         key_protect: config.key_protect.enabled,
@@ -148,12 +150,11 @@ async fn live(
     let workers =
         ApiWorkerPool::start(api.handlers.len(), ConnectionLimits::of_node(), drain_signal)
             .map_err(|error| cannot_run(&error))?;
-    let notifier = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
-    ready(config, build);
-    let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
+
     let data_dir = &config.node.data_dir;
     let current = tokio::sync::Mutex::default();
-    let offsite = offsite.map(|it| OffsiteUploader::new(it, &services, identity.clone()));
+    let offsite =
+        offsite.map(|settings| OffsiteUploader::new(settings, &services, identity.clone()));
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
     let other_files = erasure::NodeFiles {
         config,
@@ -171,40 +172,52 @@ async fn live(
         uses: journals.files.uses.clone(),
         has_sink: !config.audit.sinks.is_empty(),
     };
-    let failed = tokio::select! {
-        () = api.accept(&workers) => None,
-        Some(()) = OptionFuture::from(metrics.as_ref().map(|it| it.accept(&workers))) => None,
-        Some(()) = OptionFuture::from(kmip.as_ref().map(|it| it.accept(&workers))) => None,
-        served = health_probes::serve(local, services.clone(), console_here) => served.err(),
-        () = services.keep_rotating() => None,
-        () = services.run_alarm_monitor() => None,
-        () = services.keep_reporting_uses() => None,
-        () = sinks.keep_watching(&alarms) => None,
-        () = ledger.keep_marking(member.node()) => None,
-        () = services.run_peer_assisted_unseal() => None,
-        () = services.run_auto_unseal(&hardware, &alarms) => None,
-        () = services.keep_advancing_ceremonies() => None,
-        () = writer.keep_writing(&services) => None,
-        Some(()) = OptionFuture::from(offsite.as_ref().map(|it| it.keep_uploading(&alarms))) => None,
-        () = services.keep_erasing(&other_files, &alarms) => None,
-        () = join::keep_finding_members(config, member.node()) => None,
-        () = removal::watch(member.node(), &services, &hardware) => None,
-        () = repair::clean_up(data_dir, member.node()) => None,
-        () = check.keep_checking() => None,
-        () = check.monitor_disk_headroom() => None,
-        () = files.keep_reloading(&check, &services, &mut hangup) => None,
-        () = scrapers.keep_forgetting() => None,
-        () = keep_tls_current(config, tls, || check.certificate()) => None,
+
+    let mut jobs = services
+        .jobs(Some(&other_files), &alarms, |notifier| job_thread::spawn("notices", notifier))
+        .map_err(|error| cannot_run(&error))?;
+    jobs.extend([
+        Job::new("api-listener", api.accept(&workers)),
+        Job::fallible(
+            "local-listener",
+            health_probes::serve(local, services.clone(), console_here),
+        ),
+        Job::new("audit-sink-monitor", sinks.keep_watching(&alarms)),
+        Job::new("ledger-marks", ledger.keep_marking(member.node())),
+        Job::new("auto-unseal", services.run_auto_unseal(&hardware, &alarms)),
+        Job::new("backup", writer.keep_writing(&services)),
+        Job::new("member-discovery", join::keep_finding_members(config, member.node())),
+        Job::new("removal", removal::watch(member.node(), &services, &hardware)),
+        Job::new("repair-cleanup", repair::clean_up(data_dir, member.node())),
+        Job::new("self-check", check.keep_checking()),
+        Job::new("disk-headroom", check.monitor_disk_headroom()),
+        Job::new("reload", files.keep_reloading(&check, &services, &mut hangup)),
+        Job::new("scraper-expiry", scrapers.keep_forgetting()),
+        Job::new("tls-watch", keep_tls_current(config, tls, || check.certificate())),
+    ]);
+    for (name, listener) in [("metrics-listener", &metrics), ("kmip-listener", &kmip)] {
+        jobs.extend(listener.as_ref().map(|listener| Job::new(name, listener.accept(&workers))));
+    }
+    if let Some(uploader) = &offsite {
+        jobs.push(Job::new("offsite-backup", uploader.keep_uploading(&alarms)));
+    }
+
+    ready(config, build);
+    let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
+    let ended_job = tokio::select! {
+        ended = supervise(jobs) => Some(ended),
         () = stop.asked() => None,
     };
+
     tracing::info!("stopping");
     notify(NotifyState::Stopping);
-    drop((watchdog, notifier));
+    drop(watchdog);
     drop((api, metrics, kmip));
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
         () = stop.asked() => tracing::warn!("second stop signal: aborting in-flight requests"),
     }
+
     let (end, journals_end) = oneshot::channel();
     std::thread::spawn(move || {
         journals.stop();
@@ -222,11 +235,12 @@ async fn live(
             Ok(())
         }
     };
-    match (stopped, failed) {
+
+    match (stopped, ended_job) {
         (Ok(()), None) => Ok(exit::DONE),
-        (Ok(()), Some(error)) => Err(ExitError::fatal(
-            format!("local.listen = \"{}\": the listener has failed: {error}", config.local.listen),
-            "start the node again",
+        (Ok(()), Some(ended)) => Err(ExitError::fatal(
+            ended,
+            "start the node again, and report the failure together with the log",
         )),
         (Err(error), _) => Err(ExitError::fatal(
             format!("the node could not flush its data to disk: {error}"),

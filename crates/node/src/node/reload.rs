@@ -1,6 +1,7 @@
 //! Live reload of the node's certificate, trusted CAs and `peer.refuse` list. No other setting changes, and the node
 //! stays unsealed.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -45,7 +46,7 @@ impl ReloadableConfig {
         check: &CertAndDiskMonitor<'_>,
         services: &Services,
         hangup: &mut Signal,
-    ) {
+    ) -> Infallible {
         while hangup.recv().await.is_some() {
             match self.reload() {
                 Ok(()) => tracing::info!(
@@ -60,7 +61,7 @@ impl ReloadableConfig {
             check.certificate();
             services.request_device_check();
         }
-        // No more signals can arrive. Stay pending, because returning would stop the node.
+        // No more signals can arrive.
         std::future::pending().await
     }
 }

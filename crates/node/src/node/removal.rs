@@ -3,6 +3,7 @@
 use crate::auto_unseal::HostHardware;
 use conclave_raft::RaftNode;
 use conclave_service::node::Services;
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -13,7 +14,11 @@ const ERASE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Waits until the node is removed, and then erases its keys. Never returns, since a service manager would only restart
 /// a node that exits.
-pub(super) async fn watch(member: &RaftNode, services: &Services, hardware: &HostHardware) {
+pub(super) async fn watch(
+    member: &RaftNode,
+    services: &Services,
+    hardware: &HostHardware,
+) -> Infallible {
     while !member.is_removed().await {
         sleep(CHECK_INTERVAL).await;
     }

@@ -6,6 +6,7 @@
 
 pub use conclave_storage::erasure::QUARANTINE_DIRECTORY;
 use conclave_storage::erasure::REPAIR_MARKER_FILE;
+use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -141,7 +142,7 @@ pub fn has_lost_its_log(data_dir: &Path) -> bool {
 }
 
 /// Overwrites and deletes the quarantined files once the node has rejoined the cluster. Never returns.
-pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
+pub async fn clean_up(data_dir: &Path, member: &RaftNode) -> Infallible {
     let aside = data_dir.join(QUARANTINE_DIRECTORY);
     while aside.exists() {
         tokio::time::sleep(REJOIN_POLL_INTERVAL).await;
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_damaged_is_put_aside_and_the_first_of_it_is_kept() {
+    fn damaged_files_are_moved_aside_and_the_first_copy_is_kept() {
         let parent = tempfile::tempdir().unwrap();
         let data = parent.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();
@@ -219,7 +220,7 @@ mod tests {
 
     /// A crash during the repair leaves the marker, so the next start repeats the same steps.
     #[test]
-    fn a_node_that_begins_anew_keeps_its_key_and_gets_the_member_id_that_was_let_in() {
+    fn a_reset_node_keeps_its_key_and_gets_the_admitted_member_id() {
         let parent = tempfile::tempdir().unwrap();
         let data = parent.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();

@@ -1,7 +1,7 @@
-//! The objects below one prefix of a bucket. Errors are descriptions, and never contain a signed URL.
+//! The objects below one prefix of a bucket.
 
-use crate::outbound::{http_client, with_causes, with_system_roots};
-use conclave_formats::names::escape_hidden_chars;
+use super::error::{BucketError, ExchangeError, Refusal, SettingsError};
+use crate::outbound::{OutboundError, http_client, with_system_roots};
 use conclave_formats::text::InputText;
 use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
+use tower::BoxError;
 
 /// How long the service may be silent. An upload also gets the time that it takes at [`SLOWEST_BYTES_PER_S`].
 const SILENCE: Duration = Duration::from_secs(20);
@@ -47,33 +48,31 @@ pub struct Bucket {
 
 impl Bucket {
     /// Checks the settings and reads their files. Sends nothing.
-    pub fn open(settings: &BucketSettings) -> Result<Self, String> {
+    pub fn open(settings: &BucketSettings) -> Result<Self, SettingsError> {
         let path = settings.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
         let is_plain = |part: &str| {
             !matches!(part, "" | "." | "..")
                 && part.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
         };
         if !path.split('/').all(is_plain) {
-            return Err("the bucket must be s3://BUCKET or s3://BUCKET/PREFIX, with letters, digits, `.`, `_` and `-`".to_owned());
+            return Err(SettingsError::InvalidUrl);
         }
         let (name, prefix) = path
             .split_once('/')
             .map_or((path, String::new()), |(name, prefix)| (name, format!("{prefix}/")));
-        let (endpoint, region) = (
-            format!("{}/", settings.endpoint.trim_end_matches('/')),
-            settings.region.as_deref().unwrap_or("us-east-1"),
-        );
+
+        let endpoint = format!("{}/", settings.endpoint.trim_end_matches('/'));
+        let region = settings.region.as_deref().unwrap_or("us-east-1");
         let url = endpoint.parse().ok().filter(|_| is_secure(&endpoint));
         let s3 = url.and_then(|url| {
             rusty_s3::Bucket::new(url, UrlStyle::Path, name.to_owned(), region.to_owned()).ok()
         });
-        let s3 = s3.ok_or("the endpoint must be an https:// URL without a password, or an http:// URL on loopback")?;
-        Ok(Self {
-            s3,
-            prefix,
-            credentials: super::credentials::read(&settings.credentials_file)?,
-            tls: tls(settings.ca.as_deref())?,
-        })
+        let s3 = s3.ok_or(SettingsError::InvalidEndpoint)?;
+
+        let file = &settings.credentials_file;
+        let credentials = super::credentials::read(file)
+            .map_err(|cause| SettingsError::Credentials { path: file.clone(), cause })?;
+        Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())? })
     }
 
     /// Returns the `s3://` URL of an object or a folder.
@@ -82,20 +81,25 @@ impl Bucket {
     }
 
     /// Writes an object. It appears whole or not at all.
-    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), String> {
+    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), BucketError> {
         self.write(name, bytes, false).await.map(drop)
     }
 
     /// Writes an object unless it exists. Returns whether this call has written it.
-    pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, String> {
+    pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, BucketError> {
         self.write(name, bytes, true).await
     }
 
-    async fn write(&self, name: &str, bytes: Vec<u8>, must_be_new: bool) -> Result<bool, String> {
+    async fn write(
+        &self,
+        name: &str,
+        bytes: Vec<u8>,
+        must_be_new: bool,
+    ) -> Result<bool, BucketError> {
         // The signature does not cover the body, and a bucket with Object Lock requires a checksum.
         let hash = move || (data_encoding::BASE64.encode(&Md5::digest(&bytes)), bytes);
-        let (checksum, bytes) =
-            tokio::task::spawn_blocking(hash).await.map_err(|error| error.to_string())?;
+        let (checksum, bytes) = tokio::task::spawn_blocking(hash).await?;
+
         let key = self.key(name);
         let mut action = self.s3.put_object(Some(&self.credentials), &key);
         action.headers_mut().insert("content-md5", checksum);
@@ -107,7 +111,7 @@ impl Bucket {
     }
 
     /// Reads an object.
-    pub async fn get(&self, name: &str) -> Result<Vec<u8>, String> {
+    pub async fn get(&self, name: &str) -> Result<Vec<u8>, BucketError> {
         let key = self.key(name);
         Ok(self
             .send(name, self.s3.get_object(Some(&self.credentials), &key), Vec::new(), &[])
@@ -116,7 +120,7 @@ impl Bucket {
     }
 
     /// Deletes an object if it exists.
-    pub async fn delete(&self, name: &str) -> Result<(), String> {
+    pub async fn delete(&self, name: &str) -> Result<(), BucketError> {
         let key = self.key(name);
         self.send(
             name,
@@ -129,7 +133,7 @@ impl Bucket {
     }
 
     /// Lists the objects whose names begin with `start`.
-    pub async fn list(&self, start: &str) -> Result<Vec<String>, String> {
+    pub async fn list(&self, start: &str) -> Result<Vec<String>, BucketError> {
         let (mut names, mut action) =
             (Vec::new(), self.s3.list_objects_v2(Some(&self.credentials)));
         action.with_prefix(self.key(start));
@@ -148,7 +152,7 @@ impl Bucket {
                 None => return Ok(names),
             }
         }
-        Err(format!("{}: the endpoint does not respond with an S3 listing", self.url(start)))
+        Err(BucketError::InvalidListing { url: self.url(start) })
     }
 
     fn key(&self, name: &str) -> String {
@@ -162,22 +166,27 @@ impl Bucket {
         mut action: A,
         body: Vec<u8>,
         expected: &[StatusCode],
-    ) -> Result<Option<Vec<u8>>, String> {
-        let mut request = Request::builder()
-            .method(A::METHOD.to_str())
-            .uri(action.sign(SIGNATURE_LIFETIME).as_str());
+    ) -> Result<Option<Vec<u8>>, BucketError> {
+        let method = A::METHOD.to_str();
+        let mut request =
+            Request::builder().method(method).uri(action.sign(SIGNATURE_LIFETIME).as_str());
         for (name, value) in action.headers_mut().iter() {
             request = request.header(name, value);
         }
-        let failed = |why: String| format!("{} {}: {why}", A::METHOD.to_str(), self.url(name));
-        let (status, body) = self
-            .exchange(request, body.into())
-            .await
-            .map_err(|why| failed(format!("the bucket cannot be reached: {why}")))?;
+
+        let response = self.exchange(request, body.into()).await;
+        let (status, body) = response.map_err(|cause| BucketError::Unreachable {
+            method,
+            url: self.url(name),
+            cause,
+        })?;
         match status {
             _ if status.is_success() => Ok(Some(body)),
             _ if expected.contains(&status) => Ok(None),
-            _ => Err(failed(refusal(status, &String::from_utf8_lossy(&body)))),
+            _ => {
+                let refusal = Refusal::parse(status, &String::from_utf8_lossy(&body));
+                Err(BucketError::Refused { method, url: self.url(name), refusal })
+            }
         }
     }
 
@@ -185,51 +194,27 @@ impl Bucket {
         &self,
         request: http::request::Builder,
         body: Bytes,
-    ) -> Result<(StatusCode, Vec<u8>), String> {
+    ) -> Result<(StatusCode, Vec<u8>), ExchangeError> {
         let time = SILENCE + Duration::from_secs(body.len() as u64 / SLOWEST_BYTES_PER_S);
-        let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
-        let silent = |_| "it does not respond".to_owned();
+        let request = request.body(Full::new(body)).map_err(OutboundError::InvalidRequest)?;
+        let silent = |_| ExchangeError::Silent;
         let mut response = timeout(
             time,
             http_client::send(request, self.tls.clone(), Arc::new(http_client::dial)),
         )
         .await
         .map_err(silent)??;
+
         let mut bytes = Vec::new();
         while let Some(frame) = timeout(SILENCE, response.frame()).await.map_err(silent)? {
-            bytes.extend_from_slice(
-                &frame.map_err(|error| with_causes(&error))?.into_data().unwrap_or_default(),
-            );
+            let frame = frame.map_err(|error| OutboundError::Transport(error.into()))?;
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
             if bytes.len() > MAX_OBJECT_BYTES {
-                return Err("the response is too large".to_owned());
+                return Err(ExchangeError::TooLarge);
             }
         }
         Ok((response.status(), bytes))
     }
-}
-
-/// Describes a refusal by its code alone, because the rest of the body can repeat the signed request.
-fn refusal(status: StatusCode, body: &str) -> String {
-    let code = body
-        .split_once("<Code>")
-        .map_or("", |(_, rest)| rest.split('<').next().unwrap_or_default());
-    let cause = match (code, status) {
-        ("NoSuchBucket", _) => "the bucket does not exist",
-        ("NoSuchKey", _) => "the object is missing",
-        ("RequestTimeTooSkewed", _) => "the clock of this machine is wrong",
-        ("AccessDenied", _) if body.contains("has expired") || body.contains("yet valid") => {
-            "the clock of this machine is wrong"
-        }
-        (_, StatusCode::CONFLICT) => "another request is writing the object, so try again",
-        ("AuthorizationQueryParametersError", _) | (_, StatusCode::MOVED_PERMANENTLY) => {
-            "the bucket has another region or endpoint"
-        }
-        (_, StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED) => {
-            "the credentials are wrong or lack a permission"
-        }
-        _ => "the request has failed",
-    };
-    format!("{cause} (HTTP {} {:.64})", status.as_u16(), escape_hidden_chars(code))
 }
 
 fn is_secure(endpoint: &str) -> bool {
@@ -242,17 +227,17 @@ fn is_secure(endpoint: &str) -> bool {
         && (url.scheme_str() == Some("https") || url.host().is_some_and(is_loopback))
 }
 
-fn tls(ca: Option<&Path>) -> Result<ClientConfig, String> {
+fn tls(ca: Option<&Path>) -> Result<ClientConfig, SettingsError> {
     let Some(path) = ca else { return Ok(with_system_roots()?.with_no_client_auth()) };
-    let failed = |why: &dyn std::fmt::Display| format!("the CA file {}: {why}", path.display());
-    let certificates = InputText::read(path)
-        .map_err(|error| failed(&error))?
-        .certificates()
-        .map_err(|error| failed(&error))?;
-    let mut roots = RootCertStore::empty();
-    certificates
-        .into_iter()
-        .try_for_each(|der| roots.add(der.into()))
-        .map_err(|error| failed(&error))?;
+    let roots =
+        read_roots(path).map_err(|cause| SettingsError::CaFile { path: path.to_owned(), cause })?;
     Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+}
+
+fn read_roots(path: &Path) -> Result<RootCertStore, BoxError> {
+    let mut roots = RootCertStore::empty();
+    for certificate in InputText::read(path)?.certificates()? {
+        roots.add(certificate.into())?;
+    }
+    Ok(roots)
 }

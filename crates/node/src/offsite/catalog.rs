@@ -8,6 +8,7 @@
 //! ```
 
 use super::bucket::Bucket;
+use super::error::BucketError;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -96,7 +97,7 @@ impl ListedBackup {
 }
 
 /// Lists the backups whose objects begin with `start`. Objects with other names are left alone.
-pub async fn list(bucket: &Bucket, start: &str) -> Result<Vec<ListedBackup>, String> {
+pub async fn list(bucket: &Bucket, start: &str) -> Result<Vec<ListedBackup>, BucketError> {
     let mut found = BTreeMap::<BackupId, std::collections::BTreeSet<BackupObject>>::new();
     for (id, object) in bucket.list(start).await?.iter().filter_map(|name| parse(name)) {
         found.entry(id).or_default().insert(object);

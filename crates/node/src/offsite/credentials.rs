@@ -1,26 +1,28 @@
 //! Reads the access key for a bucket. It comes from this file alone, never from the environment or a metadata service.
 
+use super::error::CredentialsError;
 use conclave_formats::text::InputText;
 use rusty_s3::Credentials;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-pub(super) fn read(path: &Path) -> Result<Credentials, String> {
-    let failed =
-        |why: &dyn std::fmt::Display| format!("the credentials file {}: {why}", path.display());
-    let text = InputText::read(path).map_err(|error| failed(&error))?;
-    if path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o007 != 0) {
-        return Err(failed(&"other users can access it; run chmod 600 on it"));
+/// The parser's only error. `InputText` requires one that is `Copy`, and so cannot hold the input.
+#[derive(Clone, Copy, Debug)]
+struct SeveralProfiles;
+
+pub(super) fn read(path: &Path) -> Result<Credentials, CredentialsError> {
+    let text = InputText::read(path)?;
+    if path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o007 != 0) {
+        return Err(CredentialsError::OpenToOthers);
     }
+
     text.parse_exact(parse)
-        .and_then(|it| {
-            it.ok_or("expected the lines `aws_access_key_id = …` and `aws_secret_access_key = …`")
-        })
-        .map_err(|why| failed(&why))
+        .map_err(|SeveralProfiles| CredentialsError::SeveralProfiles)?
+        .ok_or(CredentialsError::Incomplete)
 }
 
 /// Reads one profile of the AWS CLI, or the same names as shell variables.
-fn parse(text: &str) -> Result<Option<Credentials>, &'static str> {
+fn parse(text: &str) -> Result<Option<Credentials>, SeveralProfiles> {
     let value = |name: &str| {
         let pairs = text
             .split(['\n', '\r'])
@@ -29,7 +31,7 @@ fn parse(text: &str) -> Result<Option<Credentials>, &'static str> {
             .filter(|(it, _)| it.trim().eq_ignore_ascii_case(name))
             .map(|(_, value)| value.trim().trim_matches(['"', '\'']));
         match (values.next(), values.next()) {
-            (_, Some(_)) => Err("it has several profiles; keep only the one for the bucket"),
+            (_, Some(_)) => Err(SeveralProfiles),
             (value, None) => Ok(value.filter(|it| !it.is_empty())),
         }
     };

@@ -3,6 +3,7 @@
 pub mod bucket;
 pub mod catalog;
 mod credentials;
+pub mod error;
 pub(crate) mod uploader;
 
 pub use conclave_service::backup::signed_ledger;

@@ -2,6 +2,7 @@
 
 use super::bucket::{Bucket, BucketSettings};
 use super::catalog::{self, BackupId, BackupObject, CLUSTERS, ListedBackup, ObjectKind};
+use super::error::{BucketError, SettingsError};
 use crate::exit_error::ExitError;
 use crate::node::data_dir::IdentityFile;
 use conclave_config::{ErasedBackups, OffsiteConfig};
@@ -11,10 +12,15 @@ use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_crypto::seal::{backup_encryption, share_encryption};
 use conclave_service::backup::scheduled::{BackupPosition, BackupStep};
 use conclave_service::erasure::OtherFilesReport;
+use conclave_service::error::ApiError;
 use conclave_service::node::Services;
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -61,7 +67,9 @@ impl OffsiteSettings {
                     .rsplit_once('1')
                     .is_some_and(|(kind, _)| kind.contains("1tag"))
                 {
-                    return Err(invalid("recipient: a restore cannot use a key in hardware; use one from age-keygen".to_owned()));
+                    return Err(invalid(
+                        "recipient: a restore cannot use a key in hardware; use one from age-keygen",
+                    ));
                 }
                 let bucket = BucketSettings { url, endpoint, region, credentials_file, ca };
                 Ok(Some(Self {
@@ -71,9 +79,9 @@ impl OffsiteSettings {
                     keep_ms: keep_s * 1_000,
                 }))
             }
-            _ => Err(invalid(
-                "set all of bucket, endpoint, credentials_file and recipient, or none".to_owned(),
-            )),
+            _ => {
+                Err(invalid("set all of bucket, endpoint, credentials_file and recipient, or none"))
+            }
         }
     }
 
@@ -83,11 +91,30 @@ impl OffsiteSettings {
     }
 }
 
-fn invalid(problem: String) -> ExitError {
+fn invalid(problem: impl Display) -> ExitError {
     ExitError::usage(
         format!("offsite: {problem}"),
         "correct the section [offsite] of the configuration, or the file that it names",
     )
+}
+
+/// Why the backup could not be updated.
+#[derive(Debug, thiserror::Error)]
+enum UploadError {
+    #[error(transparent)]
+    Settings(#[from] SettingsError),
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    #[error(transparent)]
+    Backup(#[from] ApiError),
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    #[error(transparent)]
+    Encryption(#[from] share_encryption::ShareEncryptionError),
+    #[error("an object is missing from {folder}")]
+    MissingObject { folder: String },
+    #[error(transparent)]
+    Cancelled(#[from] JoinError),
 }
 
 pub struct OffsiteUploader<'a> {
@@ -128,7 +155,7 @@ impl<'a> OffsiteUploader<'a> {
     }
 
     /// Runs until the future is dropped.
-    pub async fn keep_uploading(&self, alarms: &Alarms) {
+    pub async fn keep_uploading(&self, alarms: &Alarms) -> Infallible {
         let (ctx, mut delay) = (&self.services.0.ctx, POLL_INTERVAL);
         loop {
             sleep(delay).await;
@@ -160,17 +187,21 @@ impl<'a> OffsiteUploader<'a> {
     }
 
     /// Reads the credentials again, since they may have been replaced.
-    async fn bucket(&self) -> Result<Bucket, String> {
+    async fn bucket(&self) -> Result<Bucket, UploadError> {
         let settings = self.settings.bucket.clone();
-        blocking(move || Bucket::open(&settings)).await
+        Ok(spawn_blocking(move || Bucket::open(&settings)).await??)
     }
 
-    async fn update(&self, current: &mut Option<CurrentBackup>, now_ms: u64) -> Result<(), String> {
+    async fn update(
+        &self,
+        current: &mut Option<CurrentBackup>,
+        now_ms: u64,
+    ) -> Result<(), UploadError> {
         current.take_if(|it| {
             now_ms >= it.id.begun_ms + self.settings.every_ms || it.increments >= MAX_INCREMENTS
         });
         if let Some(backup) = current.as_mut().filter(|it| it.unsent.is_none()) {
-            match self.services.backups().next(&backup.end).await.map_err(text)? {
+            match self.services.backups().next(&backup.end).await? {
                 BackupStep::Nothing
                     if backup.is_pruned
                         && !backup.needs_ledger()
@@ -202,7 +233,7 @@ impl<'a> OffsiteUploader<'a> {
                     folder,
                     "an object of the off-site backup is missing; uploading a new backup"
                 );
-                return Err(format!("an object is missing from {folder}"));
+                return Err(UploadError::MissingObject { folder });
             }
             backup.check_due = Instant::now() + CHECK_INTERVAL;
         }
@@ -214,7 +245,11 @@ impl<'a> OffsiteUploader<'a> {
         Ok(())
     }
 
-    async fn upload_full(&self, bucket: &Bucket, now_ms: u64) -> Result<CurrentBackup, String> {
+    async fn upload_full(
+        &self,
+        bucket: &Bucket,
+        now_ms: u64,
+    ) -> Result<CurrentBackup, UploadError> {
         let id = self.id_at(now_ms);
         // This also shows whether the bucket works, before the state is copied.
         for interrupted in catalog::list(bucket, &self.own_cluster())
@@ -225,18 +260,18 @@ impl<'a> OffsiteUploader<'a> {
             // A bucket that refuses deletions must still get the new backup.
             delete_objects(bucket, interrupted).await.ok();
         }
-        let whole = Arc::new(self.services.backups().whole().await.map_err(text)?);
+        let whole = Arc::new(self.services.backups().whole().await?);
         let (mut offset, mut parts) = (0, 0);
         while offset < whole.length() {
             let source = whole.clone();
-            let part = blocking(move || {
+            let part = spawn_blocking(move || {
                 let mut part = Vec::new();
                 while part.len() < PART_BYTES && offset + (part.len() as u64) < source.length() {
-                    part.extend(source.read(offset + part.len() as u64).map_err(text)?);
+                    part.extend(source.read(offset + part.len() as u64)?);
                 }
-                Ok(part)
+                io::Result::Ok(part)
             })
-            .await?;
+            .await??;
             (offset, parts) = (offset + part.len() as u64, parts + 1);
             self.upload(
                 bucket,
@@ -265,7 +300,7 @@ impl<'a> OffsiteUploader<'a> {
         &self,
         bucket: &Bucket,
         backup: &mut CurrentBackup,
-    ) -> Result<(), String> {
+    ) -> Result<(), UploadError> {
         // The first ledger precedes all increments, so that a backup with increments and no ledger is known to be damaged.
         if backup.ledger.is_none() {
             self.upload_ledger(bucket, backup).await?;
@@ -291,9 +326,8 @@ impl<'a> OffsiteUploader<'a> {
         &self,
         bucket: &Bucket,
         backup: &mut CurrentBackup,
-    ) -> Result<(), String> {
-        let ledger =
-            self.services.backups().signed_ledger(backup.id.cluster).await.map_err(text)?;
+    ) -> Result<(), UploadError> {
+        let ledger = self.services.backups().signed_ledger(backup.id.cluster).await?;
         let object = BackupObject {
             number: backup.parts,
             index: backup.end.index(),
@@ -315,15 +349,11 @@ impl<'a> OffsiteUploader<'a> {
         id: BackupId,
         object: BackupObject,
         bytes: Vec<u8>,
-    ) -> Result<(), String> {
+    ) -> Result<(), UploadError> {
         let recipient = self.settings.recipient.clone();
-        bucket
-            .put(
-                &id.name(object),
-                blocking(move || backup_encryption::encrypt(&recipient, &bytes).map_err(text))
-                    .await?,
-            )
-            .await
+        let encrypted =
+            spawn_blocking(move || backup_encryption::encrypt(&recipient, &bytes)).await??;
+        Ok(bucket.put(&id.name(object), encrypted).await?)
     }
 
     /// Deletes the selected backups of this cluster, and returns their URLs.
@@ -331,7 +361,7 @@ impl<'a> OffsiteUploader<'a> {
         &self,
         bucket: &Bucket,
         is_selected: impl Fn(&ListedBackup) -> bool,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, UploadError> {
         let mut urls = Vec::new();
         for backup in
             catalog::list(bucket, &self.own_cluster()).await?.into_iter().filter(is_selected)
@@ -362,7 +392,10 @@ impl<'a> OffsiteUploader<'a> {
     /// Lists or replaces the backups for an erasure receipt. If the bucket fails, the receipt names all of it as kept.
     pub async fn erase(&self, mode: ErasedBackups) -> OtherFilesReport {
         self.try_erase(mode).await.unwrap_or_else(|error| {
-            tracing::warn!(error, "the erasure pass cannot list or replace the off-site backups");
+            tracing::warn!(
+                error = error.to_string(),
+                "the erasure pass cannot list or replace the off-site backups"
+            );
             OtherFilesReport {
                 erased: Vec::new(),
                 kept: vec![KeptFile { name: self.settings.bucket.url.clone(), expires_ms: None }],
@@ -370,7 +403,7 @@ impl<'a> OffsiteUploader<'a> {
         })
     }
 
-    async fn try_erase(&self, mode: ErasedBackups) -> Result<OtherFilesReport, String> {
+    async fn try_erase(&self, mode: ErasedBackups) -> Result<OtherFilesReport, UploadError> {
         let (mut current, bucket, own) =
             (self.current.lock().await, self.bucket().await?, self.id_at(0));
         let reports = self.services.0.ctx.replica().report_all(None, POLL_INTERVAL).await;
@@ -407,19 +440,9 @@ impl<'a> OffsiteUploader<'a> {
 }
 
 /// Deletes the oldest object first, so that what an interruption leaves cannot pass for a shorter backup.
-async fn delete_objects(bucket: &Bucket, backup: &ListedBackup) -> Result<(), String> {
+async fn delete_objects(bucket: &Bucket, backup: &ListedBackup) -> Result<(), UploadError> {
     for object in &backup.objects {
         bucket.delete(&backup.id.name(*object)).await?;
     }
     Ok(())
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(text)?
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
 }

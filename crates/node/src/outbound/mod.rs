@@ -1,11 +1,14 @@
 //! Connections that a node opens to other services: identity providers, audit sinks, webhooks and mail servers.
 
+mod error;
 pub(crate) mod forward_proxy;
 pub mod http_client;
+mod openid_error;
 pub(crate) mod openid_provider;
 pub(crate) mod openid_sign_in;
 
-use std::error::Error;
+pub use error::{OutboundError, with_causes};
+
 use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
@@ -25,15 +28,16 @@ pub trait OutboundStream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> OutboundStream for T {}
 
 /// Starts a TLS configuration that trusts the system's CAs. Reads files, and so may block.
-pub fn with_system_roots() -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, String> {
-    let builder = ClientConfig::builder().with_native_roots();
-    builder.map_err(|error| format!("cannot load the system's trusted CAs: {error}"))
+pub fn with_system_roots() -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, OutboundError> {
+    ClientConfig::builder().with_native_roots().map_err(OutboundError::SystemRoots)
 }
 
 /// Returns a TLS configuration that trusts the system's CAs as of this call.
-pub async fn system_tls() -> Result<ClientConfig, String> {
+pub async fn system_tls() -> Result<ClientConfig, OutboundError> {
     let load = || with_system_roots().map(|builder| builder.with_no_client_auth());
-    tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(load)
+        .await
+        .map_err(|error| OutboundError::SystemRoots(error.into()))?
 }
 
 /// Connects to `host:port`, with TLS if a configuration is given.
@@ -54,10 +58,4 @@ pub fn host_name() -> String {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || ['.', '-'].contains(&c);
     let name = name.replace(|c| !is_valid(c), "-");
     if name.is_empty() { "localhost".to_owned() } else { name }
-}
-
-/// Formats an error followed by its chain of sources.
-pub fn with_causes(error: &(dyn Error + 'static)) -> String {
-    let causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

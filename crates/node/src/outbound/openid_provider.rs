@@ -11,7 +11,8 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use serde::Deserialize;
 
-use super::{http_client, system_tls, with_causes};
+use super::openid_error::OpenIdError;
+use super::{OutboundError, http_client, system_tls};
 
 /// The maximum size of an HTTP response, in bytes. Key sets are typically a few kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -33,22 +34,32 @@ pub(super) struct DiscoveryDocument {
 
 impl DiscoveryDocument {
     /// Fetches the document of the issuer with this URL. The caller must apply a timeout.
-    pub(super) async fn fetch(issuer: &str) -> Result<Self, String> {
+    pub(super) async fn fetch(issuer: &str) -> Result<Self, OpenIdError> {
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let found: Self =
-            serde_json::from_str(&get(&url).await?).map_err(|error| format!("{url}: {error}"))?;
+        let found: Self = serde_json::from_str(&get(&url).await?)
+            .map_err(|error| OpenIdError::Malformed { url: url.clone(), cause: error.into() })?;
         if found.issuer != issuer {
-            return Err(format!("{url} names a different issuer, {:?}", found.issuer));
+            return Err(OpenIdError::OtherIssuer { url, issuer: found.issuer });
         }
         Ok(found)
     }
 
-    /// Returns the URL that the document has in the field `name`, if it is safe to use.
-    pub(super) fn checked<'a>(&self, name: &str, url: Option<&'a str>) -> Result<&'a str, String> {
-        let (issuer, url) = (&self.issuer, url.unwrap_or_default());
+    /// Returns the URL that the document has in `field`, if it is safe to use.
+    pub(super) fn checked<'a>(
+        &self,
+        field: &'static str,
+        url: Option<&'a str>,
+    ) -> Result<&'a str, OpenIdError> {
+        let issuer = &self.issuer;
+        let url = url.unwrap_or_default();
+
         // Plain HTTP is only allowed on loopback, and a remote issuer must not direct the node to a local service.
         if !is_safe_url(url) || url.starts_with("http://") && !issuer.starts_with("http://") {
-            return Err(format!("{issuer} has {name} {url:?}, which is not an https URL"));
+            return Err(OpenIdError::InsecureUrl {
+                issuer: issuer.clone(),
+                field,
+                url: url.to_owned(),
+            });
         }
         Ok(url)
     }
@@ -56,30 +67,37 @@ impl DiscoveryDocument {
 
 /// Fetches the JSON Web Key Set of the issuer with this URL. The caller must apply a timeout.
 pub fn fetch_keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>> {
-    Box::pin(async move {
+    let fetch = async move {
         let found = DiscoveryDocument::fetch(&issuer).await?;
         get(found.checked("jwks_uri", Some(&found.jwks_uri))?).await
-    })
+    };
+
+    // The verifier only reports the error.
+    Box::pin(async { fetch.await.map_err(|error| error.to_string()) })
 }
 
 /// Fetches a URL and returns the body as a string.
-async fn get(url: &str) -> Result<String, String> {
-    let failed = |why: String| format!("{url}: {why}");
+async fn get(url: &str) -> Result<String, OpenIdError> {
+    let unreachable = |cause| OpenIdError::Unreachable { url: url.to_owned(), cause };
     let request = Request::get(url).body(Full::default());
-    let request = request.map_err(|error| failed(error.to_string()))?;
-    let (status, body) = send(request).await.map_err(failed)?;
+    let request = request.map_err(OutboundError::InvalidRequest).map_err(unreachable)?;
+
+    let (status, body) = send(request).await.map_err(unreachable)?;
     if status != StatusCode::OK {
-        return Err(format!("{url} returned HTTP {status}"));
+        return Err(OpenIdError::Status { url: url.to_owned(), status });
     }
-    String::from_utf8(body.to_vec()).map_err(|error| failed(error.to_string()))
+    String::from_utf8(body.to_vec())
+        .map_err(|error| OpenIdError::Malformed { url: url.to_owned(), cause: error.into() })
 }
 
 /// Sends a request that JSON is expected for, and returns the status and the body.
-pub(super) async fn send(mut request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), String> {
+pub(super) async fn send(
+    mut request: Request<Full<Bytes>>,
+) -> Result<(StatusCode, Bytes), OutboundError> {
     request.headers_mut().insert(ACCEPT, HeaderValue::from_static("application/json, */*"));
     let tls = system_tls().await?;
     let answer = http_client::send(request, tls, Arc::new(http_client::dial)).await?;
     let status = answer.status();
     let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES).collect().await;
-    Ok((status, body.map_err(|error| with_causes(&*error))?.to_bytes()))
+    Ok((status, body.map_err(OutboundError::Transport)?.to_bytes()))
 }

@@ -26,6 +26,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use zeroize::Zeroizing;
 
+use super::openid_error::OpenIdError;
 use super::openid_provider::{DiscoveryDocument, send};
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::tls::sha256;
@@ -90,14 +91,11 @@ impl OpenIdSignIn {
         Ok((issuer, result?))
     }
 
-    async fn client_secret(&self) -> Result<Option<Zeroizing<String>>, String> {
+    async fn client_secret(&self) -> Result<Option<Zeroizing<String>>, OpenIdError> {
         let Some(file) = self.config.sso_client_secret_file.clone() else { return Ok(None) };
-        let read = tokio::task::spawn_blocking(move || {
-            let text = InputText::read(&file).map_err(|error| error.to_string())?;
-            text.password().map(Some).map_err(|error| error.to_string())
-        });
-        let secret = read.await.map_err(|error| error.to_string())?;
-        secret.map_err(|why| format!("console.sso_client_secret_file: {why}"))
+        let read = tokio::task::spawn_blocking(move || Ok(InputText::read(&file)?.password()?));
+        let secret = read.await.unwrap_or_else(|error| Err(error.into()));
+        secret.map(Some).map_err(OpenIdError::ClientSecret)
     }
 
     /// Exchanges the authorization code for an ID token.
@@ -106,7 +104,7 @@ impl OpenIdSignIn {
         client_id: &str,
         provider: &DiscoveryDocument,
         response: &SsoResponse<'_>,
-    ) -> Result<Zeroizing<String>, String> {
+    ) -> Result<Zeroizing<String>, OpenIdError> {
         let url = provider.checked("token_endpoint", provider.token_endpoint.as_deref())?;
         let mut request =
             Request::post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -128,14 +126,18 @@ impl OpenIdSignIn {
             }
             Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret)]),
         }
-        let request = request.body(Full::from(form(&fields))).map_err(|error| error.to_string())?;
-        let (status, body) = send(request).await.map_err(|why| format!("{url}: {why}"))?;
+
+        let request =
+            request.body(Full::from(form(&fields))).map_err(OpenIdError::InvalidTokenRequest)?;
+        let (status, body) = send(request)
+            .await
+            .map_err(|cause| OpenIdError::Unreachable { url: url.to_owned(), cause })?;
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         match body["id_token"].as_str().filter(|_| status == StatusCode::OK) {
             Some(token) => Ok(Zeroizing::new(token.to_owned())),
             None => {
-                let error = body["error"].as_str().unwrap_or_default();
-                Err(format!("{url} returned HTTP {status} and no ID token: {error:.100}"))
+                let code = body["error"].as_str().unwrap_or_default().to_owned();
+                Err(OpenIdError::NoIdToken { url: url.to_owned(), status, code })
             }
         }
     }
@@ -151,10 +153,10 @@ impl OpenIdSignIn {
     }
 
     /// Only the log gets the cause, because the user is not authenticated.
-    fn logged(&self, error: &str) -> SsoError {
+    fn logged(&self, error: &OpenIdError) -> SsoError {
         if self.warnings.count((), SystemClock.elapsed_ms()).is_ok() {
             let unlogged = self.unlogged.swap(0, Ordering::Relaxed);
-            tracing::warn!(error, unlogged, "a single sign-on failed");
+            tracing::warn!(error = error.to_string(), unlogged, "a single sign-on failed");
         } else {
             self.unlogged.fetch_add(1, Ordering::Relaxed);
         }
@@ -242,7 +244,8 @@ fn claims_of(token: &str) -> Option<Value> {
     serde_json::from_slice(&BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?).ok()
 }
 
-async fn in_time<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = |_| Err("the provider did not respond in time".to_owned());
-    timeout(PROVIDER_TIMEOUT, request).await.unwrap_or_else(late)
+async fn in_time<T>(
+    request: impl Future<Output = Result<T, OpenIdError>>,
+) -> Result<T, OpenIdError> {
+    timeout(PROVIDER_TIMEOUT, request).await.unwrap_or(Err(OpenIdError::Timeout))
 }

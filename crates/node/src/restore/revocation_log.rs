@@ -3,6 +3,7 @@
 
 pub use conclave_storage::erasure::LEDGER_FILE;
 use parking_lot::Mutex;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -89,7 +90,7 @@ impl RevocationLogObserver {
     }
 
     /// Periodically records that the revocation log is current, whenever a read barrier confirms that this node is.
-    pub async fn keep_marking(&self, member: &RaftNode) {
+    pub async fn keep_marking(&self, member: &RaftNode) -> Infallible {
         loop {
             tokio::time::sleep(MARK_INTERVAL).await;
             if let Ok(barrier) = member.read_barrier(BARRIER_TIMEOUT).await {

@@ -75,7 +75,7 @@ impl ClientCertVerifier for KeyPossession {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let (identifier, key) =
-            conclave_crypto::key_pair::der::read_public_key(public_key(certificate)?.raw)
+            conclave_crypto::key_pair::der::split_public_key(public_key(certificate)?.raw)
                 .ok_or(CertificateError::BadEncoding)?;
         let mut of_scheme = self
             .0

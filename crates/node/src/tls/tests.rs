@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_core::ports::manual_clock::ManualClock;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, SanType,
@@ -22,22 +23,6 @@ type TestCaIssuer = CertifiedIssuer<'static, KeyPair>;
 
 /// The test clock's time, later than the issue date of every certificate that these tests date explicitly.
 const NOW_MS: u64 = 1_800_000_000_000;
-
-struct FixedTestClock(u64);
-
-impl Clock for FixedTestClock {
-    fn boot(&self) -> Option<uuid::Uuid> {
-        None
-    }
-
-    fn wall_ms(&self) -> u64 {
-        self.0
-    }
-
-    fn elapsed_ms(&self) -> u64 {
-        self.0
-    }
-}
 
 fn authority(name: &str) -> TestCaIssuer {
     let mut params = CertificateParams::default();
@@ -108,7 +93,7 @@ impl TestTlsFiles {
     }
 
     fn load_at(&self, at_ms: u64) -> Result<NodeTls, ConfigErrors> {
-        NodeTls::load(&self.config, &FixedTestClock(at_ms))
+        NodeTls::load(&self.config, &ManualClock::at(at_ms))
     }
 
     fn refusal(&self) -> String {
@@ -159,7 +144,7 @@ fn a_long_chain_is_refused_unread() {
 
 /// The first reload trusts both CAs, and the second only the new one.
 #[test]
-fn an_authority_is_replaced_by_two_reloads() {
+fn a_ca_is_replaced_by_two_reloads() {
     let (old, new) = (authority("old"), authority("new"));
     let files = TestTlsFiles::new(&old, &old, node(&["conclave://prod/node/3"]));
     let tls = files.load_at(NOW_MS).unwrap();
@@ -186,7 +171,7 @@ fn an_authority_is_replaced_by_two_reloads() {
     let reload = |authorities: &[&TestCaIssuer]| {
         let pem: String = authorities.iter().map(|it| it.pem()).collect();
         fs::write(files.path("ca.pem"), pem).unwrap();
-        tls.reload(&files.config, &FixedTestClock(NOW_MS)).map_err(|errors| errors.to_string())
+        tls.reload(&files.config, &ManualClock::at(NOW_MS)).map_err(|errors| errors.to_string())
     };
     assert_eq!(believed(), [true, false]);
     assert_says(&reload(&[&new]).unwrap_err(), &["tls.cert", "verified"]);
@@ -212,7 +197,7 @@ fn a_new_certificate_is_shown_after_a_reload_and_a_bad_one_is_not() {
         let certificate = node(&[uri]).signed_by(&key, signer).unwrap();
         fs::write(files.path("node.pem"), certificate.pem()).unwrap();
         private(&files.path("node.key"), &key.serialize_pem());
-        tls.reload(&files.config, &FixedTestClock(NOW_MS)).map_err(|errors| errors.to_string())
+        tls.reload(&files.config, &ManualClock::at(NOW_MS)).map_err(|errors| errors.to_string())
     };
     let refused = issue("conclave://prod/node/2", &ca).unwrap_err();
     assert_says(&refused, &["tls.cert", "issued to conclave://prod/node/2"]);

@@ -1,5 +1,6 @@
 //! `tls.reload_on_change`: reloads the certificate, its key and the CAs when their files change.
 
+use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type FileStamps = [Option<(u64, u64, u64, i64, i64)>; 5];
 
 /// Reloads the files after each change, if the configuration asks for that, and then calls `reloaded`. Never returns.
-pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) {
+pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) -> Infallible {
     if !config.tls.reload_on_change {
         return std::future::pending().await;
     }

@@ -39,11 +39,11 @@ pub(super) async fn join(inner: &NodeParts) -> Result<(), JoinError> {
         inner.rebuilder.rebuild_state(&inner.membership).await?;
     }
     let raft = inner.replication.start(&inner.local, transport).await?;
-    tokio::spawn(supervise_member(inner.tasks.clone(), raft.clone()));
-    tokio::spawn(watch_disk(inner.tasks.clone(), raft.clone()));
-    tokio::spawn(keep_ticking(inner.tasks.clone()));
-    tokio::spawn(reconcile_membership(inner.membership.clone(), raft.clone()));
-    tokio::spawn(watch_leader(inner.membership.clone()));
+    inner.spawn_job("state-supervisor", supervise_member(inner.tasks.clone(), raft.clone()));
+    inner.spawn_job("disk-health", watch_disk(inner.tasks.clone(), raft.clone()));
+    inner.spawn_job("timer-ticks", keep_ticking(inner.tasks.clone()));
+    inner.spawn_job("membership", reconcile_membership(inner.membership.clone(), raft.clone()));
+    inner.spawn_job("fast-failover", watch_leader(inner.membership.clone()));
     if let Some(members) = first {
         initialize(&raft, members).await?;
     }

@@ -2,6 +2,7 @@
 
 #[cfg(debug_assertions)]
 mod byzantine_leader;
+mod jobs;
 mod join;
 mod open;
 mod replica;

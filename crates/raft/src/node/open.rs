@@ -99,9 +99,9 @@ impl RaftNode {
         if inner.local.transport.set(transport).is_err() {
             return;
         }
-        tokio::spawn(run_clock_poller(inner.tasks.clone()));
-        tokio::spawn(run_audit_copier(inner.audit.clone()));
-        tokio::spawn(run_audit_repair(inner.audit.clone()));
+        inner.spawn_job("clock-poller", run_clock_poller(inner.tasks.clone()));
+        inner.spawn_job("audit-copier", run_audit_copier(inner.audit.clone()));
+        inner.spawn_job("audit-repair", run_audit_repair(inner.audit.clone()));
         tokio::spawn(async move {
             if let Err(error) = join(&inner).await
                 && !inner.local.is_stopping()

@@ -1,8 +1,8 @@
 //! Renders commands as Markdown.
 
 use clap::{Arg, Command};
-use conclave_cli::exit;
 use conclave_cli::help::{CommandGroup, Example, manual_page};
+use conclave_conventions::exit;
 
 use super::{path, usage, visible_subcommands, with_descendants};
 

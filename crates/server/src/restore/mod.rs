@@ -30,7 +30,7 @@ use conclave_core::restore::ledger::LedgerSet;
 use conclave_formats::text::{packaging, read_large};
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
-    DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, LOST_AND_FOUND, ThreadSpawner,
+    DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, LOST_AND_FOUND, OpenError, ThreadSpawner,
     read_small_file, write_small_file_atomically,
 };
 use jiff::Timestamp;
@@ -230,22 +230,31 @@ pub fn lineage() -> [u8; 16] {
 
 /// Like [`lock_data_dir`], for the directory of a node that has run this data format.
 fn lock_existing(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
+    check_existing(data_dir)?;
+    lock_data_dir(data_dir)
+}
+
+fn check_existing(data_dir: &Path) -> Result<(), Error> {
     if !data_dir.exists() {
         return Err(unusable(&data_dir.display(), &"the directory does not exist"));
     }
     if let Some((problem, next)) = conclave_node::data_dir::needs_migration(data_dir) {
         return Err(Error::new(Reason::LocalFile, problem, next));
     }
-    lock_data_dir(data_dir)
+    Ok(())
 }
 
 /// Opens the data directory and takes its exclusive lock.
 fn lock_data_dir(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
-    let refused = |error: conclave_storage::OpenError| {
-        Error::new(Reason::LocalFile, error.to_string(), error.next())
-    };
-    let disk = FsDisk::open(data_dir).map_err(refused)?;
-    Ok((Arc::new(disk), DirectoryLock::acquire(data_dir).map_err(refused)?))
+    try_lock(data_dir).map_err(|error| open_error(&error))
+}
+
+fn try_lock(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), OpenError> {
+    Ok((Arc::new(FsDisk::open(data_dir)?), DirectoryLock::acquire(data_dir)?))
+}
+
+fn open_error(error: &OpenError) -> Error {
+    Error::new(Reason::LocalFile, error.to_string(), error.next())
 }
 
 /// Opens the state database and Raft log of a stopped node, creating them if they are missing.

@@ -11,6 +11,7 @@ use conclave_node::offsite::bucket::{Bucket, BucketSettings};
 use conclave_node::offsite::catalog::{
     self, BackupId, CLUSTERS, ListedBackup, ObjectKind, PROMOTIONS,
 };
+use conclave_node::offsite::error::BucketError;
 use conclave_node::offsite::offline_check;
 use conclave_node::offsite::signed_ledger;
 use serde_json::json;
@@ -27,14 +28,18 @@ pub(super) fn open_bucket(access: &BucketAccess, url: &str) -> Result<Bucket, Er
     let BucketAccess { endpoint, region, credentials_file, ca, .. } = access.clone();
     Bucket::open(&BucketSettings { url: url.to_owned(), endpoint, region, credentials_file, ca })
         .map_err(|why| {
-            Error::new(Reason::InvalidArgument, why, "correct the options for the bucket")
+            Error::new(
+                Reason::InvalidArgument,
+                why.to_string(),
+                "correct the options for the bucket",
+            )
         })
 }
 
-pub(super) fn bucket_error(why: String) -> Error {
+pub(super) fn bucket_error(error: BucketError) -> Error {
     Error::new(
         Reason::LocalFile,
-        why,
+        error.to_string(),
         "check the bucket's name, --s3-endpoint, --s3-region and --s3-credentials-file",
     )
 }
@@ -169,7 +174,7 @@ struct BucketReader {
 impl BucketReader {
     async fn read(&self, name: &str) -> Result<Vec<u8>, String> {
         self.identities
-            .decrypt(&self.bucket.get(name).await?)
+            .decrypt(&self.bucket.get(name).await.map_err(|error| error.to_string())?)
             .map_err(|why| format!("{} {why}", self.bucket.url(name)))
     }
 
@@ -213,7 +218,8 @@ impl BucketReader {
         let mut failure = format!("the ledger is missing from {}", self.bucket.url(&id.folder()));
         for _ in 0..LEDGER_ATTEMPTS {
             let Some(object) = catalog::list(&self.bucket, &id.folder())
-                .await?
+                .await
+                .map_err(|error| error.to_string())?
                 .first()
                 .and_then(ListedBackup::ledger)
             else {

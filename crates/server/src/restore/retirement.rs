@@ -1,6 +1,6 @@
 //! `operator retire`, and the signed record with which a member proves that it will never vote again.
 
-use super::{lock_existing, open_existing, unusable, write_mark};
+use super::{check_existing, open_error, open_existing, try_lock, unusable, write_mark};
 use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::membership::Member;
@@ -8,7 +8,7 @@ use conclave_crypto::identity::node_key::{self, NodeKey};
 use conclave_formats::text::InputText;
 use conclave_node::data_dir::new_cluster_marker::{RESTORE_MARKER_FILE, RETIRED};
 use conclave_node::data_dir::{self, KEY_FILE};
-use conclave_storage::read_small_file;
+use conclave_storage::{OpenError, read_small_file};
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -59,15 +59,16 @@ impl RetirementRecord {
 /// Bars the member from starting, and only then signs its record. Repeating this returns the same record.
 pub(crate) async fn retire(path: &Path) -> OfflineResult {
     let failed = |error: &dyn std::fmt::Display| unusable(&path.display(), error);
-    let (disk, _lock) =
-        lock_existing(path).map_err(|error| match error.message.contains("in use") {
-            true => Error::new(
-                error.reason,
-                format!("{} is in use", path.display()),
-                "stop the node first",
-            ),
-            false => error,
-        })?;
+    check_existing(path)?;
+    let (disk, _lock) = try_lock(path).map_err(|error| match error {
+        OpenError::Locked { .. } => Error::new(
+            Reason::LocalFile,
+            format!("{} is in use", path.display()),
+            "stop the node first",
+        ),
+        _ => open_error(&error),
+    })?;
+
     let identity = data_dir::read_identity(&*disk).map_err(|error| failed(&error))?;
     let mark = read_small_file(&*disk, RESTORE_MARKER_FILE).map_err(|error| failed(&error))?;
     let Some(cluster_id) = identity.cluster_id.filter(|_| mark.is_none_or(|it| it == RETIRED))

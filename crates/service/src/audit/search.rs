@@ -107,7 +107,7 @@ pub async fn blocking<T: Send + 'static>(
         let _turn = turn;
         work()
     };
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = ctx.spawn_blocking(work).await;
     done.map_err(std::io::Error::other).flatten().map_err(|error| {
         if error.kind() == std::io::ErrorKind::WouldBlock {
             // The records are missing from this node's files for now; other members have them.

@@ -121,7 +121,7 @@ impl BackupManager {
         };
         self.record_download(&complete, who.caller().principal(), call)?;
         let (length, offset) = (complete.length(), request.offset);
-        let data = tokio::task::spawn_blocking({
+        let data = self.ctx.spawn_blocking({
             let complete = complete.clone();
             move || complete.part(offset)
         });

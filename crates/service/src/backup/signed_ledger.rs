@@ -31,7 +31,9 @@ impl BackupManager {
             let text = (text + &writer.mark(now_ms)).into_bytes();
             (message(&text), text)
         };
-        let (message, mut text) = tokio::task::spawn_blocking(write)
+        let (message, mut text) = self
+            .ctx
+            .spawn_blocking(write)
             .await
             .map_err(|_| ApiError::no_quorum("the node is stopping"))?;
         text.extend(self.key_use.seal.sign(&self.seal()?, &message).ok_or_else(ApiError::sealed)?);

@@ -15,6 +15,7 @@ use crate::request::read_point::ViewAndTime;
 use crate::request::validate::KeySelector;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::operation::Operation;
+use conclave_core::mutants::Mutant;
 use conclave_proto::v1;
 use std::sync::Arc;
 use tonic::Code;
@@ -90,7 +91,11 @@ impl KeyWatch {
     }
 
     async fn ages(&mut self) -> Result<Vec<u32>, ApiError> {
-        let point = self.ctx.fresh(&self.call).await?;
+        let point = if Mutant::WatchSkipsBarrier.active() && self.slot.is_some() {
+            self.ctx.local()
+        } else {
+            self.ctx.fresh(&self.call).await?
+        };
         // A seal withdraws keys before the caller is authenticated, because a sealed node cannot check a login token.
         let generation = point.view.seal().ok_or_else(ApiError::not_initialized)?.generation;
         for cached in &mut self.uses {

@@ -18,6 +18,7 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::{ErasureActivity, ErasureHooks, ErasureProgress, FileEraser};
 use conclave_core::state::State;
 use conclave_crypto::identity::node_key::NodeKey;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,7 +110,7 @@ pub(crate) struct ErasureJob<'a> {
 
 impl ErasureJob<'_> {
     /// Runs a pass whenever one is due. Never returns.
-    pub(crate) async fn keep_erasing(&self) {
+    pub(crate) async fn keep_erasing(&self) -> Infallible {
         let ctx = self.ctx;
         let Some(eraser) = ctx.replica().eraser() else { return std::future::pending().await };
         self.wait(self.rest_of_interval()).await;

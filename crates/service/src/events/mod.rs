@@ -38,6 +38,7 @@ use conclave_core::state::State;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -126,7 +127,7 @@ struct NotifierState {
 
 impl Notifier {
     /// Runs the notification delivery loop. Never returns.
-    pub async fn run_notifier(&self) {
+    pub async fn run_notifier(&self) -> Infallible {
         let (mut book, mut at_work) = (NotifierState::new(), FuturesUnordered::new());
         let mut duty = (Instant::now(), false);
         loop {

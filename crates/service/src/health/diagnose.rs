@@ -20,7 +20,7 @@ impl ClusterHealth {
         // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
         self.ctx.local().judge(call, Action::ManageMembers)?;
         let look = self.ctx.config.diagnose.0.clone();
-        let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
+        let looked = self.ctx.spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
         // Before the reports, which then have the alarm of a device that fails.
         let device = ceremonies.diagnose_device(call).await;
         let reports = self.reports(REPORT_TIMEOUT).await;

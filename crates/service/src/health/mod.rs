@@ -26,6 +26,7 @@ use conclave_core::state::State;
 use deadlines::CalendarCache;
 use member_reports::{MemberReports, is_sealed};
 use parking_lot::Mutex;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -194,7 +195,7 @@ impl ClusterHealth {
     }
 
     /// Runs the loop that periodically polls the members and evaluates alarms. Never returns.
-    pub async fn run_alarm_monitor(&self) {
+    pub async fn run_alarm_monitor(&self) -> Infallible {
         loop {
             let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
             self.look(&reports);

@@ -163,6 +163,12 @@ impl KeyUseAuthorizer {
     ) -> Self {
         let unwrapped = UnwrappedKeys::new(seal.generation(), ctx.config.cached_keys);
         let tables = KeyRecordCaches::new(ctx.config.cached_records);
+        let operations = if ctx.config.single_threaded {
+            SlowWork::without_threads()
+        } else {
+            SlowWork::for_operations()
+        };
+
         Self {
             ctx,
             entropy,
@@ -173,7 +179,7 @@ impl KeyUseAuthorizer {
             blocks: UsageReservations::default(),
             generation: GenerationQueue::new(),
             data_key_generation: GenerationQueue::new(),
-            operations: SlowWork::for_operations(),
+            operations,
         }
     }
 

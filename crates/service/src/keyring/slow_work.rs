@@ -22,6 +22,7 @@ type Job = Box<dyn FnOnce(Result<(), ApiError>) + Send>;
 /// A queue and its threads, which start with the first job and end with this value.
 pub struct SlowWork {
     name: &'static str,
+    /// With 0, the caller does the work itself.
     threads: usize,
     capacity: usize,
     lower_priority: fn(),
@@ -58,12 +59,21 @@ impl SlowWork {
         }
     }
 
+    /// For a single-threaded node, which does all work on the calling thread.
+    pub(super) fn without_threads() -> Self {
+        Self { name: "", threads: 0, capacity: 0, lower_priority: || (), queue: OnceLock::new() }
+    }
+
     /// Runs `work` for `instance` on one of the threads. It is skipped if the caller has stopped waiting by then.
     pub async fn run<R: Send + 'static>(
         &self,
         instance: InstanceId,
         work: impl FnOnce() -> R + Send + 'static,
     ) -> Result<R, ApiError> {
+        if self.threads == 0 {
+            return Ok(work());
+        }
+
         let (done, result) = oneshot::channel();
         let job = move |admitted: Result<(), ApiError>| {
             if !done.is_closed() {

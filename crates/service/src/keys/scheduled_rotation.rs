@@ -16,6 +16,7 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::state::State;
 use conclave_formats::Reason;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub struct KeyRotationScheduler {
 
 impl KeyRotationScheduler {
     /// Runs the loop that rotates due keys. Never returns.
-    pub async fn keep_rotating(&self) {
+    pub async fn keep_rotating(&self) -> Infallible {
         let mut due_since_ms = None;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;

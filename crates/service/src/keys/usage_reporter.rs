@@ -16,6 +16,7 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::Outcome;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::state::State;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -80,7 +81,7 @@ impl UsageReporter {
     }
 
     /// Runs the periodic reporting loop. Never returns.
-    pub async fn keep_reporting(&self) {
+    pub async fn keep_reporting(&self) -> Infallible {
         loop {
             self.report_round().await;
             let first_use = self.ctx.tally.gate.wait_for_waiter();

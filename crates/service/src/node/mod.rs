@@ -1,6 +1,8 @@
 //! Constructs the API services and background tasks of a node.
 
 mod apply_observer;
+mod jobs;
+pub mod supervisor;
 
 use crate::audit::render;
 use crate::backup::BackupManager;
@@ -29,6 +31,7 @@ use conclave_core::state::State;
 use conclave_crypto::identity::node_key::NodeKey;
 use conclave_proto::v1;
 use futures::future::BoxFuture;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The components that a node's services share. Created before replication, which needs them to start.
@@ -142,13 +145,13 @@ impl Services {
         render::for_sink(&self.0.ctx.view.load(), record)
     }
 
-    /// Runs scheduled key rotations while this node is unsealed. The future never completes.
-    pub fn keep_rotating(&self) -> BoxFuture<'_, ()> {
+    /// Runs scheduled key rotations while this node is unsealed.
+    pub fn keep_rotating(&self) -> BoxFuture<'_, Infallible> {
         Box::pin(async { self.0.rotations().keep_rotating().await })
     }
 
-    /// Reports this node's key usage counts to the cluster every few seconds. The future never completes.
-    pub fn keep_reporting_uses(&self) -> BoxFuture<'_, ()> {
+    /// Reports this node's key usage counts to the cluster every few seconds.
+    pub fn keep_reporting_uses(&self) -> BoxFuture<'_, Infallible> {
         Box::pin(async { self.0.reporter.keep_reporting().await })
     }
 
@@ -157,24 +160,19 @@ impl Services {
         Box::pin(async { self.0.reporter.report_all().await })
     }
 
-    /// Delivers event notifications whenever this node is responsible for them. The future never completes.
-    pub fn run_notifier(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.notifier().run_notifier().await })
-    }
-
     /// Requests the wrapping keys from another member whenever this node is sealed, if the configuration allows
-    /// peer-assisted unseal. The future never completes.
-    pub fn run_peer_assisted_unseal(&self) -> BoxFuture<'_, ()> {
+    /// peer-assisted unseal.
+    pub fn run_peer_assisted_unseal(&self) -> BoxFuture<'_, Infallible> {
         Box::pin(async { self.0.ceremonies.run_peer_assisted_unseal().await })
     }
 
     /// While auto-unseal is enabled, stores the wrapping keys under `hardware` and unseals this node with them. Raises
-    /// an alarm in `alarms` if that fails. The future never completes.
+    /// an alarm in `alarms` if that fails.
     pub fn run_auto_unseal<'a>(
         &'a self,
         hardware: &'a dyn UnsealHardware,
         alarms: &'a Alarms,
-    ) -> BoxFuture<'a, ()> {
+    ) -> BoxFuture<'a, Infallible> {
         Box::pin(
             async move { AutoUnsealJob { node: &self.0.ceremonies, hardware }.run(alarms).await },
         )
@@ -202,17 +200,17 @@ impl Services {
         Box::pin(async move { AutoUnsealJob { node: &self.0.ceremonies, hardware }.prune().await })
     }
 
-    /// Advances renewals and recoveries after custodians have acted. The future never completes.
-    pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, ()> {
+    /// Advances renewals and recoveries after custodians have acted.
+    pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, Infallible> {
         Box::pin(async { self.0.ceremonies.keep_advancing().await })
     }
 
-    /// Runs this node's erasure passes, and raises an alarm in `alarms` if one fails. The future never completes.
+    /// Runs this node's erasure passes, and raises an alarm in `alarms` if one fails.
     pub fn keep_erasing<'a>(
         &'a self,
         other_files: &'a dyn OtherFiles,
         alarms: &'a Alarms,
-    ) -> BoxFuture<'a, ()> {
+    ) -> BoxFuture<'a, Infallible> {
         Box::pin(async move {
             ErasureJob {
                 ctx: &self.0.ctx,
@@ -230,11 +228,6 @@ impl Services {
     /// Returns the source of the data for this node's scheduled backups.
     pub fn backups(&self) -> &BackupManager {
         &self.0.backups
-    }
-
-    /// Checks for alarms periodically, and logs those that are raised or cleared. The future never completes.
-    pub fn run_alarm_monitor(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.watch.run_alarm_monitor().await })
     }
 
     /// Fault injection: sets whether this node hands forged wrapping keys to sealed members.

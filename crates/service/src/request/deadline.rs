@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_deadline_lies_within_the_bounds_and_keeps_a_margin() {
-        let clock: Arc<dyn Clock> = Arc::new(crate::testing::ManualClock::new());
+        let clock: Arc<dyn Clock> = Arc::new(crate::testing::ManualClock::default());
         let of = |value: Option<&str>| {
             let mut headers = HeaderMap::new();
             if let Some(value) = value {

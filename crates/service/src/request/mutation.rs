@@ -28,6 +28,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use tracing::Instrument;
 
 /// Builds a mutation's command. A trait object rather than a type parameter, so all mutations share one pipeline.
 pub type PrepareCommand<'a> =
@@ -413,14 +414,23 @@ impl MutationPipeline {
 
     /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.
     async fn give(&self, proposal: Proposal, timeout: Duration) -> Result<Applied, ProposeError> {
-        let (name, begun) = (proposal.command.name(), Instant::now());
-        let answer = self.sign_and_propose(proposal, timeout).await;
+        let name = proposal.command.name();
+        let begun = Instant::now();
+
+        // Never the command's fields, which can hold wrapped keys and credentials.
+        let span = tracing::debug_span!("command", command = %name, request_id = %proposal.request);
+        let answer = self.sign_and_propose(proposal, timeout).instrument(span.clone()).await;
+
         let verdict = match &answer {
             Ok(Applied { outcome: Outcome::Done(_), .. }) => AuditOutcome::Ok,
             Ok(Applied { outcome: Outcome::Refused(_), .. }) => AuditOutcome::Refused,
             Err(_) => AuditOutcome::Failed,
         };
         self.ctx.metrics.command(name, verdict, begun.elapsed());
+        span.in_scope(|| {
+            let log_index = answer.as_ref().ok().map(|applied| applied.index);
+            tracing::debug!(?verdict, log_index, elapsed = ?begun.elapsed(), "command finished");
+        });
         answer
     }
 

@@ -97,6 +97,18 @@ impl NodeContext {
         }
     }
 
+    /// Starts work that may block, on another thread unless the node is [single-threaded](ApiConfig::single_threaded).
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> tokio::task::JoinHandle<T> {
+        if self.config.single_threaded {
+            tokio::spawn(async move { work() })
+        } else {
+            tokio::task::spawn_blocking(work)
+        }
+    }
+
     /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
     /// construction. A second call is ignored: there is one replica per process.
     pub(crate) fn attach(&self, replica: Arc<dyn Replica>) {

@@ -18,6 +18,7 @@ use conclave_core::seal::rewrap::{self, RewrapCursor};
 use conclave_core::state::State;
 use conclave_crypto::seal::renewal;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -55,7 +56,7 @@ pub(super) fn has_work(seal: &SealRecord) -> bool {
 
 impl CeremonyCoordinator {
     /// Runs the loop that advances renewals and recoveries. Never returns.
-    pub(crate) async fn keep_advancing(&self) {
+    pub(crate) async fn keep_advancing(&self) -> Infallible {
         loop {
             let (mut seen, mut pause) = (ObservedCeremonyProgress::default(), Duration::ZERO);
             // Read the state, not the view, which is updated only just after this task is woken.

@@ -18,6 +18,7 @@ use conclave_crypto::seal::handover::{
     HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
 use conclave_formats::Reason;
+use std::convert::Infallible;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -28,7 +29,7 @@ const READMISSION_REFUSAL_BACKOFF: Duration = Duration::from_secs(30);
 
 impl CeremonyCoordinator {
     /// Runs the loop that requests the wrapping keys from peers whenever this member is sealed. Never returns.
-    pub(crate) async fn run_peer_assisted_unseal(&self) {
+    pub(crate) async fn run_peer_assisted_unseal(&self) -> Infallible {
         if self.ctx.config.readmissions_per_day == 0 {
             return std::future::pending().await;
         }

@@ -2,11 +2,11 @@
 
 use super::BulkChange;
 use super::selection::SelectedKey;
-use crate::exit;
 use crate::io::output::{self, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::counted;
 use conclave_client::Error;
+use conclave_conventions::exit;
 use serde_json::json;
 use std::collections::BTreeMap;
 

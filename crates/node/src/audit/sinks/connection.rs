@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::file::FileSink;
 use super::syslog::{self, SyslogStream};
-use crate::outbound::{http_client, with_system_roots};
+use crate::outbound::{OutboundError, http_client, with_system_roots};
 use crate::tls::files;
 use conclave_config::{AuditSinkAddress, AuditSinkConfig, ConfigErrors};
 
@@ -91,11 +91,11 @@ impl AuditSinkConnection {
         let mut request = request.map_err(|error| error.to_string())?;
         request.headers_mut().extend(token_header(&self.sink)?);
         let status = http_client::send(request, tls, Arc::new(http_client::dial)).await;
-        let advised = |why: String| {
-            if why.contains("UnknownIssuer") {
-                why + "; set ca_cert to the server's CA"
+        let advised = |error: OutboundError| {
+            if error.is_unknown_issuer() {
+                format!("{error}; set ca_cert to the server's CA")
             } else {
-                why
+                error.to_string()
             }
         };
         let status = status.map_err(advised)?.status();
@@ -141,7 +141,7 @@ pub(super) fn tls_config(sink: &AuditSinkConfig) -> Result<ClientConfig, String>
     let builder = match &sink.ca_cert {
         Some(path) => ClientConfig::builder()
             .with_root_certificates(files::roots("ca_cert", path).map_err(text)?),
-        None => with_system_roots()?,
+        None => with_system_roots().map_err(|error| error.to_string())?,
     };
     let (Some(cert), Some(key)) = (&sink.client_cert, &sink.client_key) else {
         return Ok(builder.with_no_client_auth());

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use conclave_cli::record_json;
+use conclave_conventions::audit_json::record_json;
 use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::audit::journal::search::{
     AuditReadRequest, AuditSearchQuery, AuditSearchRecord, JournalId, WorkerAuditCursors,
@@ -25,12 +25,14 @@ use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::ports::platform::Clock;
 use conclave_formats::values::counted;
 use conclave_service::node::Services;
+use conclave_service::node::supervisor::job_span;
 use conclave_storage::{
     AUDIT_DIRECTORY, AuditLogFiles, read_small_file, write_small_file_atomically,
 };
 use minicbor::{Decode, Encode};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
+use tracing::Instrument;
 
 use crate::process::clock_and_entropy::SystemClock;
 use conclave_config::{AuditSinkConfig, AuditSinkFilter, Config, ConfigErrors};
@@ -101,14 +103,15 @@ impl AuditSinks {
             let (sink, files, services) = (sink.clone(), files.clone(), services.clone());
             let sender = AuditSinkWorker { sink, files, services, waits };
             let runtime = Builder::new_current_thread().enable_all().build()?;
-            let work = move || runtime.block_on(sender.keep_sending());
+            let work =
+                move || runtime.block_on(sender.keep_sending().instrument(job_span("audit-sink")));
             thread::Builder::new().name("audit-sink".to_owned()).spawn(work)?;
         }
         Ok(sinks)
     }
 
     /// Raises an alarm while any sink is stuck. Runs until the future is dropped.
-    pub async fn keep_watching(&self, alarms: &Alarms) {
+    pub async fn keep_watching(&self, alarms: &Alarms) -> Infallible {
         loop {
             let stuck: Vec<String> = self.0.iter().filter_map(stuck).collect();
             match stuck.is_empty() {
@@ -171,7 +174,7 @@ impl AuditSinkCursor {
 }
 
 impl AuditSinkWorker {
-    async fn keep_sending(self) {
+    async fn keep_sending(self) -> Infallible {
         let mut delivered = self.noted().unwrap_or_default();
         let mut pause = SINK_POLL_INTERVAL;
         loop {

@@ -1,8 +1,8 @@
 //! The two ends of a migration, and the reasons why a key is not copied.
 
 use super::source::{Source, SourceError};
-use conclave_cli::error_advice::with_cli_names;
 use conclave_client::{Client, Error};
+use conclave_conventions::advice::with_cli_names;
 use tonic::Code;
 
 pub(super) struct KeyCopier<'a> {

@@ -4,7 +4,7 @@ use conclave_cli::offline::VaultSource;
 use conclave_client::{Error, Reason};
 use conclave_formats::text::InputText;
 use conclave_node::outbound::http_client::dial;
-use conclave_node::outbound::{with_causes, with_system_roots};
+use conclave_node::outbound::{OutboundError, with_system_roots};
 use http::{HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
@@ -108,15 +108,15 @@ impl Source {
             let answer =
                 tokio::time::timeout(TIMEOUT, self.attempt(method.clone(), path, body.clone()))
                     .await;
-            let problem = match answer.unwrap_or_else(|_| Err("no response in time".to_owned())) {
+            let problem = match answer.unwrap_or(Err(OutboundError::Timeout)) {
                 Ok((status, body)) if matches!(status.as_u16(), 412 | 429 | 502..=504) => {
                     format!("{status}: {}", errors(&body))
                 }
                 Ok(answer) => break answer,
-                Err(problem) if problem.contains("certificate") => {
-                    return Err(SourceError::Unavailable(problem));
+                Err(error @ OutboundError::Certificate(_)) => {
+                    return Err(SourceError::Unavailable(error.to_string()));
                 }
-                Err(problem) => problem,
+                Err(error) => error.to_string(),
             };
             tokio::time::sleep(Duration::from_millis(
                 pauses.next().ok_or(SourceError::Unavailable(problem))?,
@@ -141,24 +141,17 @@ impl Source {
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<(StatusCode, Bytes), String> {
+    ) -> Result<(StatusCode, Bytes), OutboundError> {
         let request = Request::builder().method(method).uri(format!("{}/{path}", self.base));
         let request = request
             .header("x-vault-token", &self.token)
             .header("x-vault-request", "true")
             .body(Full::new(body));
-        let response = self.http.request(request.map_err(|error| error.to_string())?).await;
-        let (head, body) = response
-            .map_err(|error| with_causes(std::error::Error::source(&error).unwrap_or(&error)))?
-            .into_parts();
-        Ok((
-            head.status,
-            Limited::new(body, MAX_RESPONSE)
-                .collect()
-                .await
-                .map_err(|error| error.to_string())?
-                .to_bytes(),
-        ))
+        let request = request.map_err(OutboundError::InvalidRequest)?;
+
+        let (head, body) = self.http.request(request).await?.into_parts();
+        let body = Limited::new(body, MAX_RESPONSE).collect().await;
+        Ok((head.status, body.map_err(OutboundError::Transport)?.to_bytes()))
     }
 }
 
@@ -205,7 +198,7 @@ fn tls(ca_cert: Option<&Path>, is_used: bool) -> Result<ClientConfig, Error> {
     match ca_cert {
         None if is_used => {
             let builder = with_system_roots().map_err(|problem| {
-                Error::new(Reason::LocalFile, problem, "pass --vault-ca-cert")
+                Error::new(Reason::LocalFile, problem.to_string(), "pass --vault-ca-cert")
             })?;
             return Ok(builder.with_no_client_auth());
         }

@@ -4,7 +4,7 @@
 use super::copier::{CopyError, KeyCopier};
 use super::export;
 use super::source::SourceError;
-use conclave_cli::error_advice::with_cli_names;
+use conclave_conventions::advice::with_cli_names;
 use conclave_core::access::roles::Action;
 use conclave_formats::KeyKind;
 use conclave_proto::v1::transit_result::Result::{Done, Refused};

@@ -15,6 +15,7 @@ use conclave_core::seal::auto_unseal::{DeviceCheck, UnsealDevice};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_crypto::seal::storage_key::StorageKey;
+use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -39,7 +40,7 @@ pub(crate) struct AutoUnsealJob<'a> {
 
 impl AutoUnsealJob<'_> {
     /// Runs the job, and raises an alarm in `alarms` while it fails. Never returns.
-    pub(crate) async fn run(&self, alarms: &Alarms) {
+    pub(crate) async fn run(&self, alarms: &Alarms) -> Infallible {
         let progress = &self.node.auto_unseal;
         progress.is_running.store(true, Ordering::SeqCst);
         progress.is_starting.store(true, Ordering::SeqCst);
@@ -48,7 +49,7 @@ impl AutoUnsealJob<'_> {
             self.catch_up().await;
         }
         // Separate loops, so that a device that hangs does not delay the erasure after a seal.
-        tokio::join!(self.keep_pruning(), self.keep_current(alarms), self.keep_trying());
+        tokio::join!(self.keep_pruning(), self.keep_current(alarms), self.keep_trying()).1
     }
 
     /// Removes from the file what the seal record no longer permits. The state must have passed a read barrier since
@@ -136,7 +137,7 @@ impl AutoUnsealJob<'_> {
         }
     }
 
-    async fn keep_current(&self, alarms: &Alarms) {
+    async fn keep_current(&self, alarms: &Alarms) -> Infallible {
         let (mut changes, progress) = (self.node.key_use.seal.changes(), &self.node.auto_unseal);
         let mut requests = progress.checks.requested.subscribe();
         let (mut verified_at, mut must_check, mut delay) = (None, false, FIRST_RETRY_DELAY);

@@ -9,7 +9,7 @@ async fn state(world: &CliTestEnv, line: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_key_goes_and_comes_back_and_goes() {
+async fn a_key_is_deleted_restored_and_deleted_again() {
     let world = CliTestEnv::new().await;
     let id = world.run("key create orders -o json").await.json()["key"]["id"].clone();
     let deleted = world.run("key delete orders --yes -o json").await.json();
@@ -84,11 +84,11 @@ async fn registrations_hold_a_deletion_up() {
 }
 
 #[tokio::test]
-async fn what_destroys_is_not_done_unasked() {
+async fn destructive_commands_require_confirmation() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("instance create prod").await;
-    let calls = world.fake.state().named.len();
+    world.take_instance_headers();
     for line in [
         "key disable orders",
         "key delete orders",
@@ -101,6 +101,6 @@ async fn what_destroys_is_not_done_unasked() {
         assert_eq!(ran.code, 2, "{line}");
         assert!(ran.message.contains("but no terminal is attached"), "{line}: {}", ran.message);
     }
-    assert_eq!(world.fake.state().named.len(), calls, "nothing was sent");
+    assert!(world.take_instance_headers().is_empty(), "nothing was sent");
     assert_eq!(world.run("key version-disable orders 1").await.code, 0, "takes nothing for good");
 }

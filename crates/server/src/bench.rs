@@ -1,20 +1,22 @@
-//! `conclave bench`.
+//! `conclave bench`. The benchmark requires Linux, so it is not a part of `conclave-cli`.
 
 use std::time::Duration;
 
 use conclave_bench::{BenchArgs, BenchOptions};
+use conclave_cli::extension::{CliError, CliResult, CommandOutput, OutputFile, OverwritePolicy};
+use conclave_cli::{GlobalArgs, Invocation};
 use conclave_version::Build;
 use indicatif::ProgressBar;
-
-use crate::error::CliError;
-use crate::globals::GlobalArgs;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{OutputFile, OverwritePolicy};
 
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs, build: Build) -> CliResult {
+/// Returns the command for [`conclave_cli::run()`]. Its report names `build`.
+pub(crate) fn invocation(args: BenchArgs, build: Build) -> Invocation {
+    Invocation::Extension(Box::new(move |globals| Box::pin(run(args, globals, build))))
+}
+
+async fn run(args: BenchArgs, globals: &GlobalArgs, build: Build) -> CliResult {
     let options = BenchOptions {
         addrs: globals.addrs(),
         dev: args.dir,
@@ -27,11 +29,13 @@ pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs, build: Build) -> 
     // Created before the measurement, so that a wrong path fails at once.
     let file =
         args.json.map(|path| OutputFile::create(&path, OverwritePolicy::Replace)).transpose()?;
+
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(SPINNER_INTERVAL);
     let progress = |step: &str| spinner.set_message(step.to_owned());
     let results = conclave_bench::measure(&options, args.keys, build, &progress).await;
     spinner.finish_and_clear();
+
     let results = results.map_err(CliError::of_local_work)?;
     if let Some(file) = file {
         file.finish_with_line(&format!("{:#}", results.json), OverwritePolicy::Replace)?;

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::CliTestEnv;
 
 #[tokio::test]
-async fn an_instance_lives() {
+async fn instance_commands_cover_the_lifecycle() {
     let world = CliTestEnv::new().await;
     let line = "instance create prod --preset soft-delete --grace 0s --restore-window 60d \
         --delete-now yes --restore-to prior -o json";
@@ -61,7 +61,7 @@ async fn the_floor_is_shown_and_set() {
 }
 
 #[tokio::test]
-async fn a_key_ring_lives() {
+async fn key_ring_commands_cover_the_lifecycle() {
     let world = CliTestEnv::new().await;
     let ring = json!({"id": "id-of-billing", "name": "billing", "instance": null, "keys": 0,
         "created_at": null, "created_by": null});
@@ -95,10 +95,10 @@ async fn every_call_names_the_instance_that_was_given() {
         "role check app Encrypt",
     ] {
         for (flag, named) in [("", None), ("--instance prod", Some("prod"))] {
-            world.fake.state().named.clear();
+            world.take_instance_headers();
             assert_eq!(world.run(&format!("{line} {flag}")).await.code, 0, "{line}");
             let named = named.map(str::to_owned);
-            assert_eq!(world.fake.state().named, [named], "{line} {flag}");
+            assert_eq!(world.take_instance_headers(), [named], "{line} {flag}");
         }
     }
 }
@@ -111,5 +111,5 @@ async fn an_instance_that_no_header_carries_is_refused_here() {
         assert_eq!((ran.code, ran.reason.as_str()), (2, "INVALID_ARGUMENT"));
         assert!(ran.message.contains("expected an ID or a name"), "{}", ran.message);
     }
-    assert!(world.fake.state().named.is_empty());
+    assert!(world.take_instance_headers().is_empty());
 }

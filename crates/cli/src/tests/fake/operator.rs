@@ -7,7 +7,7 @@ use tonic::{Request, Response};
 use v1::operator_server::Operator;
 
 /// Returns the text form of share `index` of 5.
-pub(in crate::scenarios) fn share(index: u8) -> String {
+pub(in crate::tests) fn share(index: u8) -> String {
     let header = ShareHeader { keyspace8: [1; 4], epoch: 1, index, shares: 5, threshold: 3 };
     let bytes: Vec<u8> = std::iter::once(index).chain(1..=32).collect();
     ShareText::new(header, &bytes).unwrap().encode().to_string()

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 
 use clap::{CommandFactory, Parser};
 use conclave_client::RequestId;
+use conclave_testkit::grpc::FakeServer;
 use fake::FakeGrpcNode;
 use serde_json::Value;
 
@@ -33,6 +34,7 @@ struct ScenarioCli {
 /// A test environment: a fake node and a temporary directory for the commands' files.
 struct CliTestEnv {
     fake: FakeGrpcNode,
+    server: FakeServer,
     flags: Vec<String>,
     dir: tempfile::TempDir,
 }
@@ -55,10 +57,10 @@ impl CliRunResult {
 impl CliTestEnv {
     async fn new() -> CliTestEnv {
         let dir = tempfile::tempdir().unwrap();
-        let (fake, addr) = FakeGrpcNode::serve(&dir.path().join("pki")).await;
+        let (fake, server) = FakeGrpcNode::serve(&dir.path().join("pki")).await;
         let ca = dir.path().join("pki/ca.pem");
-        let flags = ["--addr", &addr.to_string(), "--ca-cert", ca.to_str().unwrap()];
-        CliTestEnv { fake, flags: flags.map(str::to_owned).to_vec(), dir }
+        let flags = ["--addr", &server.addr().to_string(), "--ca-cert", ca.to_str().unwrap()];
+        CliTestEnv { fake, server, flags: flags.map(str::to_owned).to_vec(), dir }
     }
 
     /// Runs a command line. A word `@name` expands to the path of file `name` in the test directory.
@@ -72,15 +74,7 @@ impl CliTestEnv {
             ScenarioCli::try_parse_from(args).unwrap_or_else(|error| panic!("{line}: {error}"));
         globals.ensure_request_id();
         let format = globals.output;
-        match crate::run::dispatch(
-            verb,
-            &globals,
-            &ScenarioCli::command(),
-            no_files,
-            Default::default(),
-        )
-        .await
-        {
+        match crate::run::dispatch(verb, &globals, &ScenarioCli::command, no_files).await {
             Ok(answer) => CliRunResult {
                 code: 0,
                 stdout: answer.render(format),
@@ -94,6 +88,11 @@ impl CliTestEnv {
                 message: failure.error().message.clone(),
             },
         }
+    }
+
+    /// Returns the instance header of each request since the last call of this method.
+    fn take_instance_headers(&self) -> Vec<Option<String>> {
+        self.server.take_headers("x-conclave-instance")
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -125,7 +124,7 @@ fn pattern(len: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn nothing_is_asked_if_the_result_could_not_be_kept() {
+async fn no_request_is_sent_if_the_output_cannot_be_written() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.write("plain", "x");
@@ -158,22 +157,20 @@ async fn nothing_is_asked_if_the_result_could_not_be_kept() {
 
 /// An interruption drops the call and its error, so the request id for a retry must come from `GlobalArgs::sent`.
 #[tokio::test]
-async fn what_is_interrupted_is_repeated_with_what_was_seen_before_it() {
+async fn an_interrupted_command_reports_the_index_for_its_retry() {
     let world = CliTestEnv::new().await;
     let id = RequestId::fresh();
     for (verb, seen_index) in [("status", None), ("key create orders", Some(fake::INDEX))] {
         let words = verb.split(' ').map(str::to_owned);
         let args = ["conclave".to_owned()].into_iter().chain(world.flags.clone()).chain(words);
         let ScenarioCli { globals, verb } = ScenarioCli::try_parse_from(args).unwrap();
-        crate::run::dispatch(verb, &globals, &ScenarioCli::command(), no_files, Default::default())
-            .await
-            .ok();
+        crate::run::dispatch(verb, &globals, &ScenarioCli::command, no_files).await.ok();
         assert_eq!(globals.sent(id), RequestId { seen_index, ..id });
     }
 }
 
 #[tokio::test]
-async fn nobody_there_is_exit_3_and_wrong_configuration_exit_2() {
+async fn an_unreachable_cluster_exits_with_3_and_invalid_configuration_with_2() {
     let world = CliTestEnv::new().await;
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let ran = world.run(&format!("status --addr {closed}")).await;

@@ -7,17 +7,13 @@ mod keys;
 mod operator;
 
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use conclave_client::v1;
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::transport::{Identity, Server, ServerTlsConfig};
-use tonic::{Code, Request, Response, Status};
-use tonic_health::pb::health_server::{Health, HealthServer};
-use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
-use tonic_types::{ErrorDetails, StatusExt};
+use conclave_testkit::grpc::{FREE_PORT, FakeServer, RpcResult, not_faked, refuse};
+use tonic::service::Routes;
+use tonic::transport::{Identity, ServerTlsConfig};
+use tonic::{Code, Status};
 use v1::access_server::AccessServer;
 use v1::crypto_server::CryptoServer;
 use v1::instances_server::InstancesServer;
@@ -27,8 +23,6 @@ use v1::operator_server::OperatorServer;
 use crate::pki::{self, CertificateSubject};
 
 pub(super) use operator::share;
-
-type RpcResult<T> = Result<Response<T>, Status>;
 
 /// The in-memory state of the fake node.
 #[derive(Default)]
@@ -44,8 +38,6 @@ pub(super) struct FakeNodeState {
     pub(super) secret_requests: Vec<String>,
     /// How many of those requests lose their first response.
     pub(super) lost_secrets: usize,
-    /// The `x-conclave-instance` header of each call received, in order.
-    pub(super) named: Vec<Option<String>>,
 }
 
 #[derive(Clone, Default)]
@@ -56,40 +48,29 @@ struct FakeNodeService(FakeGrpcNode);
 
 impl FakeGrpcNode {
     /// Starts the fake node on a free port, with a CA and a node certificate that are created in `dir`.
-    pub(super) async fn serve(dir: &std::path::Path) -> (FakeGrpcNode, SocketAddr) {
+    pub(super) async fn serve(dir: &std::path::Path) -> (FakeGrpcNode, FakeServer) {
         pki::init(dir, "test").unwrap();
         let subject = CertificateSubject::Node { id: 1, hosts: vec!["127.0.0.1".into()] };
         let files = pki::issue(dir, &subject, 1).unwrap();
         let read = |path| std::fs::read(path).unwrap();
         let identity = Identity::from_pem(read(files.cert), read(files.key));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addr = listener.local_addr().unwrap();
+
         let fake = FakeGrpcNode::default();
-        let noted = fake.clone();
         let served = || FakeNodeService(fake.clone());
-        let server = Server::builder()
-            .tls_config(ServerTlsConfig::new().identity(identity))
-            .unwrap()
-            .layer(tonic::service::InterceptorLayer::new(move |call| noted.note(call)))
-            .add_service(KeysServer::new(served()))
+        let services = Routes::new(KeysServer::new(served()))
             .add_service(InstancesServer::new(served()))
             .add_service(CryptoServer::new(served()))
             .add_service(OperatorServer::new(served()))
-            .add_service(AccessServer::new(served()))
-            .add_service(HealthServer::new(fake.clone()));
-        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        (fake, addr)
+            .add_service(AccessServer::new(served()));
+
+        let tls = ServerTlsConfig::new().identity(identity);
+        let server = FakeServer::start(FREE_PORT, tls, services);
+        server.set_index(INDEX);
+        (fake, server)
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, FakeNodeState> {
         self.0.lock()
-    }
-
-    /// Records the instance header of a call.
-    fn note(&self, call: Request<()>) -> Result<Request<()>, Status> {
-        let name = call.metadata().get("x-conclave-instance");
-        self.state().named.push(name.map(|name| name.to_str().unwrap().to_owned()));
-        Ok(call)
     }
 
     /// Creates a secret for a new request ID. A retry gets an empty one.
@@ -118,36 +99,10 @@ impl FakeGrpcNode {
 /// The log index that the fake node reports in health check responses.
 pub(super) const INDEX: u64 = 41;
 
-#[tonic::async_trait]
-impl Health for FakeGrpcNode {
-    async fn check(&self, _: Request<HealthCheckRequest>) -> RpcResult<HealthCheckResponse> {
-        let mut response = Response::new(HealthCheckResponse::default());
-        response.metadata_mut().insert("x-conclave-index", INDEX.into());
-        Ok(response)
-    }
-
-    type WatchStream = tokio_stream::Empty<Result<HealthCheckResponse, Status>>;
-
-    async fn watch(&self, _: Request<HealthCheckRequest>) -> RpcResult<Self::WatchStream> {
-        not_faked()
-    }
-}
-
 fn find<'a>(keys: &'a mut [v1::Key], name: &str) -> Result<&'a mut v1::Key, Status> {
     keys.iter_mut()
         .find(|key| key.id == name || key.aliases.iter().any(|alias| alias == name))
         .ok_or_else(|| refuse(Code::NotFound, "NOT_FOUND", &[]))
-}
-
-fn refuse(code: Code, reason: &str, facts: &[(&str, &str)]) -> Status {
-    let facts: HashMap<String, String> =
-        facts.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-    let details = ErrorDetails::with_error_info(reason, "conclave", facts);
-    Status::with_error_details(code, format!("refused: {reason}"), details)
-}
-
-fn not_faked<T>() -> RpcResult<T> {
-    Err(Status::unimplemented("not part of this fake"))
 }
 
 /// Applies `change` to a deletion policy. In this fake, a preset sets only the name, not the values.

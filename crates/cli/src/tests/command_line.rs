@@ -50,7 +50,6 @@ fn help_names_what_exists_and_nothing_else() {
             "erasure",
             "notify",
             "pki",
-            "bench",
             "migrate",
             "completions",
             "man-pages"
