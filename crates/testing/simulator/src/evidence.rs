@@ -7,13 +7,17 @@ use conclave_core::ids::KeyId;
 use conclave_core::keys::operation::Operation;
 use conclave_core::state::record_store::MemoryRecords;
 
+use super::feature_history::FeatureHistories;
 use super::plan::SimulationPlan;
-use super::recorder::DualControlDeletionCase;
+use super::recorder::{AcknowledgedCall, DualControlDeletionCase};
 use conclave_checker::history::{History, KeyNo, TokenNo};
 use conclave_testkit::trace::Micros;
 
 /// Numbers of key uses, by key, version and operation.
 pub type UseCounts = BTreeMap<(KeyId, u32, Operation), u64>;
+
+/// The number of successful requests for each RPC that was sent, by HTTP path.
+pub type CallCounts = BTreeMap<&'static str, u64>;
 
 /// Everything recorded about a run: the input to the invariant checks.
 #[derive(Debug)]
@@ -28,6 +32,10 @@ pub struct RunEvidence {
     pub ended: Micros,
     /// The clients' requests and responses.
     pub history: History,
+    /// The acknowledged changes of the clients that draw from the table of calls.
+    pub acknowledged_calls: Vec<AcknowledgedCall>,
+    /// The requests of all clients between `ready` and `healed`.
+    pub calls_under_faults: CallCounts,
     /// The IDs of the workload's keys, where a client has learned them.
     pub keys: BTreeMap<KeyNo, KeyId>,
     /// The IDs of the workload's short-lived keys, where a client has learned them.
@@ -62,6 +70,8 @@ pub struct RunEvidence {
     pub restored: Option<Result<RestoreCheckResults, String>>,
     /// What the scans of the disks found after each erasure receipt.
     pub erasure: ErasureScans,
+    /// The histories of narrowed bindings, grants, logins, objects and `WatchKeys`.
+    pub features: FeatureHistories,
 }
 
 /// The results of scanning the nodes' disks for key material that their receipts cover.

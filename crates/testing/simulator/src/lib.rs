@@ -6,13 +6,17 @@
 //! requests and responses in a [`conclave_checker::history::History`]. The linearizability checkers and invariants verify that history
 //! and the members' final states. The [`conclave_testkit::trace::Trace`] hashes every message, disk write and response,
 //! so the same seed gives the same hash.
+//!
+//! Tests: `.ci/test simulator`.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 pub mod cluster;
 pub mod evidence;
+pub mod feature_history;
 pub mod invariants;
 mod maintenance;
+#[cfg(any(debug_assertions, feature = "measure"))]
 pub mod measure;
 pub mod nemesis;
 pub mod net;

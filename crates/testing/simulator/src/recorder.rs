@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use conclave_core::ids::KeyId;
+use conclave_core::ids::{KeyId, RequestId};
 
 use conclave_checker::history::{History, KeyNo, Operation};
 use conclave_testkit::trace::{Trace, TraceEventKind};
@@ -26,11 +26,24 @@ pub enum DualControlDeletionCase {
     Agreed,
 }
 
+/// A successful response to a change.
+#[derive(Clone, Copy, Debug)]
+pub struct AcknowledgedCall {
+    /// The HTTP path of the RPC.
+    pub path: &'static str,
+    /// The request ID.
+    pub request: RequestId,
+    /// The log index in the response.
+    pub index: u64,
+}
+
 /// Everything that the clients recorded during a run.
 #[derive(Debug, Default)]
 pub struct ClientObservations {
     /// The clients' operations, in completion order.
     pub history: History,
+    /// The acknowledged changes of the clients that draw from the table of calls.
+    pub acknowledged_calls: Vec<AcknowledgedCall>,
     /// The IDs of the workload's keys, by key number.
     pub keys: BTreeMap<KeyNo, KeyId>,
     /// The IDs of the short-lived keys, by key number.
@@ -64,6 +77,11 @@ impl HistoryRecorder {
             )
         });
         self.inner().history.operations.push(operation);
+    }
+
+    /// Records the acknowledgement of a change that is not part of the history.
+    pub fn acknowledge(&self, call: AcknowledgedCall) {
+        self.inner().acknowledged_calls.push(call);
     }
 
     /// Records the ID that a client has learned for a key.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use conclave_core::state::State;
 
-use super::evidence::{DecryptProbeResults, NodeStopReason, RunEvidence};
+use super::evidence::{CallCounts, DecryptProbeResults, NodeStopReason, RunEvidence};
 use super::invariants;
 use super::net::NetStats;
 use super::plan::MaintenancePlan;
@@ -27,6 +27,8 @@ pub struct SimulationReport {
     pub under_faults: Micros,
     /// Counts of the client operations: in total, overlapping another one, and with an unknown outcome.
     pub overlap: ConcurrencyStats,
+    /// The RPCs that clients sent while faults were injected.
+    pub calls_under_faults: CallCounts,
     /// Counters of the network messages that were sent, lost, duplicated and so on.
     pub net: NetStats,
     /// Number of node incarnations, that is, of node starts including restarts.
@@ -52,6 +54,7 @@ impl SimulationReport {
             simulated: evidence.ended,
             under_faults: evidence.healed - evidence.ready,
             overlap: ConcurrencyStats::of(&evidence.history),
+            calls_under_faults: evidence.calls_under_faults.clone(),
             net,
             lives: evidence.lives.len(),
             maintenance: (evidence.plan.maintenance != MaintenancePlan::default())

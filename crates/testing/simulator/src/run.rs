@@ -8,12 +8,12 @@ use std::time::Duration;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ports::replica::Replica;
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
-use tokio::runtime::{Builder, RngSeed};
+use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
-use super::evidence::{LivenessProbeResult, MemberFinalState, RunEvidence};
+use super::evidence::{CallCounts, LivenessProbeResult, MemberFinalState, RunEvidence};
 use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
 use super::net::RunningFlag;
@@ -22,7 +22,9 @@ use super::recorder::HistoryRecorder;
 use super::report::SimulationReport;
 use super::workload::{Workload, WorkloadClient};
 use crate::cluster::panics;
+use crate::workload::calls::DrawnCalls;
 use crate::workload::custodians::Custodians;
+use crate::workload::features::FeatureClients;
 use conclave_checker::history::Action;
 use conclave_storage::ControlAuditFiles;
 use conclave_testkit::SeededRng;
@@ -57,12 +59,7 @@ pub fn run(plan: &SimulationPlan, with_lines: bool) -> SimulationReport {
 
 /// Like `run`, but also returns the trace that all components of the run shared.
 fn traced(plan: &SimulationPlan, with_lines: bool) -> (SimulationReport, Trace) {
-    let runtime = Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .rng_seed(RngSeed::from_bytes(&plan.seed.to_le_bytes()))
-        .build()
-        .expect("a runtime without drivers of the system");
+    let runtime = seeded_runtime(plan.seed);
     let watched = panics::PanicCollector::begin();
     let (mut evidence, trace, net) = runtime.block_on(async {
         let run = SimulationRun::new(plan, with_lines);
@@ -76,6 +73,16 @@ fn traced(plan: &SimulationPlan, with_lines: bool) -> (SimulationReport, Trace) 
     drop(runtime);
     evidence.panics = watched.seen();
     (SimulationReport::new(&evidence, &trace, net), trace)
+}
+
+/// Returns a single-threaded runtime with simulated time, whose scheduling depends only on `seed`.
+pub(crate) fn seeded_runtime(seed: u64) -> Runtime {
+    Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
+        .build()
+        .expect("a runtime without drivers of the system")
 }
 
 struct SimulationRun {
@@ -111,9 +118,13 @@ impl SimulationRun {
         workload.client(OPERATOR_CLIENT, next(&mut dice)).add_learners().await;
         custodians.unseal_all().await;
         let going = RunningFlag::new();
+        let feature_clients = FeatureClients::start(&workload, &going).await;
         let mut maintainers =
             MaintenanceTasks::start(&self.cluster, &workload, &custodians, &secrets.admin, &going)
                 .await;
+        let drawn_calls = DrawnCalls::prepare(&workload, &custodians).await;
+        // The requests of the setup do not count.
+        self.cluster.take_call_counts();
         let ready = self.trace.stamp();
         self.trace.tell(|| "the cluster is ready; faults begin".to_owned());
 
@@ -122,12 +133,14 @@ impl SimulationRun {
         let custodians = tokio::spawn(custodians.run(duty.clone()));
         background.spawn(compare_digests_periodically(self.cluster.clone()));
         let mut clients = self.clients(&workload, &going, &mut dice);
+        drawn_calls.spawn_clients(&mut clients, &going);
         let operator = workload.client(OPERATOR_CLIENT, next(&mut dice));
         background.spawn(operator.add_waiting_nodes(duty.clone()));
         let nemesis = Nemesis::new(&self.cluster, dice.roll());
         background.spawn(nemesis.clone().restart_failed_nodes());
         nemesis.run(workload.client(NEMESIS_CLIENT, next(&mut dice))).await;
         let healed = self.trace.stamp();
+        let calls_under_faults = self.cluster.take_call_counts();
         going.end();
         let mut probes = vec![self.probe_availability().await];
         probes.extend(self.probe_liveness(&workload, &mut clients, &mut dice).await);
@@ -135,13 +148,16 @@ impl SimulationRun {
             self.describe_nodes().await;
         }
         probes.push(maintainers.finish().await);
+        let (features, progress) = feature_clients.finish().await;
+        probes.push(progress);
         self.rest(workload.client(LIVENESS_CLIENT, next(&mut dice))).await;
         duty.end();
         // Ignore a join error: a panic of the task is recorded separately.
         let _ = custodians.await;
         background.shutdown().await;
         let ends = self.ends().await;
-        let mut evidence = self.evidence(ready, healed, probes, ends);
+        let mut evidence = self.evidence(ready, healed, calls_under_faults, probes, ends);
+        evidence.features = features;
         maintainers.check(&mut evidence).await;
         (evidence.lives, evidence.ended) = (self.cluster.lives(), self.trace.stamp());
         evidence
@@ -279,6 +295,7 @@ impl SimulationRun {
         &self,
         ready: Micros,
         healed: Micros,
+        calls_under_faults: CallCounts,
         probes: Vec<LivenessProbeResult>,
         ends: Vec<MemberFinalState>,
     ) -> RunEvidence {
@@ -289,6 +306,8 @@ impl SimulationRun {
             healed,
             ended: self.trace.now(),
             history: recorded.history,
+            acknowledged_calls: recorded.acknowledged_calls,
+            calls_under_faults,
             keys: recorded.keys,
             short: recorded.short,
             guarded: recorded.guarded,
@@ -306,6 +325,7 @@ impl SimulationRun {
             after_renewals: None,
             restored: None,
             erasure: Default::default(),
+            features: Default::default(),
         }
     }
 }

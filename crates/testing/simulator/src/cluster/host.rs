@@ -13,11 +13,12 @@ use conclave_raft::{InitialMember, RaftNode};
 use conclave_service::config::BlockedNodeIds;
 use conclave_service::node::Services;
 use conclave_service::ports::NotificationTransportHandle;
+use conclave_testkit::SeededEntropy;
 use tonic::service::Routes;
 use uuid::Uuid;
 
 use super::audit_journal::CountingAuditJournal;
-use super::entropy::SeededEntropy;
+use super::notifications::DiscardingTransport;
 use super::sim_clock::SimClock;
 use crate::net::RunningFlag;
 use conclave_storage::ControlAuditFiles;
@@ -104,7 +105,7 @@ impl SimHost {
             lies: Arc::default(),
             has_lied: false,
             refused: Arc::default(),
-            notices: NotificationTransportHandle::default(),
+            notices: NotificationTransportHandle(Some(Arc::new(DiscardingTransport))),
         }
     }
 

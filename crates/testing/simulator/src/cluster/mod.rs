@@ -2,8 +2,8 @@
 
 mod audit_journal;
 pub(crate) mod byzantine;
-pub mod entropy;
 pub(crate) mod host;
+mod notifications;
 pub mod panics;
 mod revocation_log;
 mod services_link;
@@ -32,7 +32,7 @@ use tonic::Status;
 use tonic::service::Routes;
 use tonic_types::StatusExt;
 
-use super::evidence::{IncarnationRecord, NodeStopReason, UseCounts};
+use super::evidence::{CallCounts, IncarnationRecord, NodeStopReason, UseCounts};
 use super::net::{RunningFlag, SimNet};
 use super::plan::SimulationPlan;
 use byzantine::hand_over_foreign_keys;
@@ -70,6 +70,7 @@ struct SimClusterState {
     aboves: Mutex<Vec<ServicesLink>>,
     digests: Mutex<BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>>,
     unrecorded: Mutex<Vec<String>>,
+    calls: Mutex<CallCounts>,
     uses_of_keys: Arc<Mutex<UseCounts>>,
     /// The latest time that the wall clocks of a majority of the voters have ever shown.
     reached_ms: AtomicU64,
@@ -125,6 +126,7 @@ impl SimCluster {
             aboves: Mutex::default(),
             digests: Mutex::default(),
             unrecorded: Mutex::default(),
+            calls: Mutex::default(),
             uses_of_keys: Arc::default(),
             reached_ms: AtomicU64::new(0),
         }))
@@ -197,6 +199,16 @@ impl SimCluster {
     /// Returns descriptions of the data-plane operations that succeeded without an audit record.
     pub fn unrecorded(&self) -> Vec<String> {
         self.0.unrecorded.lock().unwrap().clone()
+    }
+
+    /// Counts a request to the RPC with this HTTP path.
+    pub(crate) fn count_call(&self, path: &'static str, has_succeeded: bool) {
+        *self.0.calls.lock().unwrap().entry(path).or_default() += u64::from(has_succeeded);
+    }
+
+    /// Returns the counts of the requests so far, and resets them.
+    pub(crate) fn take_call_counts(&self) -> CallCounts {
+        std::mem::take(&mut self.0.calls.lock().unwrap())
     }
 
     /// Starts the voters and waits until each has passed a read barrier.
@@ -483,7 +495,8 @@ impl SimCluster {
     }
 }
 
-fn reply<T>(answer: Result<tonic::Response<T>, Status>) -> Reply<T> {
+/// Converts the result of a gRPC call.
+pub(crate) fn reply<T>(answer: Result<tonic::Response<T>, Status>) -> Reply<T> {
     match answer {
         Ok(response) => Reply::Answer(response.into_inner()),
         Err(status) => match status.get_error_details().error_info() {

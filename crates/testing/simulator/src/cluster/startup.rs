@@ -2,7 +2,6 @@
 
 use super::audit_journal::CountingAuditJournal;
 use super::byzantine::ByzantinePeerHandler;
-use super::entropy::SeededEntropy;
 use super::host::{NodeIncarnation, SimHost, initial_member, peer_address};
 use super::revocation_log::SimRevocationObserver;
 use super::services_link::ServicesLink;
@@ -16,8 +15,10 @@ use conclave_core::ports::replica::ApplyObserver;
 use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
+use conclave_service::node::supervisor::supervise;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{AuditLogFiles, JournalConfig, OpenError, WorkerAuditJournal};
+use conclave_testkit::SeededEntropy;
 use conclave_testkit::trace::TraceEventKind;
 use conclave_testkit::{SMALL_LOG, SeededRng, TaskSpawner};
 use std::sync::Arc;
@@ -73,12 +74,31 @@ impl SimCluster {
             changes,
             routes,
         };
-        keep_rotating(&life, self.0.plan.maintenance.erasure.is_some());
+        self.spawn_jobs(&life);
         self.seat(node, |seat| seat.life = Some(Arc::new(life)));
         let lies = self.seat(node, |seat| seat.lies.clone());
         let side = Arc::new(ByzantinePeerHandler { side: raft.peer_handler(), lies });
         self.0.net.attach(node, peer_address(node), raft.clone(), side, alive.clone());
         raft.run(self.0.net.transport(node, alive));
+    }
+
+    /// Runs a node's background jobs until the node stops. A job that ends is a fatal error, as in a real node.
+    fn spawn_jobs(&self, life: &NodeIncarnation) {
+        let services = life.services.clone();
+        let alive = life.alive.clone();
+        let alarms = life.alarms.clone();
+        let fatal = self.fatal_hook(life.node, alive.clone());
+        let erases = self.0.plan.maintenance.erasure.is_some();
+
+        tokio::spawn(async move {
+            let other_files = erases.then_some::<&dyn OtherFiles>(&NoOtherFiles);
+            let jobs = services.jobs(other_files, &alarms, Ok).expect("no thread is started");
+            tokio::select! {
+                biased;
+                () = alive.ended() => {}
+                ended = supervise(jobs) => fatal.raise(&ended.to_string()),
+            }
+        });
     }
 
     /// Registers a new incarnation of `node` and builds the configuration and dependencies to start it.
@@ -200,23 +220,6 @@ fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJou
     journal
 }
 
-/// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
-fn keep_rotating(life: &NodeIncarnation, erases: bool) {
-    let (services, alive) = (life.services.clone(), life.alive.clone());
-    let alarms = life.alarms.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            biased;
-            () = alive.ended() => {}
-            () = services.keep_rotating() => {}
-            () = services.run_peer_assisted_unseal() => {}
-            () = services.keep_reporting_uses() => {}
-            () = services.keep_advancing_ceremonies() => {}
-            () = services.keep_erasing(&NoOtherFiles, &alarms), if erases => {}
-        }
-    });
-}
-
 /// A simulated node keeps no backups or quarantined files.
 struct NoOtherFiles;
 
@@ -236,6 +239,7 @@ fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
         refused: seat.refused.clone(),
         notices: seat.notices.clone(),
         erasure_interval: ERASURE_INTERVAL,
+        single_threaded: true,
         ..ApiConfig::new(CLUSTER, seat.node)
     }
 }

@@ -122,9 +122,12 @@ fn is_purge(record: &AuditRecord) -> bool {
 /// Describes the first mismatch between a key's record and its changes in the audit log, if any.
 fn miscounted(key: &KeyRecord, changes: &[&AuditRecord]) -> Option<String> {
     let count = |action| changes.iter().filter(|record| record.action == action).count() as u64;
-    let rotations = count("RotateKey") + count("ScheduledRotation") + count("RotateAtLimit");
+    let rotations = count("RotateKey")
+        + count("ScheduledRotation")
+        + count("RotateAtLimit")
+        + count("ImportVersion");
     let expected = [
-        ("creations", 1, count("CreateKey")),
+        ("creations", 1, count("CreateKey") + count("ImportKey")),
         ("primary version", u64::from(key.primary_version), 1 + rotations),
         ("revision", key.revision, changes.len() as u64),
         ("index of the last change", key.changed_at, changes.last().map_or(0, |last| last.index)),

@@ -54,6 +54,9 @@ impl MemberAuditLog {
         let mut by_key: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for record in self.0.iter().filter(|record| is_effect(record)) {
             by_key.entry(record.key).or_default().push(record);
+            if let Some(successor) = successor(record) {
+                by_key.entry(Some(successor)).or_default().push(record);
+            }
         }
         by_key.into_iter().filter_map(|(key, records)| Some((key?, records))).collect()
     }
@@ -68,6 +71,13 @@ impl MemberAuditLog {
     pub(super) fn is_whole(&self) -> bool {
         self.0.first().is_none_or(|record| record.seq == 0)
     }
+}
+
+/// Returns the key to which a command has moved aliases. The command changes that key too.
+fn successor(record: &AuditRecord) -> Option<KeyId> {
+    let mut attributes = record.about.iter().flat_map(|about| &about.0);
+    let (_, id) = attributes.find(|(name, _)| *name == "moved_to")?;
+    id.parse().ok().map(KeyId)
 }
 
 /// Returns a member's audit records, encoded, oldest first.
@@ -154,8 +164,9 @@ pub(super) fn is_timer(record: &AuditRecord) -> bool {
 
 /// Whether an audit record represents a change to its key. A blocked timer counts too, because it cancels the deletion.
 pub(super) fn is_effect(record: &AuditRecord) -> bool {
-    // A reservation changes only the counter of a version.
-    record.action != "ReserveUses" && (record.refused.is_none() || is_timer(record))
+    // A reservation changes only the counter of a version, and `SyncKey` only repeats a notification.
+    !["ReserveUses", "SyncKey"].contains(&record.action.as_str())
+        && (record.refused.is_none() || is_timer(record))
 }
 
 /// Returns the record of key `id` in a member's final state.

@@ -13,6 +13,7 @@ pub mod digests_equal;
 pub mod dual_approval;
 pub mod enough_concurrency;
 pub mod erasure;
+pub mod features;
 pub mod idempotency;
 pub mod key_change_order;
 pub mod liveness;
@@ -40,7 +41,7 @@ use conclave_checker::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 20] = [
+pub const ALL: [(&str, InvariantCheck); 25] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -61,6 +62,11 @@ pub const ALL: [(&str, InvariantCheck); 20] = [
     (renewal::NAME, renewal::check),
     (restore::NAME, restore::check),
     (erasure::NAME, erasure::check),
+    (features::narrowed_bindings::NAME, features::narrowed_bindings::check),
+    (features::grants::NAME, features::grants::check),
+    (features::logins::NAME, features::logins::check),
+    (features::objects::NAME, features::objects::check),
+    (features::watch_keys::NAME, features::watch_keys::check),
 ];
 
 /// Maximum number of violations reported per invariant. Further ones are only counted.

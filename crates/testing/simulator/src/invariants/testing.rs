@@ -7,6 +7,7 @@ use conclave_core::access::roles::Role;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::feature_levels;
 use conclave_core::ids::*;
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, KeyState};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
@@ -16,6 +17,7 @@ use conclave_core::machine::entry::*;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{self, Applied};
 use conclave_core::seal::model::SealRecord;
+use conclave_core::state::changes::ChangeRecord;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::{State, StateMut, version_key};
@@ -30,6 +32,7 @@ use conclave_checker::history::{
     self, Action, History, KeyNo, ObservedResponse, Operation, Outcome, ShortLivedKeyAction,
     TokenNo,
 };
+use conclave_testkit::signing;
 use conclave_testkit::trace::Micros;
 
 /// Duration of each scripted operation, and of the pause after it.
@@ -76,6 +79,9 @@ impl ScriptedRun {
             short: BTreeMap::new(),
             lives: NODES.map(life).into(),
         };
+
+        let raise = RaiseFeatureLevel { level: feature_levels::SUPPORTED };
+        script.step(Caller::Cluster, Command::RaiseFeatureLevel(raise));
         script.step(Caller::Operator { name: "olga".to_owned() }, init());
         script.unseal();
         script.step(admin(), create_guest());
@@ -316,6 +322,8 @@ impl ScriptedRun {
             healed: self.now,
             ended: self.now,
             history: self.history.clone(),
+            acknowledged_calls: Vec::new(),
+            calls_under_faults: BTreeMap::new(),
             keys: self.keys.clone(),
             short: self.short.clone(),
             guarded: BTreeMap::new(),
@@ -336,6 +344,7 @@ impl ScriptedRun {
             after_renewals: None,
             restored: None,
             erasure: Default::default(),
+            features: Default::default(),
         }
     }
 
@@ -391,6 +400,7 @@ impl ScriptedRun {
             reason: None,
             client_request: None,
         };
+        let proposal = signing::signed(&State(&self.records), self.wall_ms, proposal);
         let entry = Entry { stamp: EntryTime::at(self.wall_ms), proposal };
         apply(&mut self.records, &mut self.digest, self.index, &entry).0
     }
@@ -562,7 +572,7 @@ fn init() -> Command {
         keyspace: KeyspaceId(Uuid::from_u128(1)),
         epoch: 1,
         threshold: 3,
-        commitments: (1..=5).map(|index| [index; 32]).collect(),
+        commitments: signing::commitments(5),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
         admin: FirstAdmin {
@@ -573,7 +583,7 @@ fn init() -> Command {
             ttl_ms: Some(YEAR_MS),
         },
         instance: INSTANCE,
-        command_key: None,
+        command_key: Some(signing::command_key()),
         sites: None,
     })
 }
@@ -664,9 +674,10 @@ fn plan() -> SimulationPlan {
 /// Tampers with an audit record, bypassing the state machine.
 pub fn change_audit(records: &mut MemoryRecords, seq: u64, change: impl FnOnce(&mut AuditRecord)) {
     let key = seq.to_be_bytes();
-    let mut record = codec::decode(&records.get(Table::Audit, &key).unwrap()).unwrap();
-    change(&mut record);
-    records.put(Table::Audit, &key, codec::encode(&record));
+    let mut record: ChangeRecord =
+        codec::decode(&records.get(Table::Changes, &key).unwrap()).unwrap();
+    change(&mut record.audit);
+    records.put(Table::Changes, &key, codec::encode(&record));
 }
 
 /// Sequence number of the newest audit record.

@@ -64,7 +64,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 20] = [
+    let breaks: [(&str, EvidenceCorruption); 25] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -127,6 +127,21 @@ fn every_invariant_is_asked() {
         (renewal::NAME, |evidence| evidence.after_renewals = Some(Default::default())),
         (restore::NAME, |evidence| evidence.restored = Some(Err("damaged".to_owned()))),
         (erasure::NAME, |evidence| evidence.erasure.found.push("a key".to_owned())),
+        (features::narrowed_bindings::NAME, |evidence| {
+            evidence.features.bindings.refusal = Some("a valid change".to_owned());
+        }),
+        (features::grants::NAME, |evidence| {
+            evidence.features.grants.refusal = Some("a valid change".to_owned());
+        }),
+        (features::logins::NAME, |evidence| {
+            evidence.features.logins.refusal = Some("a valid change".to_owned());
+        }),
+        (features::objects::NAME, |evidence| {
+            evidence.features.objects.refusal = Some("a valid change".to_owned());
+        }),
+        (features::watch_keys::NAME, |evidence| {
+            evidence.features.watches.refusal = Some("a valid change".to_owned());
+        }),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

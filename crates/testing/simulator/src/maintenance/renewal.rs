@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use conclave_core::ids::CeremonyId;
-use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::RenewalPhase;
-use conclave_crypto::seal::commitment::sign;
-use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use conclave_proto::v1::submit_proof_request::Intent as Requested;
@@ -19,7 +17,7 @@ use crate::cluster::{Reply, SimCluster};
 use crate::net::RunningFlag;
 use crate::plan::RenewalKind;
 use crate::workload::api_client::SimApiClient;
-use crate::workload::custodians::{Custodians, SHARES};
+use crate::workload::custodians::{Custodians, SHARES, sign_challenge};
 use crate::workload::uuid;
 
 /// Client number of the Administrator.
@@ -185,13 +183,7 @@ impl RenewalDriver {
         let Reply::Answer(answer) = self.admin.get_challenge(node, request).await else {
             return false;
         };
-        let challenge =
-            ShareProofChallenge::from_bytes(&answer.challenge).expect("the node has made it");
-        let proof =
-            ProveShare { epoch, index, challenge, signature: [0; 64], intent: intent.clone() };
-        let share = Share::from_text(&text).expect("the cluster has dealt it");
-        let signature =
-            sign(seal.keyspace.0, epoch, &share, &proof.message(seal.keyspace)).to_vec();
+        let signature = sign_challenge(&text, seal.keyspace, &answer.challenge, intent.clone());
         let proof =
             v1::DrillRequest { epoch, index: index.into(), challenge: answer.challenge, signature };
         let reply = match requested {

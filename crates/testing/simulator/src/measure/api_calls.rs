@@ -44,16 +44,15 @@ pub(super) fn decrypt(subject: &BenchmarkFixture, length: usize, meter: &mut imp
 }
 
 /// Disables the key and enables it again: two calls.
-pub(super) fn switch(mut subject: BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
+pub(super) fn switch(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
     let mut keys = KeysClient::new(subject.routes.clone());
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let mut of_key = || {
+    let of_key = || {
         let request_id = subject.request_id().to_string();
         subject.request(v1::KeyRequest { request_id, key: KEY.to_owned() })
     };
     let prepare = || (of_key(), of_key());
     meter.meter(prepare, |(disable, enable)| {
-        let both = runtime.block_on(async {
+        let both = subject.runtime.block_on(async {
             keys.disable_key(disable).await?;
             keys.enable_key(enable).await
         });

@@ -4,10 +4,10 @@ use conclave_crypto::algorithm::aead::AeadKey;
 use conclave_crypto::hierarchy::wrap::{MaterialContext, unwrap_material, wrap_material};
 use conclave_crypto::{Algorithm, KeyMaterial, WrappingKey};
 use conclave_formats::ciphertext::Envelope;
+use conclave_testkit::SeededEntropy;
 use uuid::Uuid;
 
 use super::BenchmarkMeter;
-use crate::cluster::entropy::SeededEntropy;
 
 const KEY: Uuid = Uuid::from_u128(2);
 const VERSION: u32 = 1;

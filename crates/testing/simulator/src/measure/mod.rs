@@ -6,7 +6,6 @@
 mod api_calls;
 mod ciphers;
 mod fixture;
-mod in_memory_replica;
 mod state_machine;
 mod storage;
 pub mod version_cost;
@@ -46,12 +45,13 @@ pub const CASES: [&str; 21] = [
     // trip of the read barrier.
     "request/encrypt_64",
     "request/decrypt_64",
+    // Each of the two commands is signed and verified alone, as on an idle cluster.
     "request/disable_enable",
     // Parses a token, looks up its principal, and checks that a role permits Encrypt.
     "authorization/judge",
     // The same check, with 10,000 role bindings for other subjects.
     "authorization/judge_10000",
-    // Applies a command to the state machine, with its records in memory.
+    // Applies a command to the state machine, with its records in memory. Its batch's signature is already verified.
     "apply/switch",
     "apply/create",
     // Applies a command in a state file transaction, which is committed but not synced.
@@ -82,7 +82,7 @@ pub fn measure<M: BenchmarkMeter>(case: &str, world: BenchmarkEnvironment, meter
     match case {
         "request/encrypt_64" => api_calls::encrypt(&BenchmarkFixture::new(), 64, meter),
         "request/decrypt_64" => api_calls::decrypt(&BenchmarkFixture::new(), 64, meter),
-        "request/disable_enable" => api_calls::switch(BenchmarkFixture::new(), meter),
+        "request/disable_enable" => api_calls::switch(&BenchmarkFixture::new(), meter),
         "authorization/judge" => state_machine::judge(&BenchmarkFixture::new(), 10, meter),
         "authorization/judge_10000" => {
             state_machine::judge(&BenchmarkFixture::new(), 10_000, meter)

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use conclave_api::testing::MemoryStateMachine;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId, TokenId};
-use conclave_core::machine::apply::{TouchedRecords, apply};
+use conclave_core::machine::apply::TouchedRecords;
 use conclave_core::machine::command::{
     Algorithm, BindRole, Command, CreateKey, DisableKey, EnableKey, Grant, Scope, Subject as Whom,
     WrappedMaterial,
@@ -19,14 +20,12 @@ use conclave_formats::token::Token;
 use uuid::Uuid;
 
 use super::BenchmarkMeter;
-use super::fixture::{BenchmarkFixture, entry};
-use super::in_memory_replica::InMemoryStateMachine;
+use super::fixture::BenchmarkFixture;
 
 /// Measures authenticating a token string and authorizing Encrypt, with `bindings` unrelated role bindings.
 pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl BenchmarkMeter) {
     let mut machine = subject.machine();
-    let caller = subject.caller();
-    for number in 1..=bindings {
+    let mut next_binding = subject.entries(|number| {
         let group = Whom::Group(format!("group-{number}"));
         let grant =
             Grant { role: Role::Reader, subject: group, scope: Scope::Cluster, source: None };
@@ -36,9 +35,13 @@ pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl 
             until_ms: None,
             restriction: None,
         };
-        apply_to(&mut machine, &entry(&caller, number, Command::BindRole(bind)));
+        Command::BindRole(bind)
+    });
+    for _ in 0..bindings {
+        apply_to(&mut machine, &next_binding());
     }
-    let view = StateView::load(&machine.records, machine.index);
+
+    let view = StateView::load(&*machine.records, machine.index);
     let (now_ms, on) = (view.time().unscaled_ms, Resource::of_key(&subject.key_record()));
     meter.meter(
         || (),
@@ -57,22 +60,13 @@ pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl 
 
 /// Measures applying commands that alternately disable and enable a key.
 pub(super) fn switch(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
-    let mut switches = KeyToggleEntries::new(subject);
-    run(subject, || switches.next(), meter);
+    run(subject, key_toggles(subject), meter);
 }
 
 /// Measures applying a `CreateKey` command.
 pub(super) fn create(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
-    let (caller, instance) = (subject.caller(), subject.key_record().instance);
-    let mut count = 0;
-    run(
-        subject,
-        || {
-            count += 1;
-            entry(&caller, count, Command::CreateKey(key(instance, count)))
-        },
-        meter,
-    );
+    let instance = subject.key_record().instance;
+    run(subject, subject.entries(|number| Command::CreateKey(key(instance, number))), meter);
 }
 
 fn run(
@@ -84,10 +78,8 @@ fn run(
     meter.meter(entries, |entry| apply_to(&mut machine, &entry));
 }
 
-fn apply_to(machine: &mut InMemoryStateMachine, entry: &Entry) -> TouchedRecords {
-    machine.index += 1;
-    let index = machine.index;
-    let (applied, changes) = apply(&mut machine.records, &mut machine.digest, index, entry);
+fn apply_to(machine: &mut MemoryStateMachine, entry: &Entry) -> TouchedRecords {
+    let (applied, changes) = machine.apply(entry);
     expect_done(&applied);
     changes
 }
@@ -118,26 +110,12 @@ pub(super) fn audit(meter: &mut impl BenchmarkMeter) {
 }
 
 /// Generates log entries that alternately disable and enable a key.
-pub(super) struct KeyToggleEntries {
-    caller: Caller,
-    key: KeyId,
-    count: u64,
-}
-
-impl KeyToggleEntries {
-    pub(super) fn new(subject: &BenchmarkFixture) -> KeyToggleEntries {
-        KeyToggleEntries { caller: subject.caller(), key: subject.key(), count: 0 }
-    }
-
-    pub(super) fn next(&mut self) -> Entry {
-        self.count += 1;
-        let key = self.key;
-        let command = match self.count % 2 {
-            1 => Command::DisableKey(DisableKey { key }),
-            _ => Command::EnableKey(EnableKey { key }),
-        };
-        entry(&self.caller, self.count, command)
-    }
+pub(super) fn key_toggles(subject: &BenchmarkFixture) -> impl FnMut() -> Entry {
+    let key = subject.key();
+    subject.entries(move |number| match number % 2 {
+        1 => Command::DisableKey(DisableKey { key }),
+        _ => Command::EnableKey(EnableKey { key }),
+    })
 }
 
 /// Asserts that a command succeeded. Rejections are cheaper, so measuring one would be misleading.

@@ -8,7 +8,7 @@ use conclave_raft::adapter::types::LogPayload;
 use conclave_storage::{LogFile, LogOptions, StateFile};
 
 use super::fixture::BenchmarkFixture;
-use super::state_machine::{KeyToggleEntries, expect_done};
+use super::state_machine::{expect_done, key_toggles};
 use super::{BenchmarkEnvironment, BenchmarkMeter};
 use conclave_testkit::{FatalErrorRecorder, ManualClock};
 
@@ -25,17 +25,13 @@ pub(super) fn switch(
         fill.put(table, key, value.to_vec());
     }
     fill.commit(&[]);
-    let mut switches = KeyToggleEntries::new(subject);
-    meter.meter(
-        || switches.next(),
-        |entry| {
-            machine.index += 1;
-            let mut transaction = state.begin();
-            let (applied, _) = apply(&mut transaction, &mut machine.digest, machine.index, &entry);
-            expect_done(&applied);
-            transaction.commit(&[("applied", machine.index.to_le_bytes().to_vec())]);
-        },
-    );
+    meter.meter(key_toggles(subject), |entry| {
+        machine.index += 1;
+        let mut transaction = state.begin();
+        let (applied, _) = apply(&mut transaction, &mut machine.digest, machine.index, &entry);
+        expect_done(&applied);
+        transaction.commit(&[("applied", machine.index.to_le_bytes().to_vec())]);
+    });
 }
 
 /// Measures queue-like writes to the state file and a sync, as audit records, events and idempotency keys cause.
@@ -72,8 +68,8 @@ fn bytes_of(payload: &LogPayload) -> Vec<u8> {
 
 /// Measures encoding a log entry.
 pub(super) fn encode(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
-    let mut switches = KeyToggleEntries::new(subject);
-    let prepare = || LogPayload::command(switches.next());
+    let mut next_toggle = key_toggles(subject);
+    let prepare = || LogPayload::command(next_toggle());
     meter.meter(prepare, |payload| bytes_of(&payload));
 }
 
@@ -84,11 +80,11 @@ pub(super) fn append(
     meter: &mut impl BenchmarkMeter,
 ) {
     let BenchmarkEnvironment { disk, spawner } = world;
-    let mut switches = KeyToggleEntries::new(subject);
+    let mut next_toggle = key_toggles(subject);
     let mut next = 0;
     let mut prepare = || {
         next += 1;
-        let payload = LogPayload::command(switches.next());
+        let payload = LogPayload::command(next_toggle());
         vec![(next, Arc::<[u8]>::from(bytes_of(&payload)))]
     };
     let options = LogOptions::default();

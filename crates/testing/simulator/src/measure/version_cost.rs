@@ -36,8 +36,8 @@ impl VersionCost {
     /// # Panics
     /// If a call fails.
     pub fn measure(versions: u32, rounds: usize) -> Self {
-        let mut node = BenchmarkFixture::new();
-        let rotated = create_rotated_key(&mut node, versions);
+        let node = BenchmarkFixture::new();
+        let rotated = create_rotated_key(&node, versions);
         let single: Vec<_> = rotated.iter().map(|_| encrypt(&node, KEY)).collect();
         let ciphertexts = [single, rotated];
         // The first use of a version unwraps it.
@@ -58,7 +58,7 @@ impl VersionCost {
 }
 
 /// Returns a ciphertext of each version.
-fn create_rotated_key(node: &mut BenchmarkFixture, versions: u32) -> Vec<Vec<u8>> {
+fn create_rotated_key(node: &BenchmarkFixture, versions: u32) -> Vec<Vec<u8>> {
     let mut keys = KeysClient::new(node.routes.clone());
     let create = v1::CreateKeyRequest {
         request_id: node.request_id().to_string(),

@@ -7,16 +7,13 @@ use std::time::Duration;
 
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::names::CertName;
-use conclave_proto::v1;
-use conclave_proto::v1::access_client::AccessClient;
-use conclave_proto::v1::approvals_client::ApprovalsClient;
-use conclave_proto::v1::crypto_client::CryptoClient;
-use conclave_proto::v1::events_client::EventsClient;
-use conclave_proto::v1::instances_client::InstancesClient;
-use conclave_proto::v1::keys_client::KeysClient;
-use conclave_proto::v1::operator_client::OperatorClient;
+use conclave_proto::rpc::{self, Rpc};
+use conclave_proto::{codec, v1};
 use conclave_service::access::client_identity::{CertificateIdentity, PeerIdentity};
-use tonic::Request;
+use prost::Message;
+use tonic::codegen::Bytes;
+use tonic::codegen::http::Uri;
+use tonic::{Request, Response, Status};
 
 use crate::cluster::{CLUSTER, Reply, ResponseFuture, SimCluster};
 
@@ -27,78 +24,27 @@ pub struct SimApiClient {
     peer: PeerIdentity,
     token: Option<String>,
     signature: Option<Arc<PresentedSignature>>,
-    instance: Option<&'static str>,
+    instance: Option<String>,
     patience: Duration,
 }
 
 /// Generates one `SimApiClient` method per RPC, which sends the request to a node and returns the reply.
-macro_rules! calls {
-    ($($client:ident: $($method:ident($request:ident) -> $answer:ident),*;)*) => {
+macro_rules! methods {
+    (; $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*) => {
         impl SimApiClient {
-            $($(
+            $(
                 /// Calls the RPC of the same name on `node`. The protobuf definitions describe its behaviour.
-                pub async fn $method(
-                    &self,
-                    node: u32,
-                    message: v1::$request,
-                ) -> Reply<v1::$answer> {
-                    let request = self.request(message);
-                    let ask = |routes| -> ResponseFuture {
-                        Box::pin(async move {
-                            let answer = $client::new(routes).$method(request).await?;
-                            Ok(answer.map(|answer| Box::new(answer) as Box<dyn Any + Send>))
-                        })
-                    };
-                    let is_use = stringify!($client) == "CryptoClient";
-                    let reply = self.cluster.call(node, self.patience, is_use, Box::new(ask)).await;
-                    reply.map(|answer| *answer.downcast().expect("the answer of this call"))
+                // Inlined, so that no code is generated for the methods that no client uses.
+                #[inline]
+                pub async fn $method(&self, node: u32, message: v1::$request) -> Reply<v1::$answer> {
+                    self.send::<rpc::$rpc>(node, message).await
                 }
-            )*)*
+            )*
         }
     };
 }
 
-calls! {
-    KeysClient: create_key(CreateKeyRequest) -> KeyAnswer, get_key(GetKeyRequest) -> KeyAnswer,
-        rotate_key(KeyRequest) -> KeyAnswer, enable_key(KeyRequest) -> KeyAnswer,
-        disable_key(KeyRequest) -> KeyAnswer, update_key(UpdateKeyRequest) -> KeyAnswer,
-        set_version_enabled(SetVersionEnabledRequest) -> KeyAnswer,
-        delete_key(DeleteKeyRequest) -> KeyAnswer, cancel_deletion(KeyRequest) -> KeyAnswer,
-        delete_now(KeyRequest) -> KeyAnswer, restore_key(KeyRequest) -> KeyAnswer,
-        purge_key(KeyRequest) -> KeyAnswer, set_key_policy(SetKeyPolicyRequest) -> KeyAnswer,
-        register_resource(RegisterResourceRequest) -> KeyAnswer,
-        unregister_resource(UnregisterResourceRequest) -> KeyAnswer,
-        set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer, trim_key(TrimKeyRequest) -> KeyAnswer,
-        set_version_limit(SetVersionLimitRequest) -> KeyAnswer;
-    EventsClient: add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer;
-    InstancesClient: create_instance(CreateInstanceRequest) -> InstanceAnswer;
-    CryptoClient: encrypt(EncryptRequest) -> EncryptAnswer, decrypt(DecryptRequest) -> DecryptAnswer,
-        sign(SignRequest) -> SignAnswer, verify(VerifyRequest) -> VerifyAnswer, random(RandomRequest) -> RandomAnswer;
-    OperatorClient: init(InitRequest) -> InitAnswer,
-        submit_share(SubmitShareRequest) -> SubmitShareAnswer, seal(SealRequest) -> SealAnswer,
-        rekey(RekeyRequest) -> CeremonyAnswer,
-        rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer,
-        get_challenge(GetChallengeRequest) -> GetChallengeAnswer,
-        submit_proof(SubmitProofRequest) -> DrillAnswer,
-        add_member(AddMemberRequest) -> AddMemberAnswer,
-        invite_member(InviteMemberRequest) -> InviteMemberAnswer,
-        change_member(ChangeMemberRequest) -> ChangeMemberAnswer,
-        drill(DrillRequest) -> DrillAnswer, status(StatusRequest) -> StatusAnswer,
-        list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer,
-        schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer,
-        accept_time(AcceptTimeRequest) -> AcceptTimeAnswer;
-    ApprovalsClient: set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer,
-        accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer,
-        list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer,
-        approve(ApproveRequest) -> ApprovalAnswer, withdraw_approval(DecideRequest) -> ApprovalAnswer;
-    AccessClient: create_principal(CreatePrincipalRequest) -> PrincipalAnswer,
-        create_token(CreateTokenRequest) -> CreateTokenAnswer,
-        renew_token(RenewTokenRequest) -> CreateTokenAnswer,
-        create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyAnswer,
-        disable_principal(PrincipalRequest) -> PrincipalAnswer, log_in(LogInRequest) -> LogInAnswer,
-        sign_in(SignInRequest) -> CreateTokenAnswer, sign_out(SignOutRequest) -> TokenAnswer,
-        revoke_token(RevokeTokenRequest) -> TokenAnswer, bind_role(BindRoleRequest) -> BindingAnswer;
-}
+conclave_proto::public_calls! { methods }
 
 impl SimApiClient {
     /// Creates an unauthenticated client. Each `number` gets a distinct source address.
@@ -145,8 +91,8 @@ impl SimApiClient {
     }
 
     /// Makes this client address `instance` instead of the default instance.
-    pub fn within(mut self, instance: &'static str) -> SimApiClient {
-        self.instance = Some(instance);
+    pub fn within(mut self, instance: &str) -> SimApiClient {
+        self.instance = Some(instance.to_owned());
         self
     }
 
@@ -161,7 +107,46 @@ impl SimApiClient {
         &self.cluster
     }
 
-    fn request<T>(&self, message: T) -> Request<T> {
+    /// Calls the RPC `R` on `node`.
+    pub async fn send<R: Rpc>(&self, node: u32, message: R::Request) -> Reply<R::Answer> {
+        let message = message.encode_to_vec().into();
+        let reply = self.send_encoded(node, R::PATH, message, std::convert::identity).await;
+
+        reply.map(|bytes| codec::decode(bytes).expect("the node has encoded this message"))
+    }
+
+    /// Sends an encoded request to `path` on `node`. `interpret` converts the node's response, and decides whether it
+    /// counts as a success.
+    pub(super) async fn send_encoded<T: Send + 'static>(
+        &self,
+        node: u32,
+        path: &'static str,
+        message: Bytes,
+        interpret: impl FnOnce(Result<Bytes, Status>) -> Result<T, Status> + Send + 'static,
+    ) -> Reply<T> {
+        let request = self.request(message);
+        let ask = move |routes| -> ResponseFuture {
+            Box::pin(async move {
+                let response = rpc::unary_encoded(routes, Uri::default(), path, request).await;
+                let answer = interpret(response.map(Response::into_inner))?;
+                Ok(Response::new(Box::new(answer) as Box<dyn Any + Send>))
+            })
+        };
+        let is_use = path.starts_with("/conclave.v1.Crypto/") || path == rpc::LogIn::PATH;
+        let reply = self.cluster.call(node, self.patience, is_use, Box::new(ask)).await;
+
+        match &reply {
+            Reply::Answer(_) => self.cluster.count_call(path, true),
+            // Opening an approval request is the only success of calls such as `AcceptTime`.
+            Reply::Refused(reason) => self.cluster.count_call(path, reason == "APPROVAL_REQUIRED"),
+            Reply::Unknown => self.cluster.count_call(path, false),
+            Reply::NotReached => {}
+        }
+        reply.map(|answer| *answer.downcast().expect("the answer of this call"))
+    }
+
+    /// Adds this client's identity, instance and timeout to a message.
+    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.extensions_mut().insert(self.peer.clone());
         if let Some(signature) = &self.signature {
@@ -172,7 +157,7 @@ impl SimApiClient {
             let value = format!("Bearer {token}").parse().expect("a token is ASCII");
             request.metadata_mut().insert("authorization", value);
         }
-        if let Some(instance) = self.instance {
+        if let Some(instance) = &self.instance {
             let value = instance.parse().expect("a name is ASCII");
             request.metadata_mut().insert("x-conclave-instance", value);
         }

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use conclave_core::ids::KeyspaceId;
+use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_crypto::seal::commitment::sign;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use tokio::time::sleep;
@@ -50,6 +54,25 @@ pub async fn initialize(cluster: &SimCluster, node: u32) -> ClusterInitSecrets {
         },
         other => panic!("a new cluster is initialized: {other:?}"),
     }
+}
+
+/// Signs a node's challenge with a share. Without an intent, the signature is for a drill.
+pub(crate) fn sign_challenge(
+    text: &ShareText,
+    keyspace: KeyspaceId,
+    challenge: &[u8],
+    intent: Option<CustodianIntent>,
+) -> Vec<u8> {
+    let proof = ProveShare {
+        epoch: text.header().epoch,
+        index: text.header().index,
+        challenge: ShareProofChallenge::from_bytes(challenge).expect("the node has made it"),
+        signature: [0; 64],
+        intent,
+    };
+    let share = Share::from_text(text).expect("the cluster has dealt it");
+
+    sign(keyspace.0, proof.epoch, &share, &proof.message(keyspace)).to_vec()
 }
 
 /// The custodians of a run. Clones hold the same shares.

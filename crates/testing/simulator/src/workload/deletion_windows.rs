@@ -51,6 +51,8 @@ impl InstanceDeletionWindows {
         v1::PolicyChange {
             grace_s: Some(self.grace_ms / 1_000),
             restore_window_s: Some(self.restore_ms / 1_000),
+            // It covers the whole window, so it must not delay any restore.
+            restore_cooldown_s: Some(self.restore_ms / 1_000),
             purge_floor_s: Some(self.floor_ms / 1_000),
             auto_purge_s: Some(self.purge_ms / 1_000),
             ..v1::PolicyChange::default()

@@ -3,9 +3,11 @@
 
 pub mod api_client;
 mod approvals;
+pub mod calls;
 mod ciphertext_archive;
 pub mod custodians;
 pub mod deletion_windows;
+pub(crate) mod features;
 mod operator;
 mod send_attempt;
 mod setup;

@@ -9,6 +9,7 @@ mod oracle;
 mod routine;
 mod site;
 
+use conclave_testkit::scale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
@@ -33,8 +34,7 @@ struct Findings(BTreeMap<String, (String, u64)>);
 
 #[test]
 fn following_the_warnings_keeps_everything_running() {
-    let is_full = std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full");
-    let days = if is_full { FULL_RUN_DAYS } else { SHORT_RUN_DAYS };
+    let days = scale::pick(SHORT_RUN_DAYS, FULL_RUN_DAYS);
     simulate(Lifetimes { staff: 90, approver: 70, long: 80 }, async |site, findings| {
         let (mut growth, mut followed, mut kinds) =
             (GrowthLog::default(), Vec::new(), BTreeSet::new());
@@ -81,7 +81,7 @@ fn following_the_warnings_keeps_everything_running() {
             "version_limit",
             "usage_limit",
         ];
-        for kind in needed.into_iter().chain(is_full.then_some("share")) {
+        for kind in needed.into_iter().chain(scale::is_full().then_some("share")) {
             findings.require(
                 site,
                 kinds.contains(kind),

@@ -96,12 +96,6 @@ impl Site {
                 .use_notification_transport(node, NotificationTransportHandle(Some(inbox.clone())));
         }
         cluster.form().await;
-        for life in cluster.up() {
-            let services = life.services.clone();
-            tokio::spawn(async move {
-                tokio::join!(services.run_alarm_monitor(), services.run_notifier())
-            });
-        }
         let secrets = custodians::initialize(&cluster, 1).await;
         let (recorder, dice) = (HistoryRecorder::new(trace), SeededRng::new(!seed));
         let mut custodians = Custodians::new(&cluster, &recorder, secrets.shares, dice.clone());

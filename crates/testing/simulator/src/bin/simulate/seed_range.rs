@@ -9,17 +9,21 @@ use std::time::Instant;
 
 use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::report::SimulationReport;
+use conclave_simulator::workload::calls::coverage::CallCoverage;
 
 use crate::output::say;
 use crate::run_plan::PlanRunOptions;
+
+/// A range of this many seeds fails unless every call succeeds under faults. The rarest calls are in a tenth of the plans.
+const SEEDS_FOR_ALL_CALLS: usize = 100;
 
 /// Returns the requested number of threads, or by default one per processor.
 pub(super) fn threads(asked: Option<usize>) -> usize {
     asked.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
 }
 
-/// Runs all seeds and returns true if no invariant was violated. Saves the plan of every failing seed and shrinks the
-/// first.
+/// Runs all seeds and returns true if no invariant was violated and, in a long range, no call was missed. Saves the plan
+/// of every failing seed and shrinks the first.
 pub(super) fn run(
     seeds: Range<u64>,
     jobs: usize,
@@ -29,6 +33,9 @@ pub(super) fn run(
     let begun = Instant::now();
     let (reports, broken) = run_all(seeds, jobs, how);
     summarize(&reports, jobs, begun.elapsed().as_secs_f64());
+    let coverage = CallCoverage::of(reports.iter().map(|report| &report.calls_under_faults));
+    say(&coverage);
+
     let failed: Vec<&SimulationReport> =
         reports.iter().filter(|r| !r.violations.is_empty()).collect();
     for report in &failed {
@@ -47,6 +54,10 @@ pub(super) fn run(
     }
     if broken > 0 {
         return Err(format!("{broken} runs have no report"));
+    }
+    if reports.len() >= SEEDS_FOR_ALL_CALLS && !coverage.is_complete() {
+        say("VIOLATION in a range of this length, every call must succeed under faults");
+        return Ok(false);
     }
     Ok(true)
 }

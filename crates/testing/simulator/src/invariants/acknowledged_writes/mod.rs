@@ -6,6 +6,8 @@
 //!
 //! * Every acknowledged change is recorded as successful in the control-plane audit log, at exactly the log index in
 //!   the response, and with the right request ID, command and key.
+//! * The same holds for the index and request ID of each change that was drawn from the table of calls, including
+//!   the responses to repeated requests.
 //! * The result of the change exists: the key, the version or the revoked token.
 //! * No definitely rejected request is recorded as successful in the audit log.
 //!
@@ -23,6 +25,7 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::recorder::AcknowledgedCall;
 use conclave_checker::history::{Action, ObservedResponse, Operation, Outcome};
 use conclave_checker::violation::Violation;
 use conclave_core::audit::model::AuditRecord;
@@ -54,6 +57,7 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
         // The member that has applied the most entries gets no allowance for replication lag.
         let caught_up_by = if end.node == longest.node { u64::MAX } else { evidence.healed };
         texts.extend(member.lost(evidence, caught_up_by).into_iter().map(of_node));
+        texts.extend(member.lost_calls(evidence, longest.applied).into_iter().map(of_node));
         texts.extend(member.unrevoked(evidence).map(of_node));
         texts.extend(member.rejected_but_applied(evidence).into_iter().map(of_node));
     }
@@ -89,6 +93,23 @@ impl MemberAuditView<'_> {
                 Some(format!("{}, index {}: {why}", told(operation), answer.index))
             })
             .collect()
+    }
+
+    /// Describes the acknowledged changes from the table of calls that this member lacks. `newest` is the highest
+    /// index that any member has applied.
+    fn lost_calls(&self, evidence: &RunEvidence, newest: u64) -> Vec<String> {
+        let is_lost = |call: &&AcknowledgedCall| {
+            let is_on_its_way = (self.end.applied + 1..=newest).contains(&call.index);
+            let record = self.by_index.get(&call.index);
+            let is_recorded = record
+                .is_some_and(|record| record.request == call.request && record.refused.is_none());
+            !(is_recorded || is_on_its_way || self.is_dropped(call.index))
+        };
+        let describe = |AcknowledgedCall { path, request, index }: &AcknowledgedCall| {
+            format!("{path} of request {request} was acknowledged, but not done at index {index}")
+        };
+
+        evidence.acknowledged_calls.iter().filter(is_lost).map(describe).collect()
     }
 
     /// Whether the audit record at `index` may have been pruned from a very long audit log.

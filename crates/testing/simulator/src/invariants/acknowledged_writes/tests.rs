@@ -233,3 +233,24 @@ fn what_was_refused_by_the_log_stays_refused() {
     }
     assert_eq!(check(&script.evidence()), []);
 }
+
+#[test]
+fn a_drawn_call_must_have_succeeded_at_its_acknowledged_index() {
+    let mut script = ScriptedRun::unsealed();
+    script.mutate(Action::Create(0));
+    script.mutate(Action::Disable(0));
+    script.mutate(Action::Rotate(0));
+    let log = MemberAuditLog::of(&script.evidence().ends[0]);
+    let [.., created, disabled, refused] = log.records() else { panic!("three commands ran") };
+
+    let violations = |request, index| {
+        let mut evidence = script.evidence();
+        evidence.acknowledged_calls.push(AcknowledgedCall { path: "a call", request, index });
+        check(&evidence).len()
+    };
+
+    assert_eq!(violations(created.request, created.index), 0);
+    assert_eq!(violations(created.request, disabled.index), 3, "the index of another request");
+    assert_eq!(violations(created.request, refused.index + 1), 3, "beyond the end of the log");
+    assert_eq!(violations(refused.request, refused.index), 3, "a refused command");
+}

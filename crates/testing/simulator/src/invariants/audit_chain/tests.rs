@@ -78,10 +78,10 @@ fn links_and_head_are_covered() {
 }
 
 #[test]
-fn records_that_are_missing_are_seen() {
+fn records_that_are_missing_are_detected() {
     let last = last_audit(&script().evidence().ends[0].records);
     for seq in [0, 4, last] {
-        let found = after(|records| records.delete(Table::Audit, &seq.to_be_bytes()));
+        let found = after(|records| records.delete(Table::Changes, &seq.to_be_bytes()));
         assert_eq!(found.len(), 1, "{found:?}");
         let expected = if seq == last {
             format!("it ends before record {last}, not before {}", last + 1)
@@ -95,20 +95,20 @@ fn records_that_are_missing_are_seen() {
 }
 
 #[test]
-fn a_record_that_cannot_be_read_is_seen() {
-    let found = after(|records| records.put(Table::Audit, &2u64.to_be_bytes(), vec![1, 2, 3]));
+fn a_record_that_cannot_be_read_is_detected() {
+    let found = after(|records| records.put(Table::Changes, &2u64.to_be_bytes(), vec![1, 2, 3]));
     assert!(found[0].contains("record 2 cannot be read"), "{found:?}");
 }
 
 #[test]
-fn a_record_in_the_place_of_another_is_seen() {
+fn a_record_in_the_place_of_another_is_detected() {
     let found = after(|records| change_audit(records, 6, |record| record.seq = 5));
     assert!(found[0].contains("record 5 stands where 6 should be"), "{found:?}");
 }
 
 /// Each member's chain is valid on its own, so only the comparison can find the difference.
 #[test]
-fn members_with_different_chains_are_seen() {
+fn members_with_different_chains_are_detected() {
     let found = after(|records| {
         change_audit(records, 3, |record| record.at_ms += 1);
         recompute_links(records, 4);
@@ -132,7 +132,7 @@ fn a_member_that_is_behind_has_the_beginning_of_the_chain() {
 #[test]
 fn a_chain_whose_beginning_was_dropped_verifies_from_there() {
     let mut end = script().evidence().ends.remove(0);
-    let mut drop = |seq: u64| end.records.delete(Table::Audit, &seq.to_be_bytes());
+    let mut drop = |seq: u64| end.records.delete(Table::Changes, &seq.to_be_bytes());
     (0..4).for_each(&mut drop);
     for (first, wrong) in [
         (4, None),
@@ -140,7 +140,10 @@ fn a_chain_whose_beginning_was_dropped_verifies_from_there() {
         (5, Some("record 4 stands where 5 should be")),
     ] {
         let kept = RetainedAuditRange { first, floor: first };
-        change_machine(&mut end.records, |machine| machine.kept_audit = Some(kept));
+        change_machine(&mut end.records, |machine| {
+            machine.kept_audit = Some(kept);
+            machine.changes.as_mut().unwrap().first = first;
+        });
         assert_eq!(broken(&end).as_deref(), wrong);
     }
 }

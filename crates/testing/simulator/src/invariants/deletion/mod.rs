@@ -11,7 +11,7 @@
 //! minimum delay, a deletion despite a blocking registration, or any record after the purge. At the end, the member's
 //! state must match the model: either a key record in the expected state, with key material unless it was erased, or
 //! only a tombstone with the index and time of the purge. No timer may be overdue by more than `LATE_MS` of cluster
-//! time.
+//! time, and no cooldown may block a restore.
 //!
 //! **The clients.** After a purge is acknowledged, or a key that existed is not found, no later request for that key
 //! succeeds. After a deletion is acknowledged or observed, no later use succeeds, unless an enable or a restore may
@@ -88,6 +88,14 @@ fn of_member(
             courses.insert(id, DeletionModel::new(windows(*number)));
         }
     }
+
+    for record in chain.records().iter().filter(|record| record.action == "RestoreKey") {
+        let is_short_lived = record.key.is_some_and(|id| courses.contains_key(&id));
+        if is_short_lived && record.refused.as_deref() == Some("TOO_EARLY") {
+            texts.push(format!("a cooldown blocked the restore at log index {}", record.index));
+        }
+    }
+
     let now_ms = member_state::machine(end).cluster_time_ms;
     for (id, course) in &courses {
         let why = course.differs(end, *id).or_else(|| course.overdue(now_ms));

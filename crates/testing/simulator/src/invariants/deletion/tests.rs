@@ -101,7 +101,8 @@ fn an_automatic_purge_leaves_a_tombstone() {
 #[test]
 fn records_that_come_too_early_or_too_late_are_detected() {
     type Change = fn(&mut AuditRecord);
-    let table: [((KeyNo, &str), Change, &str); 9] = [
+    let table: [((KeyNo, &str), Change, &str); 10] = [
+        ((2, "RestoreKey"), |record| record.refused = Some("TOO_EARLY".to_owned()), "a cooldown"),
         ((0, "PurgeKey"), |record| record.refused = None, "it can be purged from"),
         ((3, "GraceOver"), |record| record.at_ms -= 3_000, "next is GraceOver, after"),
         ((3, "RestoreWindowOver"), |record| record.at_ms -= 7_000, "next is RestoreWindowOver"),

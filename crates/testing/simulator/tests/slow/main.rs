@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod calls;
 mod erasure;
 mod maintenance;
 mod measure;

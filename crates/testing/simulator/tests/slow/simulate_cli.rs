@@ -95,6 +95,7 @@ fn a_seed_has_one_hash_wherever_and_whenever_it_runs() {
     assert!(number_after(&many.out, ", unknown") < 50.0, "{many:?}");
     assert!(number_after(&many.out, "on 2 threads:") > 0.0, "{many:?}");
     assert!(many.out.contains("simulated seconds for each second of a core"), "{many:?}");
+    assert!(number_after(&many.out, "calls under faults:") >= 100.0, "{many:?}");
     assert!(many.out.contains(" 0 violations"), "{many:?}");
 }
 

@@ -4,6 +4,7 @@ use conclave_simulator::plan::{
     Fault, MaintenancePlan, PassInterruption, ScheduledFault, SimulationPlan,
 };
 use conclave_simulator::run::run;
+use conclave_testkit::scale;
 
 /// A run in which node 3 needs a snapshot, and a pass is interrupted after each of these numbers of disk calls.
 fn plan(seed: u64, after_calls: &[u64]) -> SimulationPlan {
@@ -34,7 +35,7 @@ fn plan(seed: u64, after_calls: &[u64]) -> SimulationPlan {
 #[test]
 fn an_interrupted_pass_loses_nothing_and_attests_nothing_early() {
     // At the full scale, a pass stops at each of its disk calls.
-    let runs = if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { 100 } else { 3 };
+    let runs = scale::pick(3, 100);
     for seed in 0..runs {
         let first = seed * 100 / runs;
         let report = run(&plan(seed, &[first, first + 100, first + 200, first + 300]), false);

@@ -9,8 +9,8 @@ use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::recorder::HistoryRecorder;
 use conclave_simulator::workload::api_client::SimApiClient;
 use conclave_simulator::workload::custodians::{self, Custodians};
-use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Trace;
+use conclave_testkit::{SeededRng, scale};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const MAX_OPEN_PER_PERSON: u64 = 50;
 
 /// Returns the number of approval requests to race on.
 fn rounds() -> u64 {
-    if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { 1_000 } else { 40 }
+    scale::pick(40, 1_000)
 }
 
 fn answer<T: std::fmt::Debug>(reply: Reply<T>) -> T {
@@ -180,7 +180,7 @@ fn is_told_after_the_log() -> bool {
 
 /// An expiry is logged before any client sees it, so that a new leader with a slower clock agrees.
 #[test]
-fn what_time_has_done_is_in_the_log_before_anybody_is_told() {
+fn timer_effects_are_logged_before_a_client_sees_them() {
     assert!(is_told_after_the_log());
     assert!(!mutants::with(Mutant::ToldAhead, is_told_after_the_log));
 }
