@@ -2,6 +2,8 @@
 //! response. [`routes()`] assembles them.
 //!
 //! Deliberately absent: state, background jobs, sockets and TLS.
+//!
+//! Tests: `.ci/test api`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

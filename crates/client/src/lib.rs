@@ -34,6 +34,8 @@
 //!
 //! [`Reason`] describes each of them. After `APPROVAL_REQUIRED`, a mutation runs by itself once it is approved. A key use,
 //! such as [`Client::decrypt`] or [`Client::sign`], does not: repeat the call after the approval.
+//!
+//! Tests: `.ci/test client` in Conclave's repository.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -6,6 +6,8 @@
 //! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`schema`] (allowed values),
 //! [`values`] (their types), [`merge_sources`] (merges file and environment into one table), [`spelling`] (other spellings of values),
 //! [`cross_field_checks`] (cross-field rules).
+//!
+//! Tests: `.ci/test config`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -4,6 +4,8 @@
 //! No decoder panics: any input yields a value or one of a closed set of errors. The crate deliberately has no ciphers,
 //! entropy or clocks, and its only I/O is reading the input that a caller names. Secrets (share bytes, token secrets)
 //! are encoded only by the constant-time codec in the `base32` module.
+//!
+//! Tests: `.ci/test formats` in Conclave's repository.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

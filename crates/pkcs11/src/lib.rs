@@ -2,6 +2,8 @@
 //!
 //! `entry` has the C functions and all unsafe code. They find the process's `Token` in `process`. The token has sessions,
 //! which run the operations of `sign` and `decrypt`, and a `catalog` of objects. Only `cluster` makes calls.
+//!
+//! Tests: `.ci/test pkcs11`, and `.ci/run programs` with real clients.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -7,6 +7,8 @@
 //!
 //! When a write cannot be made durable or a record is corrupt, the [`FatalHook`] is raised and the node stops:
 //! `Records` cannot return errors, and a "failed" commit may still be on disk.
+//!
+//! Tests: `.ci/test storage`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

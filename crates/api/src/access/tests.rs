@@ -45,7 +45,7 @@ async fn a_principal_is_found_by_name_and_id_with_its_credentials() {
 }
 
 #[tokio::test]
-async fn a_certificate_stands_for_its_principal() {
+async fn a_certificate_authenticates_its_principal() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let uri = "conclave://test/principal/alice";
@@ -67,7 +67,7 @@ async fn a_certificate_stands_for_its_principal() {
 
 /// The TLS handshake checks the certificate's expiry only once, but a connection can last for months.
 #[tokio::test]
-async fn a_certificate_that_ends_during_a_connection_is_worth_nothing_from_then_on() {
+async fn a_certificate_that_expires_during_a_connection_is_rejected_from_then_on() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let uri = "conclave://test/principal/alice";
     let request = v1::CreatePrincipalRequest {
@@ -143,7 +143,7 @@ async fn a_bound_token_works_only_beside_its_certificate() {
 }
 
 #[tokio::test]
-async fn a_revoked_token_is_worthless_at_once() {
+async fn a_revoked_token_is_rejected_immediately() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let made = admin.token("admin", 0).await.unwrap();
     let holder = admin.showing(&made.secret).at(&cluster.nodes[1]);
@@ -169,7 +169,7 @@ async fn an_expired_token_is_refused_on_an_idle_cluster() {
 }
 
 #[tokio::test]
-async fn roles_come_through_groups_and_end() {
+async fn roles_are_inherited_from_groups_and_expire() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let alice = admin.colleague("alice", "").await;
@@ -244,10 +244,9 @@ async fn nobody_gives_roles_to_themselves() {
 
 /// A renewed token keeps its id and creation time, and revoking it invalidates all its secrets.
 #[tokio::test]
-async fn a_token_renews_itself_within_a_longest_life() {
+async fn a_token_renews_itself_up_to_its_maximum_lifetime() {
     const DAY_S: u64 = 86_400;
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    cluster.upgrade();
     let random = v1::RandomRequest::default;
     let renew =
         |ttl_s| v1::RenewTokenRequest { request_id: request_id(), ttl_s, ..Default::default() };
@@ -292,7 +291,6 @@ fn sign_in() -> v1::SignInRequest {
 #[tokio::test]
 async fn a_session_works_where_it_was_begun() {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
-    cluster.upgrade();
     let by_token = admin.clone().from("192.0.2.7");
     let uri = "conclave://test/principal/alice";
     let request = v1::CreatePrincipalRequest {
@@ -334,9 +332,8 @@ async fn a_session_works_where_it_was_begun() {
 }
 
 #[tokio::test]
-async fn people_are_told_what_they_may_do() {
-    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    cluster.upgrade();
+async fn a_principal_can_list_its_permissions() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let manager = admin.colleague("manager", "Manager").await;
     let writer = admin.colleague("writer", "Writer").await;
     let nobody = admin.colleague("nobody", "").await;
@@ -369,7 +366,6 @@ async fn people_are_told_what_they_may_do() {
 async fn credentials_are_added_listed_and_revoked() {
     use v1::add_credential_request::Credential;
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
-    cluster.upgrade();
     admin.colleague("alice", "Reader").await;
     let add = |credential: Credential| v1::AddCredentialRequest {
         request_id: request_id(),

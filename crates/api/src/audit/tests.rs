@@ -1,4 +1,5 @@
 use crate::testing::{FakeCluster, FakeJournal, TestCaller, reason, request_id};
+use conclave_core::feature_levels::AUDIT_SOURCES;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_proto::v1;
 use std::sync::{Arc, OnceLock};
@@ -10,10 +11,8 @@ async fn actions(who: &TestCaller, request: v1::ListAuditRequest) -> Vec<(String
 }
 
 #[tokio::test]
-async fn changes_are_found_by_who_what_and_which_key() {
-    let cluster = FakeCluster::new(2);
-    cluster.upgrade();
-    let (_, admin, _) = cluster.opened().await;
+async fn changes_are_found_by_principal_action_and_key() {
+    let (_, admin, _) = FakeCluster::unsealed(2).await;
     let (id, wendy) = (admin.key("orders").await, admin.colleague("wendy", "Writer").await);
     wendy.key("till").await;
     let all = v1::ListAuditRequest::default;
@@ -39,7 +38,7 @@ async fn changes_are_found_by_who_what_and_which_key() {
 }
 
 #[tokio::test]
-async fn whoever_is_refused_leaves_a_record_on_the_node() {
+async fn a_refused_call_leaves_an_audit_record_on_the_node() {
     static REFUSALS: OnceLock<Arc<FakeJournal>> = OnceLock::new();
     let refusals = || REFUSALS.get_or_init(Arc::default).clone();
     let cluster = FakeCluster::of(1, |config| {
@@ -84,10 +83,8 @@ async fn read(
 }
 
 #[tokio::test]
-async fn records_are_read_in_order_from_where_somebody_has_stopped() {
-    let cluster = FakeCluster::new(2);
-    cluster.upgrade();
-    let (_, admin, _) = cluster.opened().await;
+async fn records_are_read_in_order_from_a_cursor() {
+    let (_, admin, _) = FakeCluster::unsealed(2).await;
     let filter = |action: &str| v1::ListAuditRequest {
         action: action.to_owned(),
         limit: 3,
@@ -119,12 +116,12 @@ async fn records_are_read_in_order_from_where_somebody_has_stopped() {
 /// Members running the previous release would reject a log entry that has a source address.
 #[tokio::test]
 async fn commands_carry_a_source_only_after_the_upgrade() {
-    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let (cluster, admin, _) = FakeCluster::at_level(AUDIT_SOURCES - 1).opened().await;
     let admin = admin.from("192.0.2.7");
     let source = || cluster.entries_after(0).pop().unwrap().1.proposal.source;
     admin.key("before").await;
     assert_eq!(source(), None);
-    cluster.upgrade();
+    cluster.upgrade().await;
     admin.key("after").await;
     assert_eq!(source(), Some([192, 0, 2, 7].into()));
 }
@@ -135,7 +132,6 @@ async fn no_backup_leaves_without_its_record() {
     let cluster = FakeCluster::of(1, |config| {
         config.audit.copies = Some(COPIES.get_or_init(Arc::default).clone());
     });
-    cluster.upgrade();
     let (_cluster, admin, _) = cluster.opened().await;
     let (olga, otto) =
         (admin.colleague("olga", "Operator").await, admin.colleague("otto", "Operator").await);

@@ -185,7 +185,18 @@ impl EventsService {
                     find(&basis.state, basis.point, &who, &name)?;
                 Ok(Command::RemoveSubscription(RemoveSubscription { name, id }))
             })
-            .await?;
+            .await;
+
+        let done = match done {
+            // An earlier attempt of this request may have removed the subscription. Its name is then unknown, or ambiguous
+            // among those of other principals.
+            Err(error)
+                if matches!(error.reason(), Some(Reason::NotFound | Reason::InvalidArgument)) =>
+            {
+                self.mutations.replay_or(call, asked, Action::Status, error).await?
+            }
+            done => done?,
+        };
         self.answer(call, &done, &name).await
     }
 

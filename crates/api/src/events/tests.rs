@@ -75,7 +75,6 @@ async fn unsealed() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     let cluster = FakeCluster::of(3, |config| {
         config.notices = NotificationTransportHandle(Some(BOX.with(Arc::clone)));
     });
-    cluster.upgrade();
     let (cluster, admin, shares) = cluster.opened().await;
     // Otherwise the first key raises the alarm `backup_missing`, which is an event too.
     let schedule = Some(v1::BackupSchedule { every_s: 60, keep: 1, folder: "/b".to_owned() });
@@ -117,7 +116,7 @@ async fn toggle(admin: &TestCaller, key: &str, times: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_webhook_is_told_of_everything_in_order_whoever_tells_it() {
+async fn a_webhook_receives_all_events_in_order_from_any_node() {
     check_nothing_is_left_out().await.unwrap();
 }
 
@@ -155,7 +154,7 @@ fn a_recipient_that_is_noted_too_early_misses_something() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn people_get_one_mail_about_all_that_has_happened() {
+async fn several_events_are_combined_in_one_mail() {
     let (cluster, admin, _) = unsealed().await;
     let transport = BOX.with(Arc::clone);
     let rita = admin.colleague("rita", "Reader").await;
@@ -203,7 +202,7 @@ async fn an_approval_request_leads_a_mail_about_several_events() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
+async fn a_failing_webhook_is_reported_and_delays_no_other_recipient() {
     let (cluster, admin, _) = unsealed().await;
     let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
@@ -228,7 +227,7 @@ async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alarm_is_not_over_because_its_node_says_nothing_for_a_moment() {
+async fn an_alarm_persists_while_its_node_is_briefly_silent() {
     let (cluster, admin, _) = unsealed().await;
     let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
@@ -292,7 +291,7 @@ async fn nobody_is_missed_who_has_no_rights_any_more() {
 }
 
 #[tokio::test]
-async fn a_subscription_is_checked_tested_and_told_nobody_else() {
+async fn a_subscription_is_validated_testable_and_hidden_from_others() {
     let (_, admin, _) = unsealed().await;
     let transport = BOX.with(Arc::clone);
     let good = hook("https://good.example/T0/secret");
@@ -363,6 +362,27 @@ async fn a_webhook_outlives_its_wrapping_key_and_hears_of_a_recovery_unasked() {
     run_for(&cluster, 10).await;
     let told: Vec<_> = BOX.with(|it| it.told()).into_iter().map(|(_, topic, _)| topic).collect();
     assert_eq!(told, ["cluster.recovery"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_removal_of_a_subscription_gets_the_first_response() {
+    let (_cluster, admin, _) = unsealed().await;
+
+    // The second time, the name also belongs to two other principals.
+    for others in [&[][..], &["rita", "wendy"]] {
+        for name in others {
+            let other = admin.colleague(name, "Reader").await;
+            other.add_subscription(hook("https://good.example/")).await.unwrap();
+        }
+        admin.add_subscription(hook("https://good.example/")).await.unwrap();
+
+        let request =
+            v1::RemoveSubscriptionRequest { request_id: request_id(), name: "hook".to_owned() };
+        let first = admin.remove_subscription(request.clone()).await.unwrap();
+        let retried = admin.remove_subscription(request).await.unwrap();
+
+        assert_eq!(retried, v1::SubscriptionAnswer { replayed: true, ..first });
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,8 +33,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_an_administrator_confirms_and_a_retry_is_replayed() {
-        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-        cluster.upgrade();
+        let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
         let request = v1::ConfirmRestoreRequest { request_id: request_id() };
         let manager = admin.colleague("max", "Manager").await;
         let refused = manager.confirm_restore(request.clone()).await.unwrap_err();

@@ -11,18 +11,10 @@ use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use conclave_service::seal::auto_unseal::render_device;
-use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
 impl FakeCluster {
-    /// Creates an unsealed cluster at this release's feature level.
-    pub async fn current(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
-        let cluster = FakeCluster::new(count);
-        cluster.upgrade();
-        cluster.opened().await
-    }
-
     pub fn seal(&self) -> SealRecord {
         State(&self.newest().0).seal().unwrap()
     }

@@ -1,7 +1,7 @@
 //! Certificates for tests. They are not signed, because a node checks only public keys and names.
 
 use super::TestCaller;
-use conclave_crypto::key_pair::der::identifier;
+use conclave_crypto::key_pair::der::{encode_identifier, identifier};
 use conclave_crypto::x509::chain::pem;
 use conclave_formats::Algorithm;
 use conclave_proto::v1;
@@ -29,10 +29,8 @@ impl TestCaller {
             let time = jiff::Timestamp::from_millisecond(ms.cast_signed()).unwrap();
             der(0x17, &[time.strftime("%y%m%d%H%M%SZ").to_string().as_bytes()])
         };
-        let (scheme, validity) = (
-            identifier(Algorithm::Ed25519),
-            der(0x30, &[&time(START_MS), &time(START_MS + 90 * super::DAY)]),
-        );
+        let scheme = encode_identifier(&identifier(Algorithm::Ed25519));
+        let validity = der(0x30, &[&time(START_MS), &time(START_MS + 90 * super::DAY)]);
         let content = der(
             0x30,
             &[&[2, 1, 1], &scheme, &name(issuer), &validity, &name(subject), &pair.public_key],

@@ -1,12 +1,13 @@
 //! A fake cluster without Raft: one shared log, which nodes apply either immediately or only on a read barrier.
 
+use super::MemoryStateMachine;
+use super::log::FakeLog;
 use super::node::{ConfigOverride, FakeNode};
 use conclave_core::feature_levels;
 use conclave_core::ids::{MemberId, RequestId};
-use conclave_core::machine::apply::apply;
 use conclave_core::machine::command::{Command, RaiseFeatureLevel, Tick};
 use conclave_core::machine::entry::{Caller, Entry, EntryTime, Proposal};
-use conclave_core::machine::outcome::Applied;
+use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
@@ -49,18 +50,12 @@ pub struct FakeCluster {
     /// Like `overtaken`, but runs between the commit and its response.
     pub after_next_commit: Mutex<Option<BoxFuture<'static, ()>>>,
     pub sent: Mutex<Vec<SentSealMessage>>,
-    committed: Mutex<CommittedLogState>,
-}
-
-#[derive(Default)]
-struct CommittedLogState {
-    log: Vec<Entry>,
-    records: MemoryRecords,
-    digest: StateDigest,
+    pub(super) log: FakeLog,
 }
 
 impl FakeCluster {
-    /// Creates an uninitialized cluster with nodes 1 to `count`, all running.
+    /// Creates an uninitialized cluster with nodes 1 to `count`, all running. Like a real new cluster, it is at this
+    /// release's feature level, and signs its commands once it is initialized.
     pub fn new(count: u32) -> Arc<FakeCluster> {
         FakeCluster::of(count, |_| ())
     }
@@ -72,7 +67,21 @@ impl FakeCluster {
 
     /// Creates an uninitialized cluster of `count` nodes, with `settings` applied to each node's configuration.
     pub fn of(count: u32, settings: ConfigOverride) -> Arc<FakeCluster> {
-        let clock = Arc::new(ManualClock::new());
+        FakeCluster::start(count, settings, feature_levels::SUPPORTED)
+    }
+
+    /// Creates an uninitialized cluster of one node, as the release with this feature level would.
+    pub fn at_level(level: u32) -> Arc<FakeCluster> {
+        FakeCluster::nodes_at_level(1, level)
+    }
+
+    /// Like [`Self::at_level`], with `count` nodes.
+    pub fn nodes_at_level(count: u32, level: u32) -> Arc<FakeCluster> {
+        FakeCluster::start(count, |_| (), level)
+    }
+
+    fn start(count: u32, settings: ConfigOverride, level: u32) -> Arc<FakeCluster> {
+        let clock = Arc::new(ManualClock::at(super::START_MS));
         let cluster = Arc::new_cyclic(|cluster: &Weak<FakeCluster>| FakeCluster {
             nodes: (1..=count).map(|id| FakeNode::new(id, settings, &clock, cluster)).collect(),
             clock: clock.clone(),
@@ -85,28 +94,27 @@ impl FakeCluster {
             overtaken: Mutex::default(),
             after_next_commit: Mutex::default(),
             sent: Mutex::default(),
-            committed: Mutex::default(),
+            log: FakeLog::default(),
         });
+
         for node in &cluster.nodes {
             node.attach();
+        }
+        if level > cluster.log.feature_level() {
+            cluster.commit(raise_to(level));
         }
         cluster
     }
 
     /// Index of the last entry.
     pub fn index(&self) -> u64 {
-        self.committed.lock().log.len() as u64
-    }
-
-    /// The feature level after the last committed entry.
-    pub(super) fn feature_level(&self) -> u32 {
-        State(&self.committed.lock().records).machine().feature_level()
+        self.log.last_index()
     }
 
     /// Returns the records, state digest and log index after all committed entries.
     pub fn newest(&self) -> (MemoryRecords, StateDigest, u64) {
-        let committed = self.committed.lock();
-        (committed.records.clone(), committed.digest, committed.log.len() as u64)
+        let MemoryStateMachine { records, digest, index } = self.log.newest();
+        (Arc::unwrap_or_clone(records), digest, index)
     }
 
     /// Returns a function that puts the cluster's keys back to what they are now, as a restore without a ledger does.
@@ -118,10 +126,9 @@ impl FakeCluster {
             let mut restore =
                 Restore::new(params, &State(&records), &ledgers, LedgerGapPolicy::Unchanged);
             while restore.advance(&mut records, &mut digest) {}
-            {
-                let mut committed = self.committed.lock();
-                (committed.records, committed.digest) = (records, digest);
-            }
+
+            let records = Arc::new(records);
+            self.log.replace_newest(MemoryStateMachine { records, digest, index: self.index() });
             for node in &self.nodes {
                 node.install_newest();
             }
@@ -130,23 +137,17 @@ impl FakeCluster {
 
     /// Returns the log entries after `index`, each with its index.
     pub fn entries_after(&self, index: u64) -> Vec<(u64, Entry)> {
-        let committed = self.committed.lock();
-        let entries = (1..).zip(committed.log.iter().cloned());
-        entries.filter(|(at, _)| *at > index).collect()
+        self.log.entries_after(index)
     }
 
     /// Commits a proposal: every node that is up and not lagging has applied it when this returns.
     pub fn commit(&self, proposal: Proposal) -> Applied {
-        let applied = {
-            let mut committed = self.committed.lock();
-            let CommittedLogState { log, records, digest } = &mut *committed;
-            let entry = Entry { stamp: self.time_after(records), proposal };
-            log.push(entry.clone());
-            apply(records, digest, log.len() as u64, &entry).0
-        };
-        for node in self.nodes.iter().filter(|node| node.is_up() && !node.is_lagging()) {
-            node.catch_up();
-        }
+        let applied = self.log.commit(Entry { stamp: self.time(), proposal }, || {
+            for node in self.nodes.iter().filter(|node| node.is_up() && !node.is_lagging()) {
+                node.catch_up();
+            }
+        });
+
         if self.lose_quorum_after.load(Ordering::SeqCst) == self.index() {
             self.quorum.store(false, Ordering::SeqCst);
         }
@@ -155,38 +156,23 @@ impl FakeCluster {
 
     /// Returns the leader's current cluster time.
     pub fn time(&self) -> EntryTime {
-        self.time_after(&self.committed.lock().records)
-    }
-
-    fn time_after(&self, records: &MemoryRecords) -> EntryTime {
-        let before = State(records).machine().time();
+        let before = self.log.time();
         let now = before.later(self.clock.wall_ms(), self.clock_rate.load(Ordering::SeqCst));
         now.seen_at(self.clock.wall_ms() + self.ahead_ms.load(Ordering::SeqCst))
     }
 
     /// Commits a `Tick` entry, which runs the timers that are due.
     pub fn tick(&self) -> Applied {
-        self.commit_own(Command::Tick(Tick))
+        self.commit(internal_proposal(Command::Tick(Tick)))
     }
 
-    /// Raises the cluster's feature level to the highest that this release supports.
-    pub fn upgrade(&self) {
-        let level = feature_levels::SUPPORTED;
-        self.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
-    }
+    /// Raises a cluster from [`Self::at_level`] to this release's feature level. Node 1 signs the command.
+    pub async fn upgrade(&self) {
+        assert!(self.log.feature_level() < feature_levels::SUPPORTED, "already upgraded");
 
-    pub fn commit_own(&self, command: Command) -> Applied {
-        self.commit(Proposal {
-            caller: Caller::Cluster,
-            request: RequestId::NONE,
-            request_digest: [0; 32],
-            seen_index: None,
-            command,
-            proof: None,
-            source: None,
-            reason: None,
-            client_request: None,
-        })
+        let signed = self.nodes[0].peer_seal().prove(raise_to(feature_levels::SUPPORTED)).await;
+        let outcome = self.commit(signed.expect("node 1 is unsealed")).outcome;
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
     }
 
     pub fn has_quorum(&self) -> bool {
@@ -202,5 +188,23 @@ impl FakeCluster {
         let member = self.nodes[node as usize - 1].member_id();
         let sent = self.sent.lock();
         sent.iter().filter(|sent| sent.to == member).cloned().collect()
+    }
+}
+
+fn raise_to(level: u32) -> Proposal {
+    internal_proposal(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }))
+}
+
+fn internal_proposal(command: Command) -> Proposal {
+    Proposal {
+        caller: Caller::Cluster,
+        request: RequestId::NONE,
+        request_digest: [0; 32],
+        seen_index: None,
+        command,
+        proof: None,
+        source: None,
+        reason: None,
+        client_request: None,
     }
 }

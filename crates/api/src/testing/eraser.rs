@@ -6,6 +6,7 @@ use conclave_core::ports::eraser::{
     ErasedFiles, ErasureActivity, ErasureHooks, ErasureProgress, FileEraser,
 };
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +32,7 @@ impl SlowEraser {
 
 impl FakeNode {
     /// Runs this node's erasure passes in a task. The first call sets the eraser.
-    pub fn spawn_erasure_job(self: &Arc<Self>, eraser: SlowEraser) -> JoinHandle<()> {
+    pub fn spawn_erasure_job(self: &Arc<Self>, eraser: SlowEraser) -> JoinHandle<Infallible> {
         self.eraser.get_or_init(|| Box::new(eraser));
         let node = self.clone();
         tokio::spawn(async move { node.services().keep_erasing(&NoOtherFiles, &node.alarms).await })

@@ -9,8 +9,10 @@ mod ceremonies;
 mod certificates;
 mod cluster;
 mod eraser;
+mod log;
 mod node;
 mod router;
+mod state_machine;
 
 pub use actor::{TestCaller, request_id};
 pub use call_errors::CallErrors;
@@ -20,6 +22,7 @@ pub use conclave_service::testing::SeededEntropy;
 pub use conclave_service::testing::{ManualClock, START_MS};
 pub use eraser::SlowEraser;
 pub use node::FakeNode;
+pub use state_machine::MemoryStateMachine;
 
 use prost_types::Timestamp;
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! A node of the fake cluster: real services over a fake replica.
 
+use super::MemoryStateMachine;
 use super::cluster::{CLUSTER, FakeCluster, SentSealMessage};
 use conclave_core::health::alarms::Alarms;
 use conclave_core::ids::MemberId;
-use conclave_core::machine::apply::apply;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::ports::BoxFuture;
@@ -14,7 +14,6 @@ use conclave_core::ports::replica::{
     ProposeError, Replica, StateSnapshotFile, Unavailable,
 };
 use conclave_core::seal::model::SealRecord;
-use conclave_core::state::digest::StateDigest;
 use conclave_core::state::record_store::{MemoryRecords, Record, RecordsRead, Table};
 use conclave_core::state::view::EmptyRecordStore;
 use conclave_core::state::{State, StateMut};
@@ -40,7 +39,7 @@ pub struct FakeNode {
     clock: Arc<ManualClock>,
     cluster: Weak<FakeCluster>,
     running: RwLock<VolatileNodeState>,
-    state: Mutex<FakeStateMachine>,
+    state: Mutex<MemoryStateMachine>,
     up: AtomicBool,
     lagging: AtomicBool,
     /// Read barriers block while this is false.
@@ -65,12 +64,6 @@ struct VolatileNodeState {
     audit_writer: Option<Arc<DataPlaneLogWriter>>,
 }
 
-struct FakeStateMachine {
-    records: Arc<MemoryRecords>,
-    digest: StateDigest,
-    index: u64,
-}
-
 impl FakeNode {
     /// Returns the dummy bytes that serve as this node's state copy. They span more than two backup chunks.
     pub fn copied(&self) -> Vec<u8> {
@@ -93,11 +86,7 @@ impl FakeNode {
                 services: None,
                 audit_writer: None,
             }),
-            state: Mutex::new(FakeStateMachine {
-                records: Arc::default(),
-                digest: StateDigest::default(),
-                index: 0,
-            }),
+            state: Mutex::default(),
             up: AtomicBool::new(true),
             lagging: AtomicBool::new(false),
             barriers_open: watch::Sender::new(true),
@@ -199,24 +188,24 @@ impl FakeNode {
     /// Applies all committed entries and notifies the observer in log order.
     pub fn catch_up(&self) {
         let mut state = self.state.lock();
-        let observer = self.running.read().shared.observer();
-        for (index, entry) in self.cluster().entries_after(state.index) {
-            let FakeStateMachine { records, digest, .. } = &mut *state;
-            // The records are copied only while a call holds a snapshot of them.
-            let records = Arc::make_mut(records);
-            let (_, changes) = apply(records, digest, index, &entry);
-            observer.applied(records, index, &changes.touched);
-            state.index = index;
+        let cluster = self.cluster();
+        if state.index < cluster.index() {
+            let observer = self.running.read().shared.observer();
+            cluster.log.catch_up(&mut state, Some(&*observer));
         }
     }
 
     /// Installs the latest state as a snapshot instead of applying the entries.
     pub fn install_newest(&self) {
         let mut state = self.state.lock();
-        let (records, digest, index) = self.cluster().newest();
-        *state = FakeStateMachine { records: Arc::new(records), digest, index };
+        *state = self.cluster().log.newest();
         let observer = self.running.read().shared.observer();
-        observer.installed(&*state.records, index);
+        observer.installed(&*state.records, state.index);
+    }
+
+    /// Returns a copy of this node's state machine.
+    pub fn machine(&self) -> MemoryStateMachine {
+        self.state.lock().clone()
     }
 
     pub(super) fn cluster(&self) -> Arc<FakeCluster> {
@@ -253,7 +242,7 @@ impl FakeNode {
             wall_ms: self.clock.wall_ms(),
             alarms: self.alarms.list(),
             deadlines: Some(self.alarms.deadlines()),
-            feature_level: Some(1),
+            feature_level: Some(self.cluster().log.feature_level()),
             erasure_pass: self.eraser.get().and_then(|_| self.peer_seal().erasure_pass()),
             ..NodeReport::default()
         }
@@ -318,23 +307,24 @@ impl Replica for FakeReplica {
             if !cluster.has_quorum() {
                 return Err(Unavailable::NoQuorum.into());
             }
-            // A leader refuses a command above the feature level. Tests that never set a level can use every command.
-            let level = cluster.feature_level();
-            if let Some(refusal) = proposal.command.check_level(level).err().filter(|_| level > 1) {
+            // A leader refuses a command above the feature level.
+            if let Err(refusal) = proposal.command.check_level(cluster.log.feature_level()) {
                 return Ok(Applied {
                     index: cluster.index(),
                     replayed: false,
                     outcome: Outcome::Refused(refusal),
                 });
             }
+
             let first = cluster.overtaken.lock().take();
             if let Some(first) = first {
                 first.await;
             }
-            let mut applied = cluster.commit(proposal.clone());
             if cluster.send_twice.load(Ordering::SeqCst) {
-                applied = cluster.commit(proposal);
+                cluster.commit(proposal.clone());
             }
+            let applied = cluster.commit(proposal);
+
             let next = cluster.after_next_commit.lock().take();
             if let Some(next) = next {
                 next.await;
@@ -350,13 +340,17 @@ impl Replica for FakeReplica {
         Box::pin(async move {
             let node = &self.0;
             node.barriers.fetch_add(1, Ordering::SeqCst);
-            let mut open = node.barriers_open.subscribe();
-            open.wait_for(|open| *open).await.map_err(|_| Unavailable::Stopping)?;
-            if !node.cluster().has_quorum() {
+            let is_open = *node.barriers_open.borrow();
+            if !is_open {
+                let mut open = node.barriers_open.subscribe();
+                open.wait_for(|open| *open).await.map_err(|_| Unavailable::Stopping)?;
+            }
+
+            let cluster = node.cluster();
+            if !cluster.has_quorum() {
                 return Err(Unavailable::NoQuorum);
             }
             node.catch_up();
-            let cluster = node.cluster();
             Ok(Barrier { index: cluster.index(), time: cluster.time() })
         })
     }

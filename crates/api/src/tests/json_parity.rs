@@ -30,7 +30,6 @@ struct ProtocolTestCluster {
 impl ProtocolTestCluster {
     async fn new() -> ProtocolTestCluster {
         let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-        cluster.upgrade();
         let router = cluster.nodes[0].router(vec![Box::new(Connect::default())]);
         ProtocolTestCluster { router, admin, cluster }
     }

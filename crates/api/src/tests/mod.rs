@@ -1,13 +1,5 @@
-mod call_context;
-mod credential_audit;
-mod journal_writer;
+//! Tests that span the gRPC services. The tests of one service are in its folder.
+
 mod json_parity;
-mod jwt;
-mod member_reports;
-mod mutation;
-mod proposal_signer;
 mod public_jwks;
-mod quota;
-mod shared_logins;
 mod validation;
-mod visibility;

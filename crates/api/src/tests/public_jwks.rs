@@ -16,7 +16,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
-        let (cluster, admin, _) = FakeCluster::current(1).await;
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
         let router = cluster.nodes[0]
             .router(vec![Box::new(PublicJwksEndpoint(cluster.nodes[0].services()))]);
         let fixture = Self { key: admin.key_of("ed25519").await.unwrap(), cluster, admin, router };

@@ -403,7 +403,7 @@ async fn invalid_fields_of_init_are_refused() {
     for (label, request) in bad {
         table.push_str(&line(label, &olga.init(request).await.unwrap_err()));
     }
-    assert_eq!(cluster.index(), 0);
+    assert_eq!(cluster.index(), 1, "the log has only the entry that set the feature level");
     insta::assert_snapshot!(table, @r"
     shares | shares: must be 1 to 255, or 0 for 5; got 256
     threshold | threshold: a threshold of 6 is invalid; the threshold must be between 2 and the number of shares (5)

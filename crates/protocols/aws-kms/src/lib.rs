@@ -2,6 +2,8 @@
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls that carry the request's signature.
 //! The service verifies it with each call, so Conclave's roles, limits, approvals and auditing apply.
+//!
+//! Tests: `.ci/test aws-kms`, and `.ci/run programs` with real clients.
 
 mod access;
 mod alias_name;

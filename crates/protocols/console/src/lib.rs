@@ -3,6 +3,8 @@
 //! The console is a front end: each page makes in-process `conclave.v1` calls with the user's credentials, so the usual
 //! roles, limits, approvals and auditing apply. It stores no state: a session is a cluster token, which is valid on
 //! every node.
+//!
+//! Tests: `.ci/test console`, and `.ci/run console` in a browser.
 
 mod assets;
 mod display;

@@ -2,6 +2,8 @@
 //! it makes through an [`InProcessClient`]; the [`Router`] decides which front end serves a request.
 //!
 //! A front end sees only the public API, so authentication, roles, limits, approvals and auditing exist once.
+//!
+//! Tests: `.ci/test front`.
 
 mod connect;
 mod error;

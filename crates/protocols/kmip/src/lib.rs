@@ -2,6 +2,8 @@
 //!
 //! The listener finds the end of a request with [`request_len`], and passes the request to [`respond`]. Messages hold key
 //! material in ordinary buffers, which the node's allocator zeroes.
+//!
+//! Tests: `.ci/test kmip`, and `.ci/run programs` with real clients.
 
 mod failure;
 pub mod limits;
@@ -13,4 +15,4 @@ pub mod wire;
 pub use failure::Failure;
 pub use message::{Response, request_len, respond};
 pub use operations::Operation;
-pub use operations::create::new_aes_key;
+pub use operations::create::create_request;

@@ -5,7 +5,9 @@ use conclave_front::InProcessClient;
 
 use crate::failure::{Failure, ResultReason};
 use crate::limits::{MAX_BATCH_ITEMS, MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES};
-use crate::operations::{self, Call, Outcome, read_version, version_item};
+use crate::operations::{
+    self, Call, Operation, Outcome, ResponseLimit, read_version, version_item,
+};
 use crate::wire::{HEADER_LEN, Item, Tag, Value, Version};
 
 /// Values of the Batch Error Continuation Option. The default is to stop.
@@ -114,15 +116,14 @@ impl<'a> Batch<'a> {
         for &(operation, item) in &self.items {
             let outcome = match &fatal {
                 Some(failure) => Err(failure.clone()),
-                None => self.run_item(operation, item, &mut placeholder, new_client()).await,
+                None => {
+                    let used_bytes = size + result_item(Some(item), Ok(Vec::new())).encoded_len();
+                    let limit = ResponseLimit { max_bytes: self.max_bytes, used_bytes };
+                    self.run_item(operation, item, &mut placeholder, limit, new_client()).await
+                }
             };
-            let mut failure = outcome.as_ref().err().cloned();
-            let mut result = result_item(Some(item), outcome);
-            if failure.is_none() && size + result.encoded_len() > self.max_bytes {
-                let too_large = ResultReason::ResponseTooLarge
-                    .with(format!("the limit is {} bytes", self.max_bytes));
-                result = result_item(Some(item), Err(failure.insert(too_large).clone()));
-            }
+            let failure = outcome.as_ref().err().cloned();
+            let result = result_item(Some(item), outcome);
             size += result.encoded_len();
             results.push(result);
             let Some(Failure { reason, ref message, .. }) = failure else { continue };
@@ -149,13 +150,41 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Runs one operation, and records its refusal.
     async fn run_item(
         &self,
         operation: u32,
         item: &Item,
         placeholder: &mut Option<String>,
+        limit: ResponseLimit,
         client: InProcessClient,
     ) -> Outcome {
+        client.set_operation(Operation::at(operation));
+        if let Some(id) = self.correlation {
+            client.set_request_id(ClientRequestId::parse(id.as_bytes()));
+        }
+
+        let empty = Item::structure(Tag::RequestPayload, []);
+        let mut call = Call {
+            client: client.with_errors(Failure::from),
+            version: self.version,
+            payload: item.find(Tag::RequestPayload).unwrap_or(&empty),
+            placeholder,
+            limit,
+        };
+        let outcome = match self.check_options() {
+            Ok(()) => operations::run(operation, &mut call).await,
+            Err(failure) => Err(failure),
+        };
+        let outcome = outcome.and_then(|fields| limit.check(0, &fields).map(|()| fields));
+
+        if let Err(failure) = &outcome {
+            call.client.record_refusal(failure.cause).await;
+        }
+        outcome
+    }
+
+    fn check_options(&self) -> Result<(), Failure> {
         if self.on_error == Some(UNDO) && self.items.len() > 1 {
             return Err(Failure::unsupported("the batch option Undo"));
         }
@@ -164,21 +193,7 @@ impl<'a> Batch<'a> {
         if self.items.iter().any(|(_, item)| item.all(Tag::MessageExtension).any(is_critical)) {
             return Err(Failure::unsupported("a critical message extension"));
         }
-        if let Some(id) = self.correlation {
-            client.set_request_id(ClientRequestId::parse(id.as_bytes()));
-        }
-        let empty = Item::structure(Tag::RequestPayload, []);
-        let payload = item.find(Tag::RequestPayload).unwrap_or(&empty);
-        operations::run(
-            operation,
-            &mut Call {
-                client: client.with_errors(Failure::from),
-                version: self.version,
-                payload,
-                placeholder,
-            },
-        )
-        .await
+        Ok(())
     }
 }
 

@@ -1,5 +1,7 @@
 //! A Kubernetes KMS v2 provider. The API server sends it the seeds of its data keys, and it has the cluster encrypt and
 //! decrypt them. It keeps no key, and its only state is the record of the key IDs that it has reported.
+//!
+//! Tests: `.ci/test kms-plugin`, and `.ci/run programs` with real clients.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -2,6 +2,8 @@
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's token, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.
+//!
+//! Tests: `.ci/test transit`, and `.ci/run programs` with real clients.
 
 mod auth;
 mod keys;

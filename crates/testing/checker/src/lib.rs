@@ -7,6 +7,8 @@
 //! microsecond are concurrent.
 //!
 //! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `crates/core`.
+//!
+//! Tests: `.ci/test checker`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

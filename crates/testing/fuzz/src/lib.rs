@@ -3,6 +3,8 @@
 //! A target takes any bytes and returns whether they were accepted. It must not panic, and some check that what they
 //! accept survives a round trip. A fuzzer cannot guess checksums or signatures, so where a decoder goes on behind one,
 //! its target tries each input twice: as it is, and with those recomputed.
+//!
+//! Tests: `.ci/test fuzz`.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 #![cfg_attr(test, allow(clippy::print_stdout))]

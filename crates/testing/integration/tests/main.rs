@@ -5,10 +5,11 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-mod front_ends;
-mod machine;
+mod client;
+mod core;
+mod protocols;
 mod raft;
 mod reference;
-mod sdk;
+mod service;
 mod storage;
 mod tidy;

@@ -32,6 +32,11 @@ impl SeededRng {
         self.below(100) < percent
     }
 
+    /// Returns one of `items`, which must not be empty.
+    pub fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.below(items.len() as u64) as usize]
+    }
+
     /// Returns `length` pseudo-random bytes.
     pub fn bytes(&mut self, length: usize) -> Vec<u8> {
         std::iter::repeat_with(|| self.roll() as u8).take(length).collect()

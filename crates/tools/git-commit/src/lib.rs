@@ -2,6 +2,8 @@
 //!
 //! Use it only in a `main` file, because each commit recompiles the crate that expands it. A build script could not do
 //! this: when one reruns, cargo recompiles its whole package and everything that depends on it.
+//!
+//! Tests: `cargo test --package conclave-git-commit --lib`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

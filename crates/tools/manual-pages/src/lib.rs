@@ -2,6 +2,8 @@
 //!
 //! Use it only in a `main` file, because each edit of a page recompiles the crate that expands it. A build script could
 //! not do this: when one reruns, cargo recompiles its whole package and everything that depends on it.
+//!
+//! Tests: `.ci/run programs`.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use tonic::Status;
 use tonic_types::StatusExt;
 
-/// Sets up an upgraded cluster with admin, Writer wendy, Managers mary and max, and key `orders` under a policy.
+/// Sets up a cluster with admin, Writer wendy, Managers mary and max, and key `orders` under a policy.
 async fn company() -> (Arc<FakeCluster>, [TestCaller; 4]) {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
-    cluster.upgrade();
     let wendy = admin.colleague("wendy", "Writer").await;
     let mary = admin.colleague("mary", "Manager").await;
     let max = admin.colleague("max", "Manager").await;
@@ -51,7 +50,7 @@ fn waits(refused: &Status) -> String {
 }
 
 #[tokio::test]
-async fn what_one_asks_for_another_completes_at_any_node() {
+async fn an_approval_request_can_be_completed_at_any_node() {
     let (cluster, [_, wendy, mary, _]) = company().await;
     let asked = delete("orders");
     let id = waits(&wendy.delete_key(asked.clone()).await.unwrap_err());
@@ -78,7 +77,7 @@ async fn what_one_asks_for_another_completes_at_any_node() {
 }
 
 #[tokio::test]
-async fn who_may_not_decide_is_told_why() {
+async fn an_ineligible_approver_is_told_why() {
     let (_, [admin, wendy, mary, max]) = company().await;
     let id = waits(&mary.delete_key(delete("orders")).await.unwrap_err());
     for (who, expected) in [(&mary, "SAME_PRINCIPAL"), (&wendy, "APPROVAL_DENIED")] {
@@ -142,7 +141,7 @@ async fn policies_are_set_shown_and_removed() {
 
 /// The token's secret is returned before approval, because it is not stored and cannot be fetched later.
 #[tokio::test]
-async fn a_token_that_others_must_agree_to_works_once_they_have() {
+async fn a_token_that_needs_approval_works_once_approved() {
     let (_, [admin, _, mary, _]) = company().await;
     admin.guard("DeleteKey").await;
     let answer = admin.token("max", 3_600).await.unwrap();
@@ -177,7 +176,7 @@ async fn an_instance_closes_when_two_agree_and_one_can_reopen_it() {
 
 /// Each approval permits one use of the key, on any node.
 #[tokio::test]
-async fn a_use_that_a_policy_names_takes_two() {
+async fn a_key_use_under_a_policy_needs_a_second_principal() {
     let (cluster, [admin, wendy, mary, max]) = company().await;
     admin.key("letters").await;
     let guarded = v1::SetApprovalPolicyRequest {
@@ -210,7 +209,7 @@ async fn a_use_that_a_policy_names_takes_two() {
 
 /// A policy on `Decrypt` also covers export: a holder of the key material could decrypt without approval.
 #[tokio::test]
-async fn an_export_is_agreed_to_for_one_version() {
+async fn an_export_approval_covers_one_version() {
     let (_, [admin, wendy, mary, _]) = company().await;
     let guard = v1::SetApprovalPolicyRequest {
         actions: vec!["Decrypt".to_owned()],
@@ -247,7 +246,7 @@ async fn an_export_is_agreed_to_for_one_version() {
 
 #[tokio::test]
 async fn key_policies_are_listed_in_pages_to_those_who_see_the_keys() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.colleague("mary", "Manager").await;
     let mut own = Vec::new();
     for instance in ["shop", "bank"] {
@@ -291,7 +290,7 @@ async fn key_policies_are_listed_in_pages_to_those_who_see_the_keys() {
 
 #[tokio::test]
 async fn approvers_accept_only_the_entitlements_that_are_named() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let mary = admin.colleague("mary", "Manager").await;
     let reader = admin.colleague("rita", "Reader").await;
     admin.set_approval_policy(policy("instance:default", "dual-delete")).await.unwrap();

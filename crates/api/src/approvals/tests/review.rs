@@ -3,7 +3,6 @@
 use super::{agree, company, delete, policy, waits};
 use crate::testing::{FakeCluster, TestCaller, reason};
 use conclave_core::feature_levels::APPROVAL_REASONS;
-use conclave_core::machine::command::{Command, RaiseFeatureLevel};
 use conclave_formats::approval_reason::HEADER;
 use conclave_proto::v1;
 
@@ -17,7 +16,7 @@ fn because(actor: &TestCaller, reason: &str) -> TestCaller {
 
 #[tokio::test]
 async fn usage_and_registrations_are_for_approvers_and_readers_of_the_key() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let mut people = Vec::new();
     for role in ["Writer", "Operator", "KeyPurge"] {
         people.push(admin.colleague(&role.to_lowercase(), role).await);
@@ -53,7 +52,7 @@ async fn usage_and_registrations_are_for_approvers_and_readers_of_the_key() {
 
 #[tokio::test]
 async fn the_use_of_a_key_has_a_reason_too() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let mary = admin.colleague("mary", "Manager").await;
     admin.key("letters").await;
     let guard = v1::SetApprovalPolicyRequest {
@@ -85,9 +84,7 @@ async fn a_wrong_reason_is_refused_before_anything_waits() {
 
 #[tokio::test]
 async fn no_reason_enters_the_log_during_a_rolling_upgrade() {
-    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    let level = APPROVAL_REASONS - 1;
-    cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
+    let (cluster, admin, _) = FakeCluster::at_level(APPROVAL_REASONS - 1).opened().await;
     let before = cluster.index();
     because(&admin, "why").key("orders").await;
     let entries = cluster.entries_after(before);

@@ -39,9 +39,7 @@ async fn a_right_to_one_key_does_not_extend_to_the_next() {
 
 #[tokio::test]
 async fn each_item_counts_against_the_quota_of_its_instance() {
-    let cluster = FakeCluster::new(1);
-    cluster.upgrade();
-    let (_cluster, admin, _) = cluster.opened().await;
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     let quota = v1::SetQuotaRequest {
         request_id: request_id(),

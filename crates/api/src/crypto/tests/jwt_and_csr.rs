@@ -11,7 +11,7 @@ fn jwt(claims: &str) -> v1::SignJwtRequest {
 
 #[tokio::test]
 async fn claims_are_signed_as_given_and_the_type_stays_text() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let id = admin.key_of(KEY).await.unwrap();
     let claims = r#" { "z": 123456789012345678901234567890, "a \" b": "\\", "é": [1, " "] } "#;
     let request = v1::SignJwtRequest { typ: "\",\"alg\":\"none\n".into(), ..jwt(claims) };
@@ -44,7 +44,7 @@ async fn claims_are_signed_as_given_and_the_type_stays_text() {
 
 #[tokio::test]
 async fn a_token_and_a_request_each_need_one_approval_and_are_audited_as_one_signature() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let (ann, max) =
         (admin.colleague("ann", "Manager").await, admin.colleague("max", "Manager").await);
     admin.key_of(KEY).await.unwrap();

@@ -26,7 +26,7 @@ async fn import(caller: &TestCaller, algorithm: &str, material: Vec<u8>) -> Resu
 
 #[tokio::test]
 async fn an_exported_key_pair_can_be_imported_but_not_when_it_is_damaged() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     for name in Algorithm::ALL
         .into_iter()
         .filter(|it| it.is_key_pair() && it.rsa_bits() <= Some(2_048))
@@ -49,7 +49,7 @@ async fn an_exported_key_pair_can_be_imported_but_not_when_it_is_damaged() {
 
 #[tokio::test]
 async fn all_failures_of_a_decryption_look_the_same() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key_of("rsa-oaep-2048").await.unwrap();
     let public = OaepPublicEncryptingKey::new(
         PublicEncryptingKey::from_der(&public_key(&admin, &key).await).unwrap(),
@@ -91,7 +91,7 @@ async fn all_failures_of_a_decryption_look_the_same() {
 
 #[tokio::test]
 async fn both_parties_derive_one_secret_and_invalid_points_are_refused() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let derive = async |key: &str, peer_public_key| {
         admin
             .derive_shared_secret(v1::DeriveSharedSecretRequest {
@@ -126,7 +126,7 @@ async fn both_parties_derive_one_secret_and_invalid_points_are_refused() {
 
 #[tokio::test]
 async fn an_encapsulated_secret_is_recovered_after_a_scheduled_rotation() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let request = v1::CreateKeyRequest {
         algorithm: "ml-kem-1024".into(),
         rotate_every_s: DAY / 1_000,
@@ -158,7 +158,7 @@ async fn an_encapsulated_secret_is_recovered_after_a_scheduled_rotation() {
 
 #[tokio::test]
 async fn a_data_key_pair_is_wrapped_under_its_context() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let request = v1::GenerateDataKeyPairRequest {
         key: admin.key("orders").await,
         algorithm: "ecdsa-p256".into(),
@@ -191,7 +191,7 @@ async fn a_data_key_pair_is_wrapped_under_its_context() {
 
 #[tokio::test]
 async fn an_approval_is_for_one_context() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let (key, max) = (admin.key("orders").await, admin.colleague("max", "Manager").await);
     admin.guard("Encrypt").await;
     let encrypt = |context: &str| {

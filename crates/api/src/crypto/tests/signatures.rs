@@ -1,7 +1,6 @@
 use crate::testing::{DAY, FakeCluster, TestCaller, fact, reason, refusal, request_id};
 use aws_lc_rs::digest::{SHA256, digest};
 use conclave_core::feature_levels::SIGNING;
-use conclave_core::machine::command::{Command, RaiseFeatureLevel};
 use conclave_core::ports::platform::Clock;
 use conclave_formats::limits::MAX_SIGNED_MESSAGE;
 use conclave_formats::{Algorithm, KeyKind};
@@ -38,7 +37,7 @@ async fn is_valid(
 
 #[tokio::test]
 async fn signatures_and_macs_outlive_rotation_and_a_new_wrapping_key() {
-    let (cluster, admin, shares) = FakeCluster::current(2).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
     let mut all = Vec::new();
     for algorithm in Algorithm::ALL.into_iter().filter(|it| it.rsa_bits() <= Some(2_048)) {
         let (key, kind) = (algorithm.name(), algorithm.spec().kind);
@@ -75,7 +74,7 @@ async fn signatures_and_macs_outlive_rotation_and_a_new_wrapping_key() {
 
 #[tokio::test]
 async fn an_expired_key_only_verifies_and_a_disabled_one_does_nothing() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let expires_at = Some(prost_types::Timestamp {
         seconds: ((cluster.clock.wall_ms() + DAY) / 1_000) as i64,
         nanos: 0,
@@ -97,7 +96,7 @@ async fn an_expired_key_only_verifies_and_a_disabled_one_does_nothing() {
 
 #[tokio::test]
 async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let (key, other) =
         (admin.key_of("ml-dsa-44").await.unwrap(), admin.key_of("ml-kem-768").await.unwrap());
     admin.rotate_key(TestCaller::of_key(&other)).await.unwrap();
@@ -141,7 +140,7 @@ async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
 
 #[tokio::test]
 async fn an_approval_is_for_one_signature_of_one_digest_and_guards_export() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let (key, ann, max) = (
         "rsa-2048",
         admin.colleague("ann", "Manager").await,
@@ -186,7 +185,7 @@ async fn an_approval_is_for_one_signature_of_one_digest_and_guards_export() {
 
 #[tokio::test]
 async fn signatures_count_against_a_usage_limit() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key_of("ecdsa-p256").await.unwrap();
     let usage_limit = Some(v1::UsageLimit { uses: 2, refuses: false });
     admin
@@ -208,7 +207,7 @@ async fn signatures_count_against_a_usage_limit() {
 
 #[tokio::test]
 async fn a_request_that_does_not_fit_the_key_is_refused() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     for key in ["ed25519", "ecdsa-p384", "aes-256-gcm"] {
         admin.key_of(key).await.unwrap();
     }
@@ -246,8 +245,7 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
 
 #[tokio::test]
 async fn new_algorithms_wait_until_all_members_support_them() {
-    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SIGNING - 1 }));
+    let (cluster, admin, _) = FakeCluster::at_level(SIGNING - 1).opened().await;
     for algorithm in Algorithm::ALL.into_iter().skip(2) {
         let created = admin.key_of(algorithm.name()).await;
         assert_eq!(reason(&created.unwrap_err()), "FEATURE_LEVEL", "{algorithm}");
@@ -263,14 +261,14 @@ async fn new_algorithms_wait_until_all_members_support_them() {
         reason(&admin.generate_data_key_pair(pair.clone()).await.unwrap_err()),
         "FEATURE_LEVEL"
     );
-    cluster.upgrade();
+    cluster.upgrade().await;
     assert!(admin.encrypt(derived).await.unwrap().derived);
     admin.generate_data_key_pair(pair).await.unwrap();
 }
 
 #[tokio::test]
 async fn an_older_version_signs_on_request_until_it_is_disabled() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     for key in ["ed25519", "hmac-sha256"] {
         let sign = async |version| match key {
             "ed25519" => admin
@@ -302,7 +300,7 @@ async fn an_older_version_signs_on_request_until_it_is_disabled() {
 
 #[tokio::test]
 async fn a_salt_has_the_chosen_length_if_that_fits() {
-    let ((_, admin, _), key) = (FakeCluster::current(1).await, "rsa-2048");
+    let ((_, admin, _), key) = (FakeCluster::unsealed(1).await, "rsa-2048");
     admin.key_of(key).await.unwrap();
     let salted = |len| v1::SignRequest { salt_length: Some(len), ..message(key, b"") };
     for len in [0, 20, 222] {

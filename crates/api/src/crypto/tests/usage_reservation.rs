@@ -30,8 +30,8 @@ async fn spread(cluster: &FakeCluster, admin: &TestCaller, calls: usize) -> BTre
 }
 
 #[tokio::test]
-async fn a_version_encrypts_so_often_and_decrypts_for_ever() {
-    let (cluster, admin, _) = FakeCluster::current(3).await;
+async fn a_usage_limit_stops_encryption_but_not_decryption() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"x").await.unwrap();
     limit(&admin, 100, true).await;
     assert_eq!(spread(&cluster, &admin, 130).await, [(0, 30), (1, 100)].into());
@@ -56,7 +56,7 @@ async fn a_version_encrypts_so_often_and_decrypts_for_ever() {
 
 #[tokio::test]
 async fn a_lower_limit_holds_at_once_for_what_nodes_have_reserved() {
-    let (cluster, admin, _) = FakeCluster::current(3).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     admin.key("orders").await;
     limit(&admin, 1_000_000, true).await;
     let before = cluster.index();
@@ -71,7 +71,7 @@ async fn a_lower_limit_holds_at_once_for_what_nodes_have_reserved() {
 #[tokio::test]
 async fn a_cipher_with_random_nonces_keeps_its_own_limit() {
     for algorithm in ["aes-256-gcm", "aes-128-gcm", "chacha20-poly1305"] {
-        let (cluster, admin, _) = FakeCluster::current(1).await;
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
         let request = v1::CreateKeyRequest {
             alias: "orders".into(),
             algorithm: algorithm.into(),
@@ -96,7 +96,7 @@ async fn a_cipher_with_random_nonces_keeps_its_own_limit() {
 
 #[tokio::test]
 async fn an_imported_key_cannot_rotate_and_refuses() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let material = Some(v1::import_key_request::Material::Plain(vec![7; 32]));
     admin
         .import_key(v1::ImportKeyRequest {
@@ -113,7 +113,7 @@ async fn an_imported_key_cannot_rotate_and_refuses() {
 
 #[tokio::test]
 async fn uses_alone_never_take_the_last_versions() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     limit(&admin, 1, false).await;
     assert_eq!(spread(&cluster, &admin, 100).await[&0], 10);

@@ -53,7 +53,7 @@ async fn outcome(caller: &TestCaller, request: &v1::VerifyRequest) -> String {
 
 #[tokio::test]
 async fn every_algorithm_verifies_after_a_rotation_without_a_version() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let verifies = |it: &Algorithm| matches!(it.spec().kind, KeyKind::Signing | KeyKind::Mac);
     for algorithm in
         Algorithm::ALL.into_iter().filter(|it| verifies(it) && it.rsa_bits() <= Some(2_048))
@@ -71,7 +71,7 @@ async fn every_algorithm_verifies_after_a_rotation_without_a_version() {
 
 #[tokio::test]
 async fn a_search_reaches_the_oldest_version_and_has_one_audit_record() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = "hmac-sha256";
     admin.key_of(key).await.unwrap();
     let oldest = signed(&admin, key).await;
@@ -95,7 +95,7 @@ async fn a_search_reaches_the_oldest_version_and_has_one_audit_record() {
 
 #[tokio::test]
 async fn only_get_key_and_a_named_version_reach_beyond_the_newest_hundred() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = "hmac-sha256";
     admin.key_of(key).await.unwrap();
     let limit =
@@ -120,7 +120,7 @@ async fn only_get_key_and_a_named_version_reach_beyond_the_newest_hundred() {
 
 #[tokio::test]
 async fn a_version_that_cannot_be_tried_makes_a_mismatch_an_error() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = "ed25519";
     admin.key_of(key).await.unwrap();
     let first = signed(&admin, key).await;
@@ -156,7 +156,7 @@ async fn a_version_that_cannot_be_tried_makes_a_mismatch_an_error() {
 
 #[tokio::test]
 async fn erased_versions_do_not_turn_a_wrong_signature_into_an_error() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = "hmac-sha256";
     let transit = Some(v1::NewTransitKey {
         features: Some(v1::TransitFeatures { rotatable: true, ..Default::default() }),
@@ -183,7 +183,7 @@ async fn random(caller: &TestCaller) -> Vec<u8> {
 
 #[tokio::test]
 async fn an_approval_covers_one_version_and_a_mismatch_asks_for_the_version() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let (ann, max) =
         (admin.colleague("ann", "Manager").await, admin.colleague("max", "Manager").await);
     let key = "ed25519";
@@ -204,7 +204,7 @@ async fn an_approval_covers_one_version_and_a_mismatch_asks_for_the_version() {
 
 #[tokio::test]
 async fn the_text_form_supplies_version_hash_and_padding() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = "rsa-2048";
     for key in [key, "ed25519"] {
         admin.key_of(key).await.unwrap();
@@ -243,7 +243,7 @@ async fn the_text_form_supplies_version_hash_and_padding() {
 
 #[tokio::test]
 async fn ecdsa_signatures_are_made_and_read_in_the_form_of_jws() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     for (key, fixed) in [
         ("ecdsa-p256", &signature::ECDSA_P256_SHA256_FIXED),
         ("ecdsa-p384", &signature::ECDSA_P384_SHA384_FIXED),

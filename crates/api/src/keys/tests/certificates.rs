@@ -19,7 +19,7 @@ async fn stored(caller: &TestCaller, version: u32) -> Result<String, String> {
 
 #[tokio::test]
 async fn a_chain_is_ordered_and_stays_with_its_version_until_it_is_removed() {
-    let (cluster, admin, shares) = FakeCluster::current(2).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
     create_keys(&admin).await;
     let leaf = admin.certificate(KEY, 1, "shop", "Issuing").await;
     let issuing = admin.certificate(OTHER, 1, "issuing", "root").await;
@@ -44,7 +44,7 @@ async fn a_chain_is_ordered_and_stays_with_its_version_until_it_is_removed() {
 
 #[tokio::test]
 async fn a_wrong_chain_is_explained_and_leaves_the_stored_one() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     create_keys(&admin).await;
     let (own, foreign) = (
         admin.certificate(KEY, 1, "shop", "ca0").await,
@@ -90,7 +90,7 @@ async fn a_wrong_chain_is_explained_and_leaves_the_stored_one() {
 
 #[tokio::test]
 async fn an_unusable_version_is_not_described_but_a_retry_still_gets_its_result() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     create_keys(&admin).await;
     let chain = admin.certificate(KEY, 1, "shop", "ca").await.into();
     let request = v1::SetCertificateRequest {

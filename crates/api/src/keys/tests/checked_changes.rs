@@ -22,7 +22,7 @@ fn changes(second_version: Vec<u8>) -> v1::CheckKeyChangesRequest {
 
 #[tokio::test]
 async fn a_check_gives_the_error_of_the_first_failing_change_and_changes_nothing() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let writer = admin.colleague("writer", "Writer").await;
     let (good, index) = (|| changes((128..160).collect()), cluster.index());
     admin.check_key_changes(good()).await.unwrap();

@@ -14,7 +14,7 @@ struct Erasing {
 
 impl Erasing {
     async fn new(nodes: u32) -> Self {
-        let (cluster, admin, _) = FakeCluster::current(nodes).await;
+        let (cluster, admin, _) = FakeCluster::unsealed(nodes).await;
         let zero = Some(0);
         let at_once =
             v1::PolicyChange { grace_s: zero, restore_window_s: zero, ..Default::default() };

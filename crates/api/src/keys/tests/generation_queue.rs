@@ -14,7 +14,7 @@ async fn create_rsa_key(caller: &TestCaller) -> Result<String, tonic::Status> {
 
 #[tokio::test]
 async fn an_instance_that_fills_the_rsa_queue_does_not_block_another() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     for name in ["shop", "bank"] {
         admin.instance(name, v1::PolicyChange::default()).await;
     }

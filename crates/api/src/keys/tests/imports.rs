@@ -92,7 +92,7 @@ async fn exported(admin: &TestCaller, key: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn wrapped_material_arrives_and_whoever_wrapped_it_can_prove_it() {
+async fn wrapped_material_is_imported_with_proof_of_possession() {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let made = params(&admin, 0).await;
     let mut sealed = made.nonce.clone();
@@ -121,7 +121,7 @@ async fn wrapped_material_arrives_and_whoever_wrapped_it_can_prove_it() {
 }
 
 #[tokio::test]
-async fn parameters_are_looked_at_so_often_and_end() {
+async fn import_parameters_have_a_read_limit_and_expire() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let get = async || {
         admin.get_import_params(v1::GetImportParamsRequest { request_id: request_id() }).await
@@ -158,7 +158,7 @@ async fn no_digest_of_a_plain_secret_is_stored() {
 
 /// A partner wraps a key for an instance. Others who obtain the wrapped material must not be able to import it.
 #[tokio::test]
-async fn whoever_cannot_get_the_parameters_cannot_open_what_was_wrapped_under_them() {
+async fn importing_wrapped_material_requires_access_to_its_parameters() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let made = params(&admin, 0).await;
     let material = || Material::Wrapped(wrapped(&made, &KEY));
@@ -185,7 +185,7 @@ async fn whoever_cannot_get_the_parameters_cannot_open_what_was_wrapped_under_th
 
 #[tokio::test(start_paused = true)]
 async fn parameters_outlive_their_wrapping_key() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let made = params(&admin, 0).await;
     cluster.rotate_wrapping_key(&admin, &shares).await;
     admin.import_key(import("late", Material::Wrapped(wrapped(&made, &KEY)))).await.unwrap();
@@ -194,7 +194,7 @@ async fn parameters_outlive_their_wrapping_key() {
 
 #[tokio::test]
 async fn a_wrapped_file_cannot_be_read_by_importing_it_again() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let made = params(&admin, 0).await;
     admin.import_key(import("open", Material::Plain(bytes(200)))).await.unwrap();
     admin.import_key(protected("rotated", Material::Plain(bytes(200)))).await.unwrap();
@@ -236,7 +236,7 @@ async fn a_wrapped_file_cannot_be_read_by_importing_it_again() {
 
 #[tokio::test]
 async fn a_copy_of_a_wrapped_file_does_not_bypass_an_approval_policy() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.colleague("max", "Manager").await;
     let made = params(&admin, 0).await;
     for (first, action) in [(1, "ExportKey"), (2, "Decrypt")] {
@@ -259,7 +259,7 @@ async fn a_copy_of_a_wrapped_file_does_not_bypass_an_approval_policy() {
 
 #[tokio::test]
 async fn repeated_imports_that_reveal_nothing_are_accepted() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let made = params(&admin, 0).await;
     // All of these files share one temporary key.
     let file = |first| Material::Wrapped(wrapped_with_aes(&made, &bytes(first)));
@@ -282,7 +282,7 @@ async fn repeated_imports_that_reveal_nothing_are_accepted() {
 
 #[tokio::test]
 async fn the_retry_of_an_import_is_replayed_although_it_could_not_run_again() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let made = params(&admin, 0).await;
     let requests = [
         import("partner", Material::Wrapped(wrapped(&made, &bytes(1)))),
@@ -303,7 +303,7 @@ async fn the_retry_of_an_import_is_replayed_although_it_could_not_run_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_id_with_other_plain_material_is_refused() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let mut pairs = Vec::new();
     for _ in 0..2 {
         let request = v1::CreateKeyRequest {
@@ -342,7 +342,7 @@ async fn a_request_id_with_other_plain_material_is_refused() {
 
 #[tokio::test]
 async fn a_request_id_with_other_plain_material_is_refused_before_and_after_its_approval() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let max = admin.colleague("max", "Manager").await;
     admin.guard("CreateKey").await;
     let first = import("partner", Material::Plain(bytes(1)));
@@ -362,7 +362,7 @@ async fn a_request_id_with_other_plain_material_is_refused_before_and_after_its_
 
 #[tokio::test]
 async fn a_version_that_a_restore_lost_decrypts_once_it_is_imported_again() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.import_key(protected("partner", Material::Plain(bytes(1)))).await.unwrap();
     let restore = cluster.backup();
     admin.import_key(import_into("partner", 0, Material::Plain(bytes(2)))).await.unwrap();
@@ -391,7 +391,7 @@ fn key_type(algorithm: Algorithm) -> String {
 
 #[tokio::test]
 async fn a_key_file_is_material_only_for_its_own_kind_of_key_or_for_a_secret() {
-    let (_, admin, _) = FakeCluster::current(1).await;
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
     let send = async |request: v1::ImportKeyRequest| {
         let result = admin.import_key(v1::ImportKeyRequest { literal: true, ..request }).await;
         result.map_err(|refused| assert_eq!(fact(&refused, "field"), "material", "{refused:?}"))

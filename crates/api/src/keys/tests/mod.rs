@@ -181,6 +181,10 @@ async fn a_sealed_node_generates_no_key_material() {
         reason(&there.rotate_key(TestCaller::of_key("orders")).await.unwrap_err()),
         "SEALED"
     );
-    there.disable_key(TestCaller::of_key("orders")).await.unwrap();
+
+    // It cannot sign any other command either, but it still applies the log.
+    let unsigned = there.disable_key(TestCaller::of_key("orders")).await.unwrap_err();
+    assert_eq!(reason(&unsigned), "SEALED");
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(there.get_key(get("orders")).await.unwrap().key.unwrap().revision, 2);
 }

@@ -68,7 +68,7 @@ async fn public_versions(caller: &TestCaller, key: &str) -> Vec<bool> {
 
 #[tokio::test(start_paused = true)]
 async fn a_public_key_verifies_and_refuses_everything_that_needs_the_private_key() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     for algorithm in ["ed25519", "ecdsa-p384", "ecdsa-secp256k1", "ml-dsa-44"] {
         let outside = OutsideKey::new(&admin, algorithm).await;
         let alias = format!("public-{algorithm}");
@@ -97,7 +97,7 @@ async fn a_public_key_verifies_and_refuses_everything_that_needs_the_private_key
 
 #[tokio::test]
 async fn only_its_own_private_key_completes_a_version() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let first = OutsideKey::new(&admin, "ecdsa-p256").await;
     let second = OutsideKey::new(&admin, "ecdsa-p256").await;
     admin.import_public_key(first.as_key("vendor")).await.unwrap();
@@ -122,7 +122,7 @@ async fn only_its_own_private_key_completes_a_version() {
 
 #[tokio::test]
 async fn a_restore_loses_what_was_imported_after_the_backup_and_it_can_be_imported_again() {
-    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let first = OutsideKey::new(&admin, "ed25519").await;
     let second = OutsideKey::new(&admin, "ed25519").await;
     admin.import_public_key(first.as_key("vendor")).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_restore_loses_what_was_imported_after_the_backup_and_it_can_be_import
 #[tokio::test]
 async fn a_public_version_needs_the_approvals_of_signing_and_of_disabling() {
     for action in ["Sign", "DisableKey"] {
-        let (_cluster, admin, _) = FakeCluster::current(1).await;
+        let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
         let manager = admin.colleague("manager", "Manager").await;
         let trusted = OutsideKey::new(&admin, "ed25519").await;
         let other = OutsideKey::new(&admin, "ed25519").await;
@@ -166,7 +166,7 @@ async fn a_public_version_needs_the_approvals_of_signing_and_of_disabling() {
 
 #[tokio::test]
 async fn unfit_keys_and_targets_are_refused() {
-    let (_cluster, admin, _) = FakeCluster::current(1).await;
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let outside = OutsideKey::new(&admin, "ed25519").await;
     let generated = admin.key_of("ed25519").await.unwrap();
     let named = |algorithm: &str| v1::ImportPublicKeyRequest {
@@ -196,10 +196,7 @@ async fn unfit_keys_and_targets_are_refused() {
 #[tokio::test]
 async fn no_public_key_is_stored_before_all_nodes_are_upgraded() {
     use conclave_core::feature_levels::SEGMENTS;
-    use conclave_core::machine::command::{Command, RaiseFeatureLevel};
-    let cluster = FakeCluster::new(1);
-    cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SEGMENTS }));
-    let (_cluster, admin, _) = cluster.opened().await;
+    let (_cluster, admin, _) = FakeCluster::at_level(SEGMENTS).opened().await;
     let outside = OutsideKey::new(&admin, "ed25519").await;
     let refused = admin.import_public_key(outside.as_key("vendor")).await.unwrap_err();
     assert_eq!(reason(&refused), "FEATURE_LEVEL");

@@ -6,7 +6,7 @@ const KEY: &str = "ecdsa-p256";
 
 /// Returns a cluster with a key whose versions are published for two hours.
 async fn cluster() -> (Arc<FakeCluster>, TestCaller) {
-    let (cluster, admin, _) = FakeCluster::current(2).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key_of(KEY).await.unwrap();
     publish_ahead(&admin, KEY, 2).await.unwrap();
     (cluster, admin)

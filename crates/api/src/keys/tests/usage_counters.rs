@@ -9,16 +9,9 @@ use conclave_core::machine::command::{Command, CountUses, ReporterPhase, Reporte
 use conclave_core::machine::entry::{Caller, Proposal};
 use conclave_proto::v1;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-
-async fn unsealed() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
-    let cluster = FakeCluster::new(2);
-    cluster.upgrade();
-    cluster.opened().await
-}
 
 /// Returns a key's replicated usage counts, each formatted as `operation version count`.
 async fn counted(actor: &TestCaller, key: &str) -> Vec<String> {
@@ -29,7 +22,7 @@ async fn counted(actor: &TestCaller, key: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn each_use_that_was_granted_counts_once_even_if_an_answer_is_lost() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     let there = admin.at(&cluster.nodes[1]);
     let mut ciphertext = Vec::new();
@@ -54,8 +47,8 @@ async fn each_use_that_was_granted_counts_once_even_if_an_answer_is_lost() {
 }
 
 #[tokio::test]
-async fn what_was_counted_before_a_seal_follows_after_the_unseal() {
-    let (cluster, admin, shares) = unsealed().await;
+async fn counts_from_before_a_seal_are_reported_after_the_unseal() {
+    let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     admin.encrypt_bytes("orders", b"plain").await.unwrap();
     let reporter = cluster.nodes[0].shared().reporter;
@@ -94,7 +87,7 @@ fn uses_of_other_keys(keys: usize) -> Vec<DataPlaneRecord> {
 
 #[tokio::test(start_paused = true)]
 async fn one_round_drains_a_backlog_and_says_meanwhile_that_counts_are_delayed() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     admin.encrypt_bytes("orders", b"plain").await.unwrap();
     let shared = cluster.nodes[0].shared();
@@ -114,7 +107,7 @@ async fn one_round_drains_a_backlog_and_says_meanwhile_that_counts_are_delayed()
 
 #[tokio::test(start_paused = true)]
 async fn a_long_round_also_reports_the_uses_that_it_has_already_passed() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let shared = cluster.nodes[0].shared();
     shared.ctx.tally.add(&uses_of_other_keys(COUNTS_PER_ENTRY + 1));
     let before = cluster.index();
@@ -130,7 +123,7 @@ async fn a_long_round_also_reports_the_uses_that_it_has_already_passed() {
 
 #[tokio::test]
 async fn a_full_table_drops_new_counters_and_the_keys_of_that_time_say_so() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     let shared = cluster.nodes[0].shared();
     shared.ctx.tally.set_capacity(5);
@@ -153,7 +146,7 @@ async fn a_full_table_drops_new_counters_and_the_keys_of_that_time_say_so() {
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_leaves_a_gap_even_right_after_the_first_use() {
-    let (cluster, admin, shares) = unsealed().await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
     let (node, there) = (&cluster.nodes[1], admin.at(&cluster.nodes[1]));
     admin.key("first").await;
     admin.key("orders").await;
@@ -166,7 +159,7 @@ async fn a_crash_leaves_a_gap_even_right_after_the_first_use() {
     };
     tokio::select! {
         biased;
-        () = reporter.keep_reporting() => {}
+        never = reporter.keep_reporting() => match never {},
         () = uses => {}
     }
     assert_eq!(counted(&admin, "first").await, ["Encrypt 1 1"]);
@@ -184,7 +177,7 @@ async fn a_crash_leaves_a_gap_even_right_after_the_first_use() {
 
 #[tokio::test(start_paused = true)]
 async fn the_crash_of_an_idle_node_leaves_no_gap() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     admin.at(&cluster.nodes[1]).encrypt_bytes("orders", b"plain").await.unwrap();
     let (reporter, before) = (cluster.nodes[1].shared().reporter, cluster.index());
@@ -197,7 +190,7 @@ async fn the_crash_of_an_idle_node_leaves_no_gap() {
 
 #[tokio::test(start_paused = true)]
 async fn counts_that_wait_for_a_quorum_are_delayed_and_not_lost() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     let reporter = cluster.nodes[0].shared().reporter;
     admin.encrypt_bytes("orders", b"plain").await.unwrap();
@@ -215,7 +208,7 @@ async fn counts_that_wait_for_a_quorum_are_delayed_and_not_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn a_report_that_does_not_come_delays_only_the_first_use() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     assert!(cluster.nodes[0].shared().reporter.report_round().await);
     let began = Instant::now();
@@ -229,7 +222,7 @@ async fn a_report_that_does_not_come_delays_only_the_first_use() {
 
 #[tokio::test]
 async fn another_node_ends_the_gap_of_a_removed_member() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     admin.key("orders").await;
     let (phase, departed) = (ReporterPhase::Backlog, Vec::new());
     let command = Command::CountUses(CountUses {
@@ -258,7 +251,7 @@ async fn another_node_ends_the_gap_of_a_removed_member() {
 
 #[tokio::test]
 async fn a_gap_leaves_the_impact_report_after_30_days_but_never_becomes_never_used() {
-    let (cluster, admin, _) = unsealed().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let mary = admin.colleague("mary", "Manager").await;
     let secret = admin.token("mary", 60 * DAY_MS / 1_000).await.unwrap().secret;
     let mary = mary.showing(&secret);

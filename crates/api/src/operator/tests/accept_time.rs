@@ -4,9 +4,8 @@ use std::sync::atomic::Ordering;
 use tonic_types::StatusExt;
 
 #[tokio::test]
-async fn clocks_that_are_ahead_are_shown_and_believed_by_two() {
+async fn a_clock_jump_is_reported_and_accepted_by_two_principals() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
     let max = admin.colleague("max", "Manager").await;
     let jump = async || {
         let cluster = admin.status(v1::StatusRequest::default()).await.unwrap().cluster.unwrap();

@@ -6,9 +6,7 @@ use conclave_proto::v1;
 use std::sync::Arc;
 
 async fn cluster() -> (Arc<FakeCluster>, TestCaller) {
-    let cluster = FakeCluster::new(1);
-    cluster.upgrade();
-    let (cluster, admin, _) = cluster.opened().await;
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let olga = admin.colleague("olga", "Operator").await;
     assert_eq!(reason(&admin.read_backup(new()).await.unwrap_err()), "PERMISSION_DENIED");
     (cluster, olga)
@@ -59,7 +57,7 @@ async fn a_node_that_is_sealed_or_has_no_room_makes_none_and_forgets_old_ones() 
 }
 
 #[tokio::test]
-async fn a_schedule_says_how_often_how_many_and_where() {
+async fn a_backup_schedule_has_a_period_a_count_and_a_directory() {
     let (_, olga) = cluster().await;
     let good = v1::BackupSchedule { every_s: 60, keep: 1, folder: "/backups".to_owned() };
     let set = |schedule| {
@@ -87,10 +85,8 @@ async fn a_schedule_says_how_often_how_many_and_where() {
 
 /// An attacker who forges a state must sign it with another command key. Valid shares must not unseal that state.
 #[tokio::test]
-async fn a_state_that_was_made_up_is_never_unsealed() {
-    let cluster = FakeCluster::new(1);
-    cluster.upgrade();
-    let (cluster, _, shares) = cluster.opened().await;
+async fn a_forged_state_is_never_unsealed() {
+    let (cluster, _, shares) = FakeCluster::unsealed(1).await;
     let node = &cluster.nodes[0];
     node.restart_with_forged_seal(|seal| seal.command_key.as_mut().unwrap().public = [7; 32]);
     for share in &shares[..2] {
@@ -109,7 +105,7 @@ async fn missing(actor: &TestCaller) -> Option<String> {
 
 #[tokio::test]
 async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
-    let (cluster, admin, _) = FakeCluster::current(2).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let olga = admin.colleague("olga", "Operator").await;
     let elsewhere = olga.at(&cluster.nodes[1]);
     assert_eq!(missing(&olga).await, None, "there is no key");
@@ -135,7 +131,7 @@ async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
 
 #[tokio::test]
 async fn a_schedule_counts_while_one_node_can_write() {
-    let (cluster, admin, _) = FakeCluster::current(2).await;
+    let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let olga = admin.colleague("olga", "Operator").await;
     admin.key("orders").await;
     let schedule = Some(v1::BackupSchedule { every_s: 60, keep: 1, folder: "/b".to_owned() });

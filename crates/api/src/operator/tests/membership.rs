@@ -4,9 +4,8 @@ use conclave_proto::v1;
 use tonic_types::StatusExt;
 
 #[tokio::test]
-async fn only_a_node_that_waits_and_is_not_here_is_added() {
+async fn only_a_waiting_node_that_is_not_a_member_is_added() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
     let olga = admin.colleague("olga", "Operator").await;
     let add = |node| v1::AddMemberRequest { request_id: request_id(), node, ..Default::default() };
     assert_eq!(reason(&admin.add_member(add(4)).await.unwrap_err()), "PERMISSION_DENIED");
@@ -25,8 +24,7 @@ async fn only_a_node_that_waits_and_is_not_here_is_added() {
 
 #[tokio::test]
 async fn a_join_token_is_shown_once() {
-    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
+    let (_cluster, admin, _) = FakeCluster::unsealed(3).await;
     let olga = admin.colleague("olga", "Operator").await;
     let request = v1::InviteMemberRequest { request_id: request_id(), node: 4 };
     let first = olga.invite_member(request.clone()).await.unwrap();
@@ -38,7 +36,6 @@ async fn a_join_token_is_shown_once() {
 #[tokio::test]
 async fn a_retry_gets_the_first_result_although_its_precondition_no_longer_holds() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
     let olga = admin.colleague("olga", "Operator").await;
     cluster.nodes[2].set_up(false);
     *cluster.nodes[0].applicants.lock() =
@@ -59,9 +56,8 @@ async fn a_retry_gets_the_first_result_although_its_precondition_no_longer_holds
 }
 
 #[tokio::test]
-async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
+async fn a_membership_change_that_would_lose_quorum_is_refused() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
     let olga = admin.colleague("olga", "Operator").await;
     let change = |node, to: v1::MemberChange| {
         olga.change_member(v1::ChangeMemberRequest {
@@ -97,7 +93,6 @@ async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
 #[tokio::test]
 async fn a_revoked_certificate_is_refused_on_open_connections() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-    cluster.upgrade();
     let olga = admin.colleague("olga", "Operator").await;
     let node = TestCaller::with_certificate(&cluster.nodes[0], "conclave://test/node/2");
     let find = || node.find_members(v1::FindMembersRequest {});

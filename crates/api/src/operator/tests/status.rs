@@ -1,4 +1,5 @@
 use crate::testing::{FakeCluster, TestCaller, reason};
+use conclave_core::feature_levels::SUPPORTED;
 use conclave_proto::v1;
 use std::sync::atomic::Ordering;
 
@@ -51,7 +52,7 @@ async fn the_full_form_shows_cluster_seal_and_nodes() {
     assert!(shown.initialized && !shown.sealed && !status.short_form);
     assert_eq!((shown.name.as_str(), shown.leader, shown.term), ("test", Some(1), 3));
     assert_eq!((shown.voters, shown.learners), (vec![1, 2, 3], vec![]));
-    assert_eq!((shown.failures_survivable, shown.feature_level), (1, 1));
+    assert_eq!((shown.failures_survivable, shown.feature_level), (1, SUPPORTED));
     assert_eq!(shown.id, uuid::Uuid::from_u128(42).to_string());
     assert!(!shown.keyspace_id.is_empty());
     let seal = status.seal.unwrap();

@@ -2,7 +2,6 @@
 
 use conclave_crypto::key_pair::der;
 use conclave_formats::Algorithm;
-use num_bigint::BigUint;
 
 use super::content::ObjectType::{self, PrivateKey, PublicKey};
 use super::content::format::{
@@ -14,20 +13,21 @@ use crate::wire::{Item, Tag, Value};
 const ANY_RSA: Algorithm = Algorithm::Rsa2048;
 
 pub(super) fn convert(kind: ObjectType, bytes: &[u8], stored: u32, wanted: u32) -> Option<Value> {
-    let pkcs1 = match stored {
+    let pkcs1 = der::Der::new(match stored {
         PKCS_1 => bytes.to_vec(),
         PKCS_8 => der::read_private_key(bytes)?.1.to_vec(),
-        X_509 => der::read_public_key(bytes)?.1,
+        X_509 => der::split_public_key(bytes)?.1,
         _ => return None,
-    };
-    Some(match (kind, wanted, &der::read_integers(&pkcs1)?[..]) {
-        (PrivateKey | PublicKey, PKCS_1, _) => Value::Bytes(pkcs1),
+    });
+
+    Some(match (kind, wanted, &der::read_integer_bytes(&pkcs1)?[..]) {
+        (PrivateKey | PublicKey, PKCS_1, _) => Value::Bytes(pkcs1.to_vec()),
         (PrivateKey, PKCS_8, _) => Value::Bytes(der::private_key(ANY_RSA, &pkcs1).to_vec()),
         (PublicKey, X_509, _) => Value::Bytes(der::public_key(ANY_RSA, &pkcs1)),
-        (PublicKey, TRANSPARENT_RSA_PUBLIC, [n, e]) => {
+        (PublicKey, TRANSPARENT_RSA_PUBLIC, &[n, e]) => {
             transparent(&[(Tag::Modulus, n), (Tag::PublicExponent, e)])
         }
-        (PrivateKey, TRANSPARENT_RSA_PRIVATE, [_, n, e, d, p, q, dp, dq, coefficient]) => {
+        (PrivateKey, TRANSPARENT_RSA_PRIVATE, &[_, n, e, d, p, q, dp, dq, coefficient]) => {
             transparent(&[
                 (Tag::Modulus, n),
                 (Tag::PrivateExponent, d),
@@ -44,12 +44,11 @@ pub(super) fn convert(kind: ObjectType, bytes: &[u8], stored: u32, wanted: u32) 
 }
 
 /// A big integer is signed, and has a multiple of eight bytes.
-fn transparent(numbers: &[(Tag, &BigUint)]) -> Value {
-    let field = |(tag, number): &(Tag, &BigUint)| {
-        let mut bytes = number.to_bytes_le();
-        bytes.resize((number.bits() as usize / 64 + 1) * 8, 0);
-        bytes.reverse();
-        Item(*tag, Value::BigInteger(bytes))
+fn transparent(numbers: &[(Tag, &[u8])]) -> Value {
+    let field = |(tag, number): &(Tag, &[u8])| {
+        let len = (der::bit_len(number) / 64 + 1) * 8;
+        let padding = vec![0; len - number.len()];
+        Item(*tag, Value::BigInteger([&padding[..], number].concat()))
     };
     Value::Structure(numbers.iter().map(field).collect())
 }

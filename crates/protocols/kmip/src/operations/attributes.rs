@@ -130,5 +130,8 @@ async fn apply(
     change: Change,
     echoed: Attribute,
 ) -> Outcome {
-    Ok(vec![update(&call.client, object.key_id, change).await?, echoed.into_item(call.version)])
+    let echoed = echoed.into_item(call.version);
+    call.limit.check(1, std::slice::from_ref(&echoed))?;
+
+    Ok(vec![update(&call.client, object.key_id, change).await?, echoed])
 }

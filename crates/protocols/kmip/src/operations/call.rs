@@ -8,7 +8,7 @@ use conclave_proto::{rpc, v1};
 use prost_types::Timestamp;
 
 use crate::failure::{Failure, ResultReason};
-use crate::wire::{Item, Tag, Value, Version};
+use crate::wire::{HEADER_LEN, Item, Tag, Value, Version};
 
 pub(crate) type Client = InProcessClient<Failure>;
 
@@ -23,6 +23,30 @@ pub(crate) struct Call<'a> {
     /// The object of the later items that name none. An operation that sets it first clears it, so that after its failure
     /// they do not act on an earlier object.
     pub(crate) placeholder: &'a mut Option<String>,
+    pub(crate) limit: ResponseLimit,
+}
+
+/// The room for a payload in the response. An operation checks it before it changes anything, because a client that gets
+/// Response Too Large assumes that nothing has happened.
+#[derive(Clone, Copy)]
+pub(crate) struct ResponseLimit {
+    pub(crate) max_bytes: usize,
+    /// The size of the response without this payload.
+    pub(crate) used_bytes: usize,
+}
+
+impl ResponseLimit {
+    /// Checks that a payload with `ids` unique identifiers and these other fields fits.
+    pub(crate) fn check(self, ids: usize, fields: &[Item]) -> Result<(), Failure> {
+        const ID_BYTES: usize = HEADER_LEN + uuid::fmt::Hyphenated::LENGTH.next_multiple_of(8);
+
+        let payload_bytes = ids * ID_BYTES + fields.iter().map(Item::encoded_len).sum::<usize>();
+        if self.used_bytes + payload_bytes > self.max_bytes {
+            return Err(ResultReason::ResponseTooLarge
+                .with(format!("the limit is {} bytes", self.max_bytes)));
+        }
+        Ok(())
+    }
 }
 
 impl Call<'_> {

@@ -10,8 +10,8 @@ use super::call::{Call, Client, Outcome, id_item, timestamp, update};
 use crate::failure::{Failure, ResultReason};
 use crate::model::attribute::{Attribute, settable};
 use crate::model::attribute_table::{
-    ACTIVATION_DATE, ALGORITHM, Access, EXTRACTABLE, KEY_FORMAT_TYPE, LENGTH, LINK, NAME,
-    OBJECT_TYPE, SENSITIVE, USAGE_MASK, spec,
+    ACTIVATION_DATE, ALGORITHM, Access, EXTRACTABLE, KEY_FORMAT_TYPE, LENGTH, LINK, OBJECT_TYPE,
+    SENSITIVE, USAGE_MASK, spec,
 };
 use crate::model::content::{self, AES, ObjectType, RSA, format};
 use crate::wire::{Item, Tag, Value};
@@ -25,31 +25,25 @@ const TO_PRIVATE_KEY: u32 = 0x103;
 
 pub(super) async fn create(call: &mut Call<'_>) -> Outcome {
     *call.placeholder = None;
-    let kind = ObjectType::of(call.payload.field(Tag::ObjectType)?.enumeration()?)?;
+    let request = create_request(call.payload)?;
+
+    call.limit.check(1, &[ObjectType::SymmetricKey.item()])?;
+    let id = store(&call.at_home().await?, request).await?;
+    Ok(vec![ObjectType::SymmetricKey.item(), id_item(call.placeholder.insert(id).clone())])
+}
+
+/// Translates the payload of a Create operation into the API's request.
+///
+/// # Errors
+/// The payload does not describe a symmetric key that Conclave can generate.
+pub fn create_request(payload: &Item) -> Result<v1::CreateObjectRequest, Failure> {
+    let kind = ObjectType::of(payload.field(Tag::ObjectType)?.enumeration()?)?;
     if kind != ObjectType::SymmetricKey {
         return Err(ResultReason::InvalidField
             .with("Create makes only symmetric keys; use CreateKeyPair or Register"));
     }
-    let request =
-        Draft::new(kind, template(call.payload, Tag::TemplateAttribute)?)?.generated_key()?;
-    let id = store(&call.at_home().await?, request).await?;
-    Ok(vec![kind.item(), id_item(call.placeholder.insert(id).clone())])
-}
 
-/// Returns the request for an active AES-256 key with a name.
-///
-/// # Errors
-/// None for these attributes; the API checks the length of the name.
-pub fn new_aes_key(name: &str, is_exportable: bool) -> Result<v1::CreateObjectRequest, Failure> {
-    let mut attributes = vec![
-        Attribute::typed_text(NAME, name, 1),
-        Attribute::new(ALGORITHM, Value::Enumeration(AES)),
-        Attribute::new(LENGTH, Value::Integer(256)),
-        Attribute::new(USAGE_MASK, Value::Integer(ENCRYPT | DECRYPT)),
-        Attribute::new(ACTIVATION_DATE, Value::DateTime(0)),
-    ];
-    attributes.extend((!is_exportable).then(|| Attribute::new(EXTRACTABLE, Value::Boolean(false))));
-    Draft::new(ObjectType::SymmetricKey, attributes)?.generated_key()
+    Draft::new(kind, template(payload, Tag::TemplateAttribute)?)?.generated_key()
 }
 
 pub(super) async fn register(call: &mut Call<'_>) -> Outcome {
@@ -61,6 +55,8 @@ pub(super) async fn register(call: &mut Call<'_>) -> Outcome {
     if matches!(kind, ObjectType::SymmetricKey | ObjectType::PrivateKey | ObjectType::PublicKey) {
         draft.algorithm_and_bits()?;
     }
+
+    call.limit.check(1, &[])?;
     let id = store(&call.at_home().await?, draft.request(Source::Material(bytes))?).await?;
     Ok(vec![id_item(call.placeholder.insert(id).clone())])
 }
@@ -85,6 +81,8 @@ pub(super) async fn create_key_pair(call: &mut Call<'_>) -> Outcome {
     if public.algorithm_and_bits()? != (algorithm, bits) {
         return Err(ResultReason::InvalidField.with("the two keys differ in algorithm or length"));
     }
+
+    call.limit.check(2, &[])?;
     let client = call.at_home().await?;
     store_pair(&client.attaching(DryRun::default()), private.clone(), public.clone(), None).await?;
     let [private, public] = store_pair(&client, private, public, Some(bits)).await?;

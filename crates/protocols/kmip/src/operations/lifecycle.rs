@@ -15,6 +15,8 @@ const COMPROMISES: [u32; 2] = [2, 3];
 
 pub(super) async fn activate(call: &Call<'_>) -> Outcome {
     let object = call.object(Action::UpdateKey).await?;
+
+    call.limit.check(1, &[])?;
     Ok(vec![update(&call.client, object.key_id, Change::Activate(true)).await?])
 }
 
@@ -27,6 +29,8 @@ pub(super) async fn revoke(call: &Call<'_>) -> Outcome {
         call.payload.optional(Tag::CompromiseOccurrenceDate, Item::time)?.map(timestamp);
     let object = call.object(Action::DisableKey).await?;
     let compromised_at = occurred_at.or(object.created_at).filter(|_| COMPROMISES.contains(&code));
+
+    call.limit.check(1, &[])?;
     match (object.status(), compromised_at) {
         // A client repeats its request once that is approved, which must not ask for another approval.
         (ObjectStatus::Compromised, _) | (ObjectStatus::Revoked, None) => {
@@ -51,6 +55,8 @@ pub(super) async fn destroy(call: &Call<'_>) -> Outcome {
             ..ResultReason::PermissionDenied.with("the object was activated; revoke it first")
         });
     }
+
+    call.limit.check(1, &[])?;
     let request = v1::DeleteKeyRequest { key: object.key_id, ..Default::default() };
     Ok(vec![id_item(call.client.change::<rpc::DeleteKey>(request).await?.key_id)])
 }

@@ -9,7 +9,7 @@ mod get;
 mod lifecycle;
 mod locate;
 
-pub(crate) use call::{Call, Outcome};
+pub(crate) use call::{Call, Outcome, ResponseLimit};
 pub(crate) use discovery::{read_version, version_item};
 
 use crate::failure::ResultReason;
@@ -61,10 +61,9 @@ pub(crate) fn name(number: u32) -> String {
         .map_or_else(|| format!("operation {number:#04X}"), |it| it.name.to_owned())
 }
 
-/// Runs one operation, and records its refusal.
+/// Runs one operation, if the version of the request has it.
 pub(crate) async fn run(number: u32, call: &mut Call<'_>) -> Outcome {
-    call.client.set_operation(Operation::at(number));
-    let outcome = match call.version {
+    match call.version {
         // A client cannot know yet in which version to ask this.
         version
             if number == DISCOVER_VERSIONS
@@ -76,9 +75,5 @@ pub(crate) async fn run(number: u32, call: &mut Call<'_>) -> Outcome {
             .with(format!("KMIP 1.{minor} lacks this operation"))),
         Version(major, minor) => Err(ResultReason::InvalidMessage
             .with(format!("KMIP {major}.{minor} is not supported; use 1.0 to 1.4"))),
-    };
-    if let Err(failure) = &outcome {
-        call.client.record_refusal(failure.cause).await;
     }
-    outcome
 }

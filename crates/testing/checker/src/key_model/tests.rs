@@ -1,3 +1,4 @@
+use conclave_core::feature_levels;
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, TokenId,
 };
@@ -7,8 +8,8 @@ use conclave_core::keys::lifecycle::{
 use conclave_core::machine::apply::apply;
 use conclave_core::machine::command::{
     Algorithm, CancelDeletion, Command, CompleteUnseal, CreateKey, DeleteKey, DisableKey,
-    EnableKey, FirstAdmin, InitializeSeal, RecordShare, RotateKey, SetVersionEnabled, UpdateKey,
-    WrappedMaterial, WrappedWrappingKey,
+    EnableKey, FirstAdmin, InitializeSeal, RaiseFeatureLevel, RecordShare, RotateKey,
+    SetVersionEnabled, UpdateKey, WrappedMaterial, WrappedWrappingKey,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::machine::outcome::{Effect, Outcome as CoreOutcome};
@@ -18,7 +19,7 @@ use conclave_core::state::record_store::MemoryRecords;
 use uuid::Uuid;
 
 use super::*;
-use conclave_testkit::SeededRng;
+use conclave_testkit::{SeededRng, signing};
 
 const KEY: KeyId = KeyId(Uuid::from_u128(1));
 const ADMIN: PrincipalId = PrincipalId(Uuid::from_u128(2));
@@ -52,12 +53,12 @@ impl RealStateMachine {
             keyspace: KEYSPACE,
             epoch: 1,
             threshold: 1,
-            commitments: vec![[1; 32]],
+            commitments: signing::commitments(1),
             check_value: vec![1],
             wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1] },
             admin,
             instance: INSTANCE,
-            command_key: None,
+            command_key: Some(signing::command_key()),
             sites: None,
         };
         let share = RecordShare {
@@ -77,6 +78,8 @@ impl RealStateMachine {
             signatures: None,
         };
         let operator = || Caller::Operator { name: "olga".to_owned() };
+        let raise = RaiseFeatureLevel { level: feature_levels::SUPPORTED };
+        core.give(Caller::Cluster, Command::RaiseFeatureLevel(raise)).unwrap();
         core.give(operator(), Command::InitializeSeal(init)).unwrap();
         core.give(Caller::Custodian, Command::RecordShare(share)).unwrap();
         core.give(Caller::Custodian, Command::CompleteUnseal(complete)).unwrap();
@@ -97,6 +100,7 @@ impl RealStateMachine {
             reason: None,
             client_request: None,
         };
+        let proposal = signing::signed(&CoreStateOf(&self.records), 1, proposal);
         let entry = Entry { stamp: EntryTime::at(1), proposal };
         let (applied, _) = apply(&mut self.records, &mut self.digest, self.index, &entry);
         match applied.outcome {
@@ -199,7 +203,7 @@ fn any_change(dice: &mut SeededRng) -> Action {
 }
 
 #[test]
-fn changes_are_what_the_state_machine_makes_of_them() {
+fn modelled_changes_match_the_state_machine() {
     for seed in 0..10 {
         let mut dice = SeededRng::new(seed);
         let mut core = RealStateMachine::unsealed();
@@ -314,7 +318,7 @@ fn an_answer_fits_its_state_and_no_other() {
 
 /// `is_past` must only prune impossible operations, or the search would reject a correct history.
 #[test]
-fn what_is_past_never_comes_again() {
+fn an_observation_that_is_past_never_matches_the_state() {
     let mut past = 0;
     for seed in 0..300 {
         let mut dice = SeededRng::new(seed);

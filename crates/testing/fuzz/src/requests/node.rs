@@ -41,7 +41,7 @@ pub(super) struct Node {
 impl Node {
     /// Creates an unsealed node with the keys `orders`, `ed25519`, `ecdsa-p256` and `hmac-sha256`.
     pub(super) async fn new(api: Api) -> Self {
-        let (cluster, admin, shares) = FakeCluster::current(1).await;
+        let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
         let mut values = vec![("$TOKEN", admin.secret().to_owned()), ("$SHARE", shares[0].clone())];
         values.push(("$KEY", admin.key("orders").await));
         for algorithm in ["ed25519", "ecdsa-p256", "hmac-sha256"] {

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 #[tokio::test(start_paused = true)]
 async fn a_learner_catches_up_and_comes_back() {
-    let world = RaftTestCluster::operated(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     for number in 0..10 {
         propose(&members[0].node, number).await.unwrap();
@@ -38,7 +38,7 @@ async fn a_learner_catches_up_and_comes_back() {
 /// A member that missed a node's admission does not block that node from joining.
 #[tokio::test(start_paused = true)]
 async fn a_member_with_an_old_membership_keeps_nobody_out() {
-    let world = RaftTestCluster::operated(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let mut away = 0;
     for (at, member) in members.iter().enumerate() {
@@ -56,7 +56,7 @@ async fn a_member_with_an_old_membership_keeps_nobody_out() {
 /// leader must send that commit index, because nothing new commits until the follower accepts the change.
 #[tokio::test(start_paused = true)]
 async fn a_change_goes_on_after_a_loss_of_power() {
-    let world = RaftTestCluster::operated(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
     let mut followers = Vec::new();
@@ -85,7 +85,7 @@ async fn a_change_goes_on_after_a_loss_of_power() {
 /// The learner waits until it is added to the membership, then needs a snapshot because the log was purged.
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_starts_first_catches_up_by_a_snapshot() {
-    let mut world = RaftTestCluster::operated(3);
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = 50;
     let mut members = world.form().await;
     for number in 0..400 {
@@ -101,7 +101,7 @@ async fn a_learner_that_starts_first_catches_up_by_a_snapshot() {
 
 /// Kills three voters and two learners, restarts `started`, and returns whether the last of those starts Raft.
 async fn takes_part(started: &[u32]) -> bool {
-    let world = RaftTestCluster::operated(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     for id in [4, 5] {
         let_in(&members[0].node, world.identity(id)).await;

@@ -62,7 +62,7 @@ fn state_machine(disk: Arc<SimDisk>, log: &LogFile) -> (StateMachineAdapter, App
         observer: Arc::new(test_cluster::NoopNodeHooks),
         spawner: spawner.clone(),
         fatal,
-        feature_level: 1,
+        feature_level: conclave_core::feature_levels::SUPPORTED,
     };
     let (applier, handle) = Applier::open(parts).unwrap();
     tokio::spawn(applier.run());
@@ -208,7 +208,7 @@ async fn a_lost_record_is_found_by_the_scrub() {
     // Wait until the records have been synced to the state file.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let odd = restart_changed(&world, &mut members, |transaction| {
-        transaction.delete(Table::Audit, &0u64.to_be_bytes());
+        transaction.delete(Table::Changes, &0u64.to_be_bytes());
     })
     .await;
     let why = wait_for_fatal(&odd.fatal).await;
@@ -218,7 +218,7 @@ async fn a_lost_record_is_found_by_the_scrub() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_quorum_nothing_enters_and_nothing_is_read() {
+async fn writes_and_reads_fail_without_a_quorum() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let survivor = (0..3).find(|at| !is_leader(&members[*at])).unwrap();

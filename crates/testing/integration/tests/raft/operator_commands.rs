@@ -5,19 +5,18 @@ use crate::raft::wait_until;
 use conclave_core::access::roles::Role;
 use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::feature_levels;
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyspaceId, MemberId, PrincipalId, RequestId, TokenId,
 };
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::{Caller, CredentialRef, Proposal};
-use conclave_core::machine::outcome::{Outcome, Refusal};
+use conclave_core::machine::outcome::Outcome;
 use conclave_core::ports::replica::{Member, Replica};
+use conclave_core::state::State;
 use conclave_raft::RaftNode;
-use std::time::Duration;
+use conclave_testkit::signing;
 use uuid::Uuid;
-
-/// The lowest feature level that supports membership commands.
-pub const SINCE: u32 = 2;
 
 const ADMIN: Uuid = Uuid::from_u128(0xad);
 const OPERATOR: Uuid = Uuid::from_u128(0x0b);
@@ -44,7 +43,8 @@ pub async fn wish(node: &RaftNode, command: Command) {
 /// Proposes the command that initializes the seal and issues the unseal shares.
 pub async fn initialize(node: &RaftNode) -> Outcome {
     let operator = Caller::Operator { name: "ops".to_owned() };
-    decided(node, given(operator, init_command())).await
+    let level = State(&*node.state()).machine().feature_level();
+    decided(node, given(operator, init_command(level))).await
 }
 
 async fn done(node: &RaftNode, proposal: Proposal) {
@@ -52,15 +52,14 @@ async fn done(node: &RaftNode, proposal: Proposal) {
     assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
 }
 
-/// Returns a proposal's outcome, retrying until the cluster has reached the feature level that it needs.
 async fn decided(node: &RaftNode, proposal: Proposal) -> Outcome {
-    loop {
-        let outcome = node.propose(proposal.clone(), PATIENCE).await.unwrap().outcome;
-        if !matches!(outcome, Outcome::Refused(Refusal::FeatureLevel { .. })) {
-            return outcome;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    node.propose(signed(node, proposal).await, PATIENCE).await.unwrap().outcome
+}
+
+/// Adds the signatures that the cluster requires.
+pub async fn signed(node: &RaftNode, proposal: Proposal) -> Proposal {
+    let barrier = node.read_barrier(PATIENCE).await.unwrap();
+    signing::signed(&State(&*node.state()), barrier.time.unscaled_ms, proposal)
 }
 
 fn given(caller: Caller, command: Command) -> Proposal {
@@ -84,12 +83,12 @@ fn principal_of(id: Uuid) -> Caller {
     Caller::Principal { principal: PrincipalId(id), credential }
 }
 
-fn init_command() -> Command {
+fn init_command(level: u32) -> Command {
     Command::InitializeSeal(InitializeSeal {
         keyspace: KeyspaceId(ADMIN),
         epoch: 1,
         threshold: 1,
-        commitments: vec![[1; 32]],
+        commitments: signing::commitments(1),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
         admin: FirstAdmin {
@@ -100,7 +99,7 @@ fn init_command() -> Command {
             ttl_ms: None,
         },
         instance: InstanceId(ADMIN),
-        command_key: None,
+        command_key: (level >= feature_levels::PROOFS).then(signing::command_key),
         sites: None,
     })
 }

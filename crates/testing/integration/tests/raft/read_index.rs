@@ -51,7 +51,7 @@ async fn confirmed_before_and_after() -> (bool, bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_helped_another_to_lead_does_not_confirm() {
+async fn a_member_that_voted_for_another_leader_confirms_no_read() {
     assert_eq!(confirmed_before_and_after().await, (true, false));
 }
 
@@ -95,7 +95,7 @@ async fn claims_after_its_vote() -> bool {
 
 /// Returns the number of confirmation requests per read round after four voters have been reduced to three.
 async fn asked_after_a_removal() -> u64 {
-    let world = RaftTestCluster::operated(4);
+    let world = RaftTestCluster::new(4);
     let members = world.form().await;
     let (leader, _) = leader_of(&members).await;
     let node = &members[leader].node;
@@ -127,7 +127,7 @@ fn the_mutants_with_an_old_claim_are_caught() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_asks_for_nobody_else() {
+async fn a_member_cannot_request_a_read_index_for_another() {
     let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (leader, leadership) = leader_of(&members).await;
@@ -138,7 +138,7 @@ async fn a_member_asks_for_nobody_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn as_many_are_asked_as_a_majority_lacks() {
+async fn only_enough_voters_for_a_majority_are_asked() {
     for (size, lacking) in [(3, 1), (5, 2)] {
         let world = RaftTestCluster::new(size);
         let members = world.form().await;

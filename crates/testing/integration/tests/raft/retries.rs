@@ -1,6 +1,7 @@
 //! Tests of proposals retried after a lost response: what the retry's result says about the first attempt. Also tests
 //! that tokens expire without any client request.
 
+use crate::raft::operator_commands::signed;
 use crate::raft::test_cluster::{PATIENCE, RaftTestCluster, barrier};
 use crate::raft::{TestMember, is_leader, wait_until};
 use conclave_core::ids::{
@@ -14,6 +15,7 @@ use conclave_core::machine::entry::{Caller, CredentialRef, Proposal};
 use conclave_core::machine::outcome::{Applied, ObjectKind, Outcome, Refusal};
 use conclave_core::ports::replica::{ProposeError, Replica};
 use conclave_core::state::State;
+use conclave_testkit::signing;
 use uuid::Uuid;
 
 const ADMIN: PrincipalId = PrincipalId(Uuid::from_u128(1));
@@ -66,7 +68,8 @@ impl RetryFixture {
             reason: None,
             client_request: None,
         };
-        self.members[self.follower].node.propose(proposal, PATIENCE).await
+        let node = &self.members[self.follower].node;
+        node.propose(signed(node, proposal).await, PATIENCE).await
     }
 
     async fn is_revoked(&self) -> bool {
@@ -83,7 +86,7 @@ fn init() -> Command {
         keyspace: KeyspaceId(Uuid::from_u128(4)),
         epoch: 1,
         threshold: 1,
-        commitments: vec![[1; 32]],
+        commitments: signing::commitments(1),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
         admin: FirstAdmin {
@@ -94,7 +97,7 @@ fn init() -> Command {
             ttl_ms: None,
         },
         instance: InstanceId(Uuid::from_u128(7)),
-        command_key: None,
+        command_key: Some(signing::command_key()),
         sites: None,
     })
 }
@@ -139,7 +142,7 @@ async fn a_credential_that_is_gone_says_nothing_of_the_attempt_before() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_remembered_is_the_answer_of_the_attempt_before() {
+async fn a_retry_returns_the_recorded_outcome_of_the_earlier_attempt() {
     let mut stage = RetryFixture::set().await;
     let refused =
         stage.propose_twice(Command::RevokeToken(RevokeToken { token: NO_TOKEN })).await.unwrap();
@@ -154,7 +157,7 @@ async fn what_is_remembered_is_the_answer_of_the_attempt_before() {
 
 /// The members' clocks are frozen, so the test uses a token that has expired from the start.
 #[tokio::test(start_paused = true)]
-async fn a_token_ends_without_anybody_asking() {
+async fn a_token_expires_on_an_idle_cluster() {
     let mut stage = RetryFixture::set().await;
     let admin = Caller::Principal { principal: ADMIN, credential: CredentialRef::Token(TOKEN) };
     let (token, hash) = (TokenId(Uuid::from_u128(6)), [6; 32]);

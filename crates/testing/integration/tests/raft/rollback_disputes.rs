@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 /// Forms three members, the first to falsely report the third as rolled back. Also returns the third's disk.
 async fn slandered() -> (RaftTestCluster, Vec<TestMember>, SimDisk, Option<Uuid>) {
-    let world = RaftTestCluster::operated(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     propose(&members[0].node, 1).await.unwrap();
     barrier(&members[2].node).await;
@@ -83,7 +83,7 @@ async fn whoever_has_agreed_with_a_member_does_not_stop_it_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operator_lets_a_member_that_waits_begin_anew() {
+async fn an_operator_can_reset_a_waiting_member() {
     let (world, members, disk, cluster) = slandered().await;
     world.slander(Some(1));
     let third = world.start(3, disk, cluster).await;

@@ -5,7 +5,6 @@ use crate::raft::{is_leader, operator_commands, wait_until};
 use conclave_core::audit::journal::search::AuditSearchQuery;
 use conclave_core::machine::command::{ChangeMember, Command, MemberChange};
 use conclave_core::ports::replica::Replica;
-use conclave_core::state::State;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
 use conclave_testkit::{FatalErrorRecorder, SMALL_LOG, TaskSpawner};
@@ -89,7 +88,7 @@ impl LaggingMemberCluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_written_while_all_keep_up() {
+async fn no_snapshot_is_written_while_all_members_keep_up() {
     let mut world = RaftTestCluster::new(3);
     world.log_kept = LOG_KEPT;
     let members = world.form().await;
@@ -128,7 +127,7 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
 /// Half of the voters that the lagging members know lack the snapshot's last entry, but one of them no longer votes.
 #[tokio::test(start_paused = true)]
 async fn a_removed_member_that_still_runs_does_not_block_a_snapshot() {
-    let mut world = RaftTestCluster::operated(6);
+    let mut world = RaftTestCluster::new(6);
     world.log_kept = LOG_KEPT;
     let mut members = world.form().await;
     let leader = members.iter().position(is_leader).unwrap();
@@ -136,9 +135,6 @@ async fn a_removed_member_that_still_runs_does_not_block_a_snapshot() {
     let cut = |place: usize, is_cut| world.cut(place as u32 + 1, is_cut);
     let node = &members[leader].node;
     propose(node, 0).await.unwrap();
-    // The feature level rises only while all members respond.
-    wait_until(|| State(&*node.state()).machine().feature_level() >= operator_commands::SINCE)
-        .await;
     digests(&members).await;
     cut(first, true);
     cut(second, true);
@@ -235,7 +231,7 @@ async fn another_attempt_sends_the_same_file() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_written_for_a_member_that_is_not_there() {
+async fn no_snapshot_is_written_for_an_unreachable_member() {
     let mut this = LaggingMemberCluster::begin().await;
     for _ in 0..50 {
         this.propose(2).await;

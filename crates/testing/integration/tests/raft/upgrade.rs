@@ -34,8 +34,8 @@ fn level(member: &TestMember) -> u32 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_one_member_does_not_support_is_used_by_none() {
-    let mut world = RaftTestCluster::new(3);
+async fn a_feature_level_is_not_used_until_every_member_supports_it() {
+    let mut world = RaftTestCluster::new(3).at_level(1);
     let mut members = world.form().await;
     initialize(&members[0].node).await;
     for place in [0, 1] {
@@ -56,7 +56,7 @@ async fn what_one_member_does_not_support_is_used_by_none() {
 
 /// Returns the cluster's feature level when two members run a newer release and the third is down.
 async fn level_with_a_silent_member(is_initialized: bool) -> u32 {
-    let mut world = RaftTestCluster::new(3);
+    let mut world = RaftTestCluster::new(3).at_level(1);
     let mut members = world.form().await;
     if is_initialized {
         initialize(&members[0].node).await;

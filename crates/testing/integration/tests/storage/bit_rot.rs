@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::storage::common::{
-    applied, commit_batch, dump, model, open_log, open_state, run, scaled,
-};
+use crate::storage::common::{applied, commit_batch, dump, model, open_log, open_state, run};
 use conclave_storage::{MetaKey, STATE_FILE};
 
 const LOG: &str = "log/0000000000000001";
-use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk, scale};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 
@@ -69,7 +67,7 @@ fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
     for closed in [true, false] {
         let (mut outcomes, mut dice) = (BTreeMap::new(), SeededRng::new(5));
         let whole = log_disk(closed);
-        for _ in 0..scaled(1_000, 10_000) {
+        for _ in 0..scale::pick(1_000, 10_000) {
             let disk = whole.copy();
             let at = flip(&disk, LOG, &mut dice);
             let outcome = run(async {
@@ -100,7 +98,7 @@ fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
 fn a_flipped_bit_in_the_state_is_refused_stops_the_node_or_is_harmless() {
     let (mut outcomes, mut dice) = (BTreeMap::new(), SeededRng::new(6));
     let whole = state_disk();
-    for _ in 0..scaled(1_000, 10_000) {
+    for _ in 0..scale::pick(1_000, 10_000) {
         let (disk, fatal) = (whole.copy(), FatalErrorRecorder::default());
         let at = flip(&disk, STATE_FILE, &mut dice);
         let outcome = catch_unwind(AssertUnwindSafe(|| {

@@ -17,11 +17,6 @@ pub fn run<T>(test: impl Future<Output = T>) -> T {
     runtime.enable_time().start_paused(true).build().unwrap().block_on(test)
 }
 
-/// Returns `full` if `CONCLAVE_TEST_SCALE=full`, otherwise `ci`.
-pub fn scaled(ci: u64, full: u64) -> u64 {
-    if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { full } else { ci }
-}
-
 pub fn open_log(disk: &SimDisk, fatal: &FatalErrorRecorder) -> Result<LogFile, OpenError> {
     LogFile::open(Arc::new(disk.clone()), &TaskSpawner, fatal.hook(), SMALL_LOG)
 }

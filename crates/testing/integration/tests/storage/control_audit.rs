@@ -13,9 +13,8 @@ use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_storage::audit::journal::{Anchor, Anchors, AuditVerifyError, verify};
 use conclave_storage::limits::CHANGES_FILE_BYTES;
 use conclave_storage::{AUDIT_DIRECTORY, AuditLogFiles, AuditScrubState, Disk, JournalConfig};
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk, scale};
 
-use crate::storage::common::scaled;
 use crate::storage::journal::sized;
 
 /// Builds a hash chain of `count` audit records, one second apart.
@@ -89,7 +88,7 @@ fn path(name: &str) -> String {
 }
 
 #[test]
-fn what_is_appended_comes_back_in_order() {
+fn appended_records_are_read_in_order() {
     let (disk, records) = (SimDisk::default(), chain(60));
     for part in records.chunks(7) {
         let files = open(&disk);
@@ -137,7 +136,7 @@ fn an_end_that_was_cut_off_or_damaged_anywhere_is_cut_away() {
 #[test]
 fn power_cuts_lose_nothing() {
     let records = chain(200);
-    for seed in 0..scaled(200, 5_000) {
+    for seed in 0..scale::pick(200, 5_000) {
         let (mut dice, mut disk, mut done) = (SeededRng::new(seed), SimDisk::default(), 0);
         while done < records.len() {
             let files = open(&disk);
@@ -161,7 +160,7 @@ fn power_cuts_lose_nothing() {
 }
 
 #[test]
-fn what_is_missing_is_filled_with_nothing_else() {
+fn a_gap_accepts_only_the_missing_records() {
     let (disk, records) = (SimDisk::default(), chain(30));
     let files = open(&disk).changes;
     files.append(&records[20..]).unwrap();
@@ -181,7 +180,7 @@ fn what_is_missing_is_filled_with_nothing_else() {
 
 /// The history diverges when a cluster resumes from an earlier point, as with `recover-quorum`.
 #[test]
-fn another_past_takes_the_place_of_the_newest_file() {
+fn a_diverging_history_replaces_the_newest_file() {
     let records = chain(30);
     let disk = written(&records, 10);
     let mut other = chain(15);
@@ -206,7 +205,7 @@ fn another_past_takes_the_place_of_the_newest_file() {
 }
 
 #[test]
-fn old_files_go_and_a_search_says_so() {
+fn old_files_are_deleted_and_a_search_reports_that() {
     let records = chain(40);
     let disk = written(&records, 10);
     let files = open(&disk).changes;
@@ -237,7 +236,7 @@ fn old_files_go_and_a_search_says_so() {
 }
 
 #[test]
-fn a_file_that_somebody_touches_is_missed() {
+fn a_removed_truncated_or_edited_file_is_detected() {
     let records = chain(40);
     type FileTamperFn = fn(&SimDisk, &str);
     let touches: [(&str, FileTamperFn); 3] = [
@@ -264,7 +263,7 @@ fn a_file_that_somebody_touches_is_missed() {
 
 /// A deleted file can be restored because it is still readable through its open handle.
 #[test]
-fn what_is_being_written_is_put_back() {
+fn deleted_active_audit_files_are_recreated() {
     let (disk, records) = (SimDisk::default(), chain(20));
     let (files, mut seen) = (open(&disk), AuditScrubState::default());
     let journal = files.uses.all()[0].clone();

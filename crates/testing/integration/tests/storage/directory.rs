@@ -6,12 +6,12 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::storage::common::{entry, run, scaled};
+use crate::storage::common::{entry, run};
 use conclave_storage::{
     Disk, FsDisk, LogFile, OpenError, OpenMode, SnapshotTempDir, StateFile, ThreadSpawner,
     read_small_file, write_small_file_atomically,
 };
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, scale};
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().mode() & 0o7777
@@ -48,7 +48,7 @@ fn all_files_are_for_the_owner_alone() {
 }
 
 #[test]
-fn what_others_can_reach_is_refused_with_the_chmod_to_run() {
+fn loose_permissions_are_refused_with_the_chmod_to_run() {
     let parent = tempfile::tempdir().unwrap();
     let root = parent.path().join("data");
     let disk = FsDisk::open(&root).unwrap();
@@ -142,7 +142,7 @@ fn a_small_file_is_old_or_new_after_any_crash() {
     let disk = SimDisk::default();
     assert_eq!(work(&disk), 4);
     for stop in 1..=disk.calls() {
-        for variant in 0..scaled(20, 100) {
+        for variant in 0..scale::pick(20, 100) {
             let disk = SimDisk::default();
             disk.stop_at_call(stop);
             let written = work(&disk);

@@ -10,9 +10,9 @@ use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::audit::removal::AuditFileId;
 use conclave_storage::erasure::DoomedFiles;
 use conclave_storage::{AuditLogFiles, JournalConfig, STATE_FILE, StateFile};
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk, scale};
 
-use crate::storage::common::{applied, commit_batch, dump, model, open_state, scaled};
+use crate::storage::common::{applied, commit_batch, dump, model, open_state};
 use crate::storage::control_audit::chain;
 
 const SECRET: &[u8] = b"a secret that was deleted";
@@ -78,7 +78,7 @@ fn a_crash_at_any_call_of_a_rewrite_loses_nothing() {
     rewrite(&state, &mut 0).unwrap();
     assert!(!has_secret(&disk) && disk.calls() > first + 100);
     for stop in first + 1..=disk.calls() + 1 {
-        for variant in 0..scaled(1, 8) {
+        for variant in 0..scale::pick(1, 8) {
             let (disk, mut synced) = (SimDisk::default(), BATCHES_BEFORE);
             let state = with_deleted_secret(&disk);
             disk.stop_at_call(stop);

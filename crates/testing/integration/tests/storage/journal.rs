@@ -22,9 +22,9 @@ use conclave_storage::{
     AUDIT_DIRECTORY, AuditJournals, Disk, JournalConfig, OpenError, WorkerAuditJournal,
     write_small_file_atomically,
 };
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk, scale};
 
-use crate::storage::common::{run, scaled};
+use crate::storage::common::run;
 use crate::storage::control_audit::{chain, written};
 
 /// Size of a segment header.
@@ -157,7 +157,7 @@ fn numbers(range: std::ops::Range<u64>) -> Vec<u64> {
 }
 
 #[test]
-fn a_batch_is_one_write_and_comes_back() {
+fn a_batch_is_one_write_and_round_trips() {
     let world = JournalFixture::new(LARGE);
     let journal = world.first();
     let before = world.disk.writes();
@@ -233,7 +233,7 @@ fn a_write_that_was_cut_off_anywhere_is_cut_away() {
 
 /// Corruption other than a torn write is evidence, so the file is left untouched.
 #[test]
-fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
+fn damaged_data_is_kept_and_the_journal_continues_after_it() {
     let world = JournalFixture::new(LARGE);
     let (first, second) = ("uses-01-0000000001", "uses-01-0000000002");
     write(&world.first(), 0..4);
@@ -428,7 +428,7 @@ fn records_are_read_in_order_a_portion_at_a_time() {
 type JournalTamperCase = (&'static str, fn(&Path, &[String]), &'static str);
 
 #[test]
-fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
+fn a_tampered_copy_fails_verification() {
     let world = JournalFixture::new(SMALL);
     let journal = world.first();
     for size in 0..30 {
@@ -519,7 +519,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
 
 /// After the worker count is reduced, retention still deletes the segments of the removed workers.
 #[test]
-fn what_former_workers_have_written_counts_and_goes_too() {
+fn segments_of_former_workers_count_towards_the_limit_and_are_deleted() {
     let mut world = JournalFixture { workers: 4, ..JournalFixture::new(4 * SMALL) };
     world.open().all().iter().for_each(|journal| write(journal, 0..9));
     world.clock.advance_ms(1_000);
@@ -633,7 +633,7 @@ fn a_sync_that_fails_between_two_segments_is_fatal() {
 /// After a power cut at any moment, all synced records survive and the journal reopens and accepts appends.
 #[test]
 fn what_was_synced_survives_power_cuts() {
-    for seed in 0..scaled(300, 10_000) {
+    for seed in 0..scale::pick(300, 10_000) {
         let mut dice = SeededRng::new(seed);
         let mut world = JournalFixture::new(SMALL * 100);
         let mut synced = Vec::new();
@@ -660,7 +660,7 @@ fn what_was_synced_survives_power_cuts() {
 /// With `audit.durability = "synced"`, every request that got a response has a record, even after a power cut.
 #[test]
 fn an_answer_that_waits_for_the_disk_has_its_record_after_a_power_cut() {
-    for seed in 0..scaled(100, 2_000) {
+    for seed in 0..scale::pick(100, 2_000) {
         let mut world = JournalFixture { answers_wait: true, ..JournalFixture::new(SMALL * 100) };
         let answered = run(async {
             let journals = Arc::new(world.open());

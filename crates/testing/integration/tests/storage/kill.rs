@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::storage::common::{applied, commit_batch, dump, model, run, scaled};
+use crate::storage::common::{applied, commit_batch, dump, model, run};
 use conclave_storage::{
     DirectoryLock, FsDisk, LogFile, MetaKey, StateFile, ThreadSpawner, write_small_file_atomically,
 };
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, TaskSpawner};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, TaskSpawner, scale};
 
 /// Environment variable that passes the data directory to the child process.
 const DIRECTORY: &str = "CONCLAVE_STORAGE_KILL_DIRECTORY";
@@ -185,12 +185,12 @@ fn nothing_acknowledged_is_lost_by_sigkill() {
     // Bypass the test runner's output capture, so that the seed is always printed.
     writeln!(std::io::stderr(), "CONCLAVE_TEST_SEED={seed}").unwrap();
     let mut dice = SeededRng::new(seed);
-    for directory_number in 0..scaled(3, 25) {
+    for directory_number in 0..scale::pick(3, 25) {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("data");
         FsDisk::open(&directory).unwrap();
         let mut acknowledged = AcknowledgedWrites::default();
-        for kill in 0..scaled(8, 20) {
+        for kill in 0..scale::pick(8, 20) {
             let lines = 1 + dice.below(800);
             acknowledged.run_and_kill(&directory, lines, dice.roll());
             let context =

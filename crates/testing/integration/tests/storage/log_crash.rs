@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::storage::common::{entry, open_log, run, scaled};
+use crate::storage::common::{entry, open_log, run};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, MetaKey};
-use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk, scale};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 const PURGED_ID: MetaKey = MetaKey::new("purged-id");
@@ -162,7 +162,7 @@ fn found(
 }
 
 #[test]
-fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
+fn a_crash_leaves_a_prefix_with_every_acknowledged_entry() {
     let (seed, count) = (2026, 450);
     let steps = steps(seed, count);
     let whole = run(async {
@@ -175,7 +175,7 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
     assert!(whole > 300, "only {whole} calls: the sweep would be short");
     let mut partial = 0;
     for stop in 1..=whole {
-        for variant in 0..scaled(1, 8) {
+        for variant in 0..scale::pick(1, 8) {
             let context = format!("seed {seed}, stop at call {stop}, variant {variant}");
             run(async {
                 let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
@@ -264,7 +264,7 @@ fn the_mutant_that_takes_a_torn_frame_for_a_whole_one_is_caught() {
 
 #[test]
 fn a_second_crash_while_recovering_loses_nothing_either() {
-    for seed in 0..scaled(30, 300) {
+    for seed in 0..scale::pick(30, 300) {
         run(async {
             let steps = steps(seed, 80);
             let mut dice = SeededRng::new(seed);

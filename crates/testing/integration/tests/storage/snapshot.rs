@@ -4,16 +4,14 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crate::storage::common::{
-    applied, commit_batch, dump, model, open_state, open_state_at, scaled,
-};
+use crate::storage::common::{applied, commit_batch, dump, model, open_state, open_state_at};
 use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::limits::MAX_READ_AGE_MS;
 use conclave_storage::snapshot::{SNAPSHOT_DIRECTORY, SnapshotItem};
 use conclave_storage::{
     Disk, SnapshotError, SnapshotFile, SnapshotStream, SnapshotTempDir, StateFile,
 };
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk, scale};
 
 fn store(disk: &SimDisk) -> SnapshotTempDir {
     SnapshotTempDir::open(Arc::new(disk.clone())).unwrap()
@@ -120,7 +118,7 @@ fn a_snapshot_holds_every_table() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn the_mutant_that_leaves_the_request_memory_out_is_caught() {
+fn the_mutant_that_leaves_the_idempotency_records_out_is_caught() {
     use conclave_core::mutants::{Mutant, with};
     let found = with(Mutant::MemoryLostInSnapshot, tables_in_a_snapshot);
     let memory = [Table::Requests, Table::RequestOrder, Table::OrderedRequests];
@@ -167,7 +165,7 @@ fn any_cut_and_any_flipped_byte_is_refused() {
     let bytes = bytes_of(stream(&state));
     let store = store(&disk);
     let kept = receive(&store, &bytes, 4096).unwrap();
-    let step = scaled(37, 1) as usize;
+    let step = scale::pick(37, 1);
     for length in (0..bytes.len()).step_by(step) {
         let error = receive(&store, &bytes[..length], 4096).unwrap_err();
         assert!(matches!(error, SnapshotError::Damaged { .. }), "{length}: {error}");
@@ -240,7 +238,7 @@ fn rot_after_the_snapshot_was_complete_is_found_at_installation() {
 }
 
 #[test]
-fn a_file_is_there_as_long_as_somebody_holds_it() {
+fn a_snapshot_file_exists_while_it_has_a_handle() {
     let (disk, state) = state_with(5);
     let snapshots = store(&disk);
     let count = || disk.list(SNAPSHOT_DIRECTORY).unwrap().len();
@@ -305,7 +303,7 @@ fn a_new_state_is_built_beside_the_old_one() {
 
 /// Nothing depends on the new file yet, so a failed sync is not fatal and the member keeps its current state.
 #[test]
-fn a_new_state_that_cannot_be_synced_ends_nobody() {
+fn a_failed_sync_of_a_new_state_is_not_fatal() {
     let (_, source) = state_with(9);
     let syncs_of_a_build = (0..).find(|sync| {
         let (disk, target) = state_with(4);
@@ -360,7 +358,7 @@ fn a_crash_during_building_or_installing_leaves_the_old_or_the_new() {
     assert!(calls > 30, "{calls}");
     let mut outcomes = [0, 0];
     for stop in 1..=calls {
-        for variant in 0..scaled(4, 30) {
+        for variant in 0..scale::pick(4, 30) {
             let context = format!("stop at call {stop}, variant {variant}");
             let disk = prepared();
             disk.stop_at_call(stop);

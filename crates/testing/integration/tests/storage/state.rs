@@ -4,10 +4,10 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crate::storage::common::{applied, apply_batch, commit_batch, dump, model, open_state, scaled};
+use crate::storage::common::{applied, apply_batch, commit_batch, dump, model, open_state};
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, FsDisk, ReadTxn, STATE_FILE, StateFile};
-use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk, scale};
 
 #[test]
 fn handles_travel_between_threads() {
@@ -23,7 +23,7 @@ fn handles_travel_between_threads() {
 
 #[test]
 fn a_transaction_reads_like_the_records_in_memory() {
-    for seed in 0..scaled(20, 200) {
+    for seed in 0..scale::pick(20, 200) {
         let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let mut memory = MemoryRecords::default();
         let mut dice = SeededRng::new(seed);
@@ -61,7 +61,7 @@ fn model_of(state: &StateFile) -> MemoryRecords {
 /// reads the first few.
 #[test]
 fn a_queue_begins_where_its_first_record_is() {
-    for seed in 0..scaled(20, 200) {
+    for seed in 0..scale::pick(20, 200) {
         let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let mut memory = MemoryRecords::default();
         let mut dice = SeededRng::new(seed);
@@ -100,7 +100,7 @@ fn a_queue_begins_where_its_first_record_is() {
 /// Exercises bulk merges and writes with key ranges that overlap, have gaps, and share pages with another table.
 #[test]
 fn long_rows_of_changes_read_like_the_records_in_memory() {
-    for seed in 0..scaled(6, 200) {
+    for seed in 0..scale::pick(6, 200) {
         let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let (mut memory, mut dice) = (MemoryRecords::default(), SeededRng::new(seed));
         for batch in 0..60 {
@@ -144,7 +144,7 @@ fn a_view_stays_as_it_is_though_what_it_shows_is_synced() {
 
 #[test]
 fn others_read_and_commit_while_a_sync_runs() {
-    for seed in 0..scaled(20, 200) {
+    for seed in 0..scale::pick(20, 200) {
         let disk = SimDisk::default();
         let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
         let mut dice = SeededRng::new(seed);
@@ -214,7 +214,7 @@ fn what_was_not_synced_is_gone_when_the_file_is_closed() {
 
 #[cfg(debug_assertions)]
 #[test]
-fn known_bugs_of_reading_are_caught() {
+fn read_mutants_are_caught() {
     use conclave_core::mutants::{Mutant, with};
     let tests: [(Mutant, fn()); 4] = [
         (Mutant::OlderRunWins, long_rows_of_changes_read_like_the_records_in_memory),
@@ -342,7 +342,7 @@ fn after_a_crash_the_state_is_that_of_one_sync() {
     assert!(calls > 100, "{calls}");
     let (mut behind, mut beyond) = (0, 0);
     for stop in 1..=calls {
-        for variant in 0..scaled(1, 8) {
+        for variant in 0..scale::pick(1, 8) {
             let context = format!("stop at call {stop}, variant {variant}");
             let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
             disk.stop_at_call(stop);

@@ -28,12 +28,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("pkcs11", &["client", "formats"]),
     // The Python SDK has an exception for each error reason.
     ("protogen", &["formats"]),
-    ("bench", &["client", "formats", "git-commit", "proto", "version"]),
-    // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests and describes objects.
-    (
-        "cli",
-        &["bench", "client", "proto", "formats", "key-file", "core", "crypto", "kmip", "version"],
-    ),
+    ("conventions", &["client", "formats"]),
+    ("bench", &["client", "conventions", "formats", "git-commit", "proto", "version"]),
+    // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests.
+    ("cli", &["client", "conventions", "proto", "formats", "key-file", "core", "crypto"]),
     ("config", &["formats", "storage", "service"]),
     (
         "node",
@@ -53,8 +51,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "kmip",
             "aws-kms",
             "transit",
-            "cli",
             "client",
+            "conventions",
             "version",
             "proto",
         ],
@@ -71,8 +69,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "raft",
             "transit",
             "kms-plugin",
+            "bench",
             "cli",
             "client",
+            "conventions",
             "git-commit",
             "manual-pages",
             "version",
@@ -89,7 +89,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     // Its model is written from the manual, and must not borrow from the code that it checks.
     ("checker", &[]),
-    ("harness", &["bench", "checker", "client", "formats"]),
+    ("harness", &["bench", "checker", "client", "formats", "testkit"]),
     (
         "fuzz",
         &[
@@ -126,7 +126,10 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 11] = [
     ("redb", &["storage", "testkit"]),
     // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates,
     // decrypt key files, and hash messages.
-    ("aws-lc-rs", &["core", "crypto", "client", "cli", "key-file", "pkcs11", "bench", "fuzz"]),
+    (
+        "aws-lc-rs",
+        &["core", "crypto", "client", "cli", "key-file", "pkcs11", "bench", "fuzz", "testkit"],
+    ),
     ("aes-siv", &["crypto"]),
     ("sha3", &["crypto"]),
     ("hmac", &["crypto"]),
@@ -293,6 +296,22 @@ fn names_in(line: &str) -> Vec<&str> {
 
 fn is_ours(name: &str) -> bool {
     ALLOWED.iter().any(|(it, _)| *it == name)
+}
+
+#[test]
+fn the_node_and_the_command_line_are_independent_even_through_other_crates() {
+    fn reaches(from: &str, to: &str) -> bool {
+        allowed(from).iter().any(|next| *next == to || reaches(next, to))
+    }
+
+    assert!(reaches("server", "kmip"), "through node");
+    for (from, to) in [("node", "cli"), ("cli", "node"), ("cli", "bench"), ("cli", "kmip")] {
+        let path = format!("crates/{from}/Cargo.toml");
+        let manifest = format!("[dependencies]\nconclave-{to}.workspace = true\n");
+
+        assert_eq!((OUR_CRATES_IN_MANIFESTS.broken_lines)(&path, &manifest), [2], "{from}: {to}");
+        assert!(!reaches(from, to), "{from} may import {to} indirectly");
+    }
 }
 
 #[test]

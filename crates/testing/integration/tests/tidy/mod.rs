@@ -4,6 +4,7 @@
 mod audit_actions;
 mod concepts;
 mod documents;
+mod finding_tests;
 mod imports;
 mod layout;
 mod sources;
@@ -26,7 +27,9 @@ struct TidyRule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [TidyRule; 13] = [
+const RULES: [TidyRule; 15] = [
+    finding_tests::TEST_COMMAND,
+    finding_tests::ONE_SCALE_READER,
     imports::OUR_CRATES_IN_MANIFESTS,
     imports::OUR_CRATES_IN_SOURCES,
     imports::EMBEDDING_ONLY_IN_BINARIES,

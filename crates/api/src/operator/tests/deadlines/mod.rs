@@ -13,7 +13,7 @@ const DAY_S: u64 = DAY_MS / 1_000;
 
 /// Returns a cluster, and an Administrator and Manager whose token lasts a year.
 async fn cluster() -> (Arc<FakeCluster>, TestCaller) {
-    let (cluster, first, _) = FakeCluster::current(2).await;
+    let (cluster, first, _) = FakeCluster::unsealed(2).await;
     let carol = first.colleague("carol", "Administrator").await;
     first.bind("Manager", "carol").await.unwrap();
     let request = v1::PrincipalRequest { request_id: request_id(), principal: "admin".into() };

@@ -90,7 +90,7 @@ async fn settle() {
 
 impl Hosts {
     async fn new() -> Self {
-        let (cluster, admin, shares) = FakeCluster::current(3).await;
+        let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
         let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"data").await.unwrap();
         let slow = |ms| FakeHardware { delay: Duration::from_millis(ms), ..Default::default() };
         Self { cluster, admin, shares, ciphertext, hardware: [100, 1_000, 1_500].map(slow) }
@@ -184,7 +184,7 @@ impl Hosts {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_takes_a_threshold_of_recent_votes_for_one_device() {
+async fn auto_unseal_requires_a_threshold_of_recent_votes_for_one_device() {
     let hosts = Hosts::new().await;
     let Hosts { cluster, shares, .. } = &hosts;
     cluster.sign(&shares[..1], tpm(7)).await.unwrap();
@@ -322,7 +322,7 @@ async fn a_device_that_breaks_is_noticed_before_a_restart_needs_it() {
         assert_eq!(*hardware.file.lock(), file);
     };
     tokio::select! {
-        () = services.run_auto_unseal(hardware, &node.alarms) => unreachable!("the job never ends"),
+        never = services.run_auto_unseal(hardware, &node.alarms) => match never {},
         () = scenario => {}
     }
 }

@@ -177,13 +177,15 @@ async fn only_an_administrator_seals() {
 
 #[tokio::test]
 async fn a_seal_ends_a_running_ceremony() {
-    let (cluster, init) = FakeCluster::initialized(1).await;
-    let admin = TestCaller::with_token(&cluster.nodes[0], &init.admin_token);
-    let shares = texts(init);
+    let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
+    cluster.nodes[0].restart();
     cluster.submit(1, &shares[0]).await.unwrap();
     cluster.submit(1, &shares[1]).await.unwrap();
     let shared = cluster.nodes[0].shared();
-    admin.seal(seal_request()).await.unwrap();
+    assert!(shared.ceremonies.collection.lock().is_some());
+
+    // Only an unsealed node can sign the command.
+    admin.at(&cluster.nodes[1]).seal(seal_request()).await.unwrap();
     assert!(shared.ceremonies.collection.lock().is_none());
     let after = cluster.submit(1, &shares[2]).await.unwrap();
     assert_eq!((after.have, after.node_unsealed), (1, false));

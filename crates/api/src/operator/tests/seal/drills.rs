@@ -21,7 +21,7 @@ async fn a_share_is_proven_without_being_sent() {
 }
 
 #[tokio::test]
-async fn what_proves_nothing_never_reaches_the_log() {
+async fn an_invalid_share_proof_never_reaches_the_log() {
     let (cluster, _, shares) = FakeCluster::unsealed(1).await;
     let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let good = nobody.signed(&shares[3], None).await.unwrap();
@@ -56,7 +56,7 @@ async fn what_proves_nothing_never_reaches_the_log() {
 }
 
 #[tokio::test]
-async fn whoever_sends_many_is_told_to_wait_and_good_ones_get_through() {
+async fn invalid_proofs_are_rate_limited_but_valid_ones_are_not() {
     let (cluster, _, shares) = FakeCluster::unsealed(1).await;
     let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let good = nobody.signed(&shares[3], None).await.unwrap();
@@ -70,10 +70,8 @@ async fn whoever_sends_many_is_told_to_wait_and_good_ones_get_through() {
 }
 
 #[tokio::test]
-async fn a_share_that_nobody_has_shown_for_half_a_year_is_an_alarm() {
-    let cluster = FakeCluster::new(1);
-    cluster.upgrade();
-    let (cluster, admin, shares) = cluster.opened().await;
+async fn a_share_without_a_drill_for_half_a_year_raises_an_alarm() {
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let alarm = async || {
         let status = admin.status(v1::StatusRequest::default()).await.unwrap();
         let alarms = status.cluster.unwrap().alarms.into_iter();

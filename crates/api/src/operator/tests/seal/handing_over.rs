@@ -137,9 +137,7 @@ async fn keys_that_are_not_the_clusters_are_not_used() {
 /// Even before any key exists, members must detect forged wrapping keys from the collector.
 #[tokio::test]
 async fn a_cluster_without_keys_knows_its_wrapping_key_too() {
-    let cluster = FakeCluster::new(2);
-    cluster.upgrade();
-    let (cluster, _, shares) = cluster.opened().await;
+    let (cluster, _, shares) = FakeCluster::unsealed(2).await;
     cluster.nodes[1].restart();
     cluster.submit(1, &shares[0]).await.unwrap();
     hand_over_foreign_keys(&cluster, 1).await;
@@ -147,7 +145,7 @@ async fn a_cluster_without_keys_knows_its_wrapping_key_too() {
 }
 
 #[tokio::test]
-async fn an_open_node_takes_no_keys() {
+async fn an_unsealed_node_refuses_a_key_handover() {
     let (cluster, _, shares) = FakeCluster::unsealed(3).await;
     cluster.nodes[2].restart();
     cluster.submit(1, &shares[0]).await.unwrap();
@@ -169,7 +167,7 @@ async fn a_member_that_is_behind_catches_up_before_it_offers_a_key() {
 }
 
 #[tokio::test]
-async fn what_is_no_message_is_refused() {
+async fn a_malformed_peer_message_is_refused() {
     let (cluster, _) = FakeCluster::initialized(2).await;
     assert_eq!(refused(answer(&cluster, 2, 1, b"noise").await), Some(Reason::NoQuorum));
 }

@@ -16,7 +16,7 @@ async fn init_deals_shares_and_keeps_nothing() {
     let request = v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
     assert_eq!(reason(&admin.create_key(request).await.unwrap_err()), "SEALED");
     let made = admin.token("admin", 0).await.unwrap_err();
-    assert_eq!(reason(&made), "NOT_INITIALIZED");
+    assert_eq!(reason(&made), "SEALED");
 }
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn init_is_for_operators() {
     for (actor, expected) in cases {
         assert_eq!(reason(&actor.init(v1::InitRequest::default()).await.unwrap_err()), expected);
     }
-    assert_eq!(cluster.index(), 0);
+    assert_eq!(cluster.index(), 1, "the log has only the entry that set the feature level");
     TestCaller::operator(node).init(v1::InitRequest::default()).await.unwrap();
 }
 
@@ -70,8 +70,9 @@ async fn an_init_that_another_one_overtakes_deals_again() {
         here.init(v1::InitRequest::default()).await.unwrap();
     }));
     second.barriers_open.send_replace(true);
+    let before = cluster.index();
     let init = there.init(v1::InitRequest::default()).await.unwrap();
-    assert_eq!((init.epoch, cluster.index()), (2, 3));
+    assert_eq!((init.epoch, cluster.index()), (2, before + 3));
     for share in &texts(init)[2..] {
         cluster.submit(1, share).await.unwrap();
     }

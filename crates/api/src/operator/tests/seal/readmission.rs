@@ -19,9 +19,8 @@ async fn asks(cluster: &FakeCluster, node: usize) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restarted_node_gets_the_keys_so_often_a_day() {
+async fn readmission_has_a_daily_limit() {
     let (cluster, admin, _) = cluster().await;
-    cluster.upgrade();
     let key = admin.key("orders").await;
     for sealed in [false, false, true] {
         cluster.nodes[2].restart();
@@ -36,7 +35,6 @@ async fn a_restarted_node_gets_the_keys_so_often_a_day() {
 #[tokio::test(start_paused = true)]
 async fn nobody_gets_keys_after_a_seal_or_from_sealed_nodes() {
     let (cluster, admin, shares) = cluster().await;
-    cluster.upgrade();
     admin.seal(seal_request()).await.unwrap();
     assert!(asks(&cluster, 3).await);
     for share in &shares[..3] {
@@ -49,7 +47,6 @@ async fn nobody_gets_keys_after_a_seal_or_from_sealed_nodes() {
 #[tokio::test(start_paused = true)]
 async fn readmission_is_off_unless_the_configuration_says_so() {
     let (cluster, _, _) = FakeCluster::unsealed(3).await;
-    cluster.upgrade();
     cluster.nodes[2].restart();
     assert!(asks(&cluster, 3).await);
 }
@@ -61,7 +58,6 @@ async fn a_new_wrapping_key_waits_a_limited_time_for_a_node_that_may_be_readmitt
             true => FakeCluster::of(3, |config| config.readmissions_per_day = 2),
             false => FakeCluster::new(3),
         };
-        cluster.upgrade();
         let (cluster, admin, shares) = cluster.opened().await;
         admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
         cluster.nodes[2].restart();
@@ -80,7 +76,6 @@ async fn a_new_wrapping_key_waits_a_limited_time_for_a_node_that_may_be_readmitt
 #[cfg(debug_assertions)]
 async fn works_beside_a_liar() -> bool {
     let (cluster, admin, _) = cluster().await;
-    cluster.upgrade();
     let key = admin.key("orders").await;
     cluster.nodes[0].services().hand_over_foreign_keys(true);
     cluster.nodes[2].restart();

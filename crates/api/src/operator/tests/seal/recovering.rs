@@ -28,8 +28,8 @@ async fn stop(by: &TestCaller, goal: RecoveryGoal) -> Result<v1::CeremonyAnswer,
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_everybody_is_gone_two_recoveries_bring_authority_back() {
-    let (cluster, admin, shares) = FakeCluster::current(3).await;
+async fn two_recoveries_restore_access_after_all_administrators_are_lost() {
+    let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     admin.colleague("mary", "Manager").await;
     admin.key("orders").await;
     admin.guard("DeleteKey").await;
@@ -57,7 +57,7 @@ async fn when_everybody_is_gone_two_recoveries_bring_authority_back() {
 
 #[tokio::test(start_paused = true)]
 async fn custodians_stand_in_for_one_request_once() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     admin.colleague("mary", "Manager").await;
     admin.key("orders").await;
     admin.guard("Encrypt").await;
@@ -75,7 +75,7 @@ async fn custodians_stand_in_for_one_request_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_lives_for_an_hour_is_recovered_but_no_longer_approved() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let mary = admin.colleague("mary", "Manager").await;
     admin.key("orders").await;
     let policy = v1::SetApprovalPolicyRequest {
@@ -109,8 +109,8 @@ async fn a_request_that_lives_for_an_hour_is_recovered_but_no_longer_approved() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_manager_or_enough_custodians_stop_it_and_nobody_else() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+async fn only_a_manager_or_enough_custodians_cancel_a_recovery() {
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let wendy = admin.colleague("wendy", "Writer").await;
     let local = admin.colleague_in("instance:default", "max", "Manager").await;
     let (goal, rescuer) = for_admin(&cluster, 1);
@@ -138,7 +138,7 @@ async fn a_manager_or_enough_custodians_stop_it_and_nobody_else() {
 
 #[tokio::test(start_paused = true)]
 async fn a_delay_that_passed_while_all_were_sealed_can_still_be_stopped() {
-    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
     let (goal, _) = for_admin(&cluster, 1);
     cluster.recover(&shares, goal).await;
     cluster.nodes[0].restart();

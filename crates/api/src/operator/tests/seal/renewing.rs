@@ -27,13 +27,13 @@ async fn all_decrypt(cluster: &FakeCluster, admin: &TestCaller, ciphertext: &[u8
 }
 
 async fn in_use() -> (Arc<FakeCluster>, TestCaller, Vec<String>, Vec<u8>) {
-    let (cluster, admin, shares) = FakeCluster::current(3).await;
+    let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"data").await.unwrap();
     (cluster, admin, shares, ciphertext)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rekey_replaces_all_that_old_shares_lead_to_and_no_node_stops_serving() {
+async fn a_rekey_replaces_the_key_hierarchy_without_downtime() {
     let (cluster, admin, old, ciphertext) = in_use().await;
     let (before, id) = (cluster.seal(), admin.start_rekey().await.unwrap());
     assert_eq!(refused(admin.start_rotation().await), "ALREADY_EXISTS");

@@ -4,7 +4,7 @@ use super::ByzantineLeaderCluster;
 use crate::raft::test_cluster::{barrier, digests, in_virtual_time, propose};
 use conclave_core::ports::replica::Replica;
 use conclave_raft::adapter::types::{AppendRequest, LogId, TypeConfig, Vote};
-use conclave_testkit::SeededRng;
+use conclave_testkit::{SeededRng, scale};
 use openraft::testing::blank_ent;
 use std::time::Duration;
 
@@ -170,8 +170,7 @@ fn position(rng: &mut SeededRng, named: &[Position]) -> Position {
 
 #[test]
 fn random_log_ids_stop_no_member() {
-    let is_full = std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full");
-    for seed in 0..if is_full { 1_000 } else { 20 } {
+    for seed in 0..scale::pick(20, 1_000) {
         let mut rng = SeededRng::new(seed);
         let (mut named, mut term) = (vec![(0, 0)], 1);
         let mut plans = Vec::new();

@@ -3,6 +3,7 @@
 
 mod network;
 
+use conclave_core::feature_levels;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::ids::{CeremonyId, MemberId, RequestId};
 use conclave_core::machine::command::{Command, RecordShare};
@@ -11,6 +12,7 @@ use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::replica::{
     ApplyObserver, BoxFuture, Member, MemberIncarnation, PeerSealHandler, ProposeError, Replica,
 };
+use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::record_store::RecordsRead;
 use conclave_raft::transport::messages::{PROTOCOL, PeerHeader};
@@ -18,6 +20,7 @@ use conclave_raft::{
     ClockRate, InitialMember, MemberOpenError, RaftConfig, RaftDependencies, RaftNode,
 };
 use conclave_storage::{AuditLogFiles, JournalConfig};
+use conclave_testkit::signing;
 use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
@@ -55,20 +58,17 @@ impl RaftTestCluster {
             size,
             log_kept: 10_000,
             hosts: "node",
-            feature_level: 1,
+            feature_level: feature_levels::SUPPORTED,
             ..RaftTestCluster::default()
         }
     }
 
-    /// Creates a test cluster whose feature level lets an operator add members.
-    pub fn operated(size: u32) -> RaftTestCluster {
-        RaftTestCluster {
-            feature_level: crate::raft::operator_commands::SINCE,
-            ..RaftTestCluster::new(size)
-        }
+    /// Makes the members run the release with this feature level.
+    pub fn at_level(self, feature_level: u32) -> RaftTestCluster {
+        RaftTestCluster { feature_level, ..self }
     }
 
-    /// Starts all members on new disks and waits until each has applied the first entry.
+    /// Starts all members on new disks and waits until each has applied the first entry and reached the feature level.
     pub async fn form(&self) -> Vec<TestMember> {
         let mut members = Vec::new();
         for id in 1..=self.size {
@@ -76,6 +76,8 @@ impl RaftTestCluster {
         }
         for member in &members {
             barrier(&member.node).await;
+            let level = || State(&*member.node.state()).machine().feature_level();
+            crate::raft::wait_until(|| level() == self.feature_level).await;
         }
         members
     }
@@ -317,7 +319,14 @@ impl PeerSealHandler for NoopNodeHooks {
     fn is_sealed(&self) -> bool {
         true
     }
-    fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {
+    fn prove(&self, mut proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {
+        // These hooks have no clock, so their signatures never expire.
+        signing::sign_batch(
+            signing::COMMAND_KEY,
+            None,
+            u64::MAX,
+            std::slice::from_mut(&mut proposal),
+        );
         Box::pin(std::future::ready(Some(proposal)))
     }
     fn refuses(&self, _: u32, _: &[u8; 32]) -> bool {

@@ -1,7 +1,7 @@
 //! Finds out what each call requires, by sending it to a node as callers with fewer and fewer rights.
 
-use crate::front_ends::fixture::Node;
-use crate::front_ends::wrapping::PUBLIC_KEY;
+use crate::protocols::fixture::Node;
+use crate::protocols::wrapping::PUBLIC_KEY;
 use conclave_api::testing::TestCaller;
 use conclave_core::access::roles::Action;
 use data_encoding::BASE64;

@@ -1,0 +1,47 @@
+//! Tests the human-readable descriptions of commands that an offline signer sees.
+
+use crate::core::examples::commands;
+use crate::core::script::*;
+use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::ids::PrincipalId;
+use conclave_core::machine::command::{Command, SetGroupMember, UnregisterResource};
+
+pub struct RawIdNames;
+
+impl NameResolver for RawIdNames {
+    fn time(&self, at_ms: u64) -> String {
+        format!("<{at_ms} ms>")
+    }
+}
+
+#[test]
+fn every_command_that_can_wait_is_described() {
+    let mut table = String::new();
+    for command in commands() {
+        let words = describe(&command, &RawIdNames);
+        let can_wait = command.action().is_some();
+        assert_eq!(words.contains("never needs approvals"), !can_wait, "{command}: {words}");
+        if can_wait {
+            table.push_str(&format!("{command}: {words}\n"));
+        }
+    }
+    insta::assert_snapshot!("descriptions", table);
+}
+
+#[test]
+fn opposite_commands_read_differently() {
+    let membership = |member| {
+        let (group, principal) = ("ops".to_owned(), PrincipalId::NOBODY);
+        describe(&Command::SetGroupMember(SetGroupMember { group, principal, member }), &RawIdNames)
+    };
+    assert!(membership(true).starts_with("add "));
+    assert!(membership(false).starts_with("remove "));
+}
+
+#[test]
+fn free_text_cannot_close_its_quotes() {
+    let (key, resource) = (key_id("orders"), r#"a\" from key test"#.to_owned());
+    let words =
+        describe(&Command::UnregisterResource(UnregisterResource { key, resource }), &RawIdNames);
+    assert_eq!(words, format!(r#"unregister "a\\\" from key test" from key {key}"#));
+}

@@ -1,0 +1,12 @@
+//! Tests of `service` that need whole nodes. They call the in-memory cluster of `conclave_api::testing`.
+
+mod call_context;
+mod credential_audit;
+mod journal_writer;
+mod jwt;
+mod member_reports;
+mod mutation;
+mod proposal_signer;
+mod quota;
+mod shared_logins;
+mod visibility;
