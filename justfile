@@ -8,9 +8,13 @@ list:
 build:
     cargo build --workspace --all-targets
 
-# Run all tests, or those whose names contain NAME
+# Run the everyday tests, or those whose names contain NAME
 test *NAME:
     cargo test --workspace {{ NAME }}
+
+# Run the slow tests, or those whose names contain NAME
+slow *NAME:
+    cargo test --workspace --test slow {{ NAME }}
 
 # Format the code
 fmt:

@@ -10,7 +10,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::client::WantsClientCert;
 use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
+use rustls::{ClientConfig, ConfigBuilder};
 use tokio::net::TcpSocket;
 use tokio_rustls::TlsConnector;
 
@@ -33,14 +35,29 @@ pub fn post_with_status(
     headers: &[(&str, &str)],
     body: Vec<u8>,
 ) -> Result<(u16, String)> {
+    post_to(cluster, 1, from, path, headers, body)
+}
+
+/// Like [`post_with_status`], for any node.
+pub fn post_to(
+    cluster: &Cluster,
+    node: u32,
+    from: Ipv4Addr,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> Result<(u16, String)> {
     let failed = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
-    let (tls, ip) = (connector(cluster)?, cluster.network().ip(1));
+    let tls = connector(cluster)?;
+    let ip = cluster.network().ip(node);
+
     let (method, path) = path.split_once(' ').unwrap_or(("POST", path));
     let request =
         http::Request::builder().method(method).uri(format!("https://{ip}:{API_PORT}{path}"));
     let request =
         headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
     let request = request.body(Full::new(Bytes::from(body))).map_err(|e| failed(&e))?;
+
     block_on(async {
         let socket = TcpSocket::new_v4()?;
         socket.set_nodelay(true)?;
@@ -59,16 +76,21 @@ pub fn post_with_status(
 
 /// Returns a TLS connector that trusts the cluster's CA and presents no client certificate.
 pub fn connector(cluster: &Cluster) -> Result<TlsConnector> {
+    let mut config = trusting(cluster)?.with_no_client_auth();
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(TlsConnector::from(Arc::new(config)))
+}
+
+/// Starts a TLS configuration that trusts the cluster's CA.
+pub fn trusting(cluster: &Cluster) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
     let text = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_file(cluster.pki().cert("ca")).map_err(|e| text(&e))?;
     roots.add(ca).map_err(|e| text(&e))?;
+
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let mut config = rustls::ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(|e| text(&e))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(TlsConnector::from(Arc::new(config)))
+        .map_err(|e| text(&e))?;
+    Ok(builder.with_root_certificates(roots))
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::binary::BinaryUnderTest;
 use crate::failure::{Failure, Result, ensure};
-use crate::wait::wait_until;
+use crate::wait::wait_for_exit;
 
 /// A command that runs longer than this is considered hung, regardless of its own `--timeout`.
 const HANG_TIMEOUT: Duration = Duration::from_secs(120);
@@ -120,17 +120,15 @@ impl CliRunner {
         let feeder = feed(&mut child, self.stdin.clone());
         let out = collect(child.stdout.take());
         let err = collect(child.stderr.take());
-        let status =
-            wait_until(HANG_TIMEOUT, &format!("the end of `{shown}`"), || match child.try_wait() {
-                Ok(Some(status)) => Ok(status),
-                Ok(None) => Err("still running".to_owned()),
-                Err(error) => Err(error.to_string()),
-            });
+
+        let status = wait_for_exit(&mut child, HANG_TIMEOUT, &format!("the end of `{shown}`"));
         if status.is_err() {
             let _ = child.kill();
             let _ = child.wait();
         }
-        let (stdout, stderr) = (joined(out), String::from_utf8_lossy(&joined(err)).into_owned());
+
+        let stdout = joined(out);
+        let stderr = String::from_utf8_lossy(&joined(err)).into_owned();
         drop(feeder);
         let status = status.map_err(|failure| failure.context(&stderr))?;
         Ok(CliOutput {

@@ -2,6 +2,8 @@
 //!
 //! The harness uses only the CLI, the files on disk and the SDK. A run either passes, finds a [`Failure::Violation`],
 //! or reports a [`Failure::Harness`] that says why the test could not be carried out. Tests are never skipped.
+//!
+//! Tests: `.ci/test harness`.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 pub mod binary;

@@ -1,7 +1,11 @@
 //! Helpers that poll for a condition, which the harness uses instead of fixed sleeps.
 
+use std::process::{Child, ExitStatus};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use crate::failure::{Failure, Result};
 
@@ -49,6 +53,24 @@ pub async fn wait_until_async<T>(
     }
 }
 
+/// Waits for `child` to exit, for at most `limit`.
+///
+/// The tests run thousands of short commands, and the pauses of [`wait_until`] would add up to as much again to each.
+pub fn wait_for_exit(child: &mut Child, limit: Duration, what: &str) -> Result<ExitStatus> {
+    let started = Instant::now();
+
+    // Without pidfds, or after a signal, the polling below does the waiting.
+    if let Ok(process) = pidfd_open(Pid::from_child(child), PidfdFlags::empty()) {
+        let timeout = Timespec::try_from(limit).ok();
+        let _ = poll(&mut [PollFd::new(&process, PollFlags::IN)], timeout.as_ref());
+    }
+
+    let exited = wait_until(limit.saturating_sub(started.elapsed()), what, || {
+        child.try_wait().transpose().ok_or_else(String::new)
+    });
+    Ok(exited.map_err(|_| Failure::violation(missed(limit, what, "still running")))??)
+}
+
 /// Sleeps for `span`. Use it to time a fault, never to wait for a condition.
 pub fn sleep_for(span: Duration) {
     thread::sleep(span);
@@ -61,6 +83,18 @@ fn missed(limit: Duration, what: &str, seen: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn waiting_for_a_child_times_out_while_it_runs_and_then_returns_its_status() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+
+        let failure = wait_for_exit(&mut child, Duration::from_millis(20), "cat").unwrap_err();
+        assert!(failure.to_string().contains("still running"), "{failure}");
+
+        drop(child.stdin.take());
+        assert!(wait_for_exit(&mut child, Duration::from_secs(60), "cat").unwrap().success());
+    }
 
     #[test]
     fn a_condition_that_comes_is_returned() {
@@ -73,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_that_does_not_come_tells_what_was_seen() {
+    fn a_timeout_reports_the_last_observation() {
         let failure =
             wait_until::<()>(Duration::from_millis(30), "snow in July", || Err("sun".into()))
                 .unwrap_err();

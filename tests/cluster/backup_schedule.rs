@@ -2,35 +2,18 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use conclave_harness::terminal::Terminal;
 use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
 use serde_json::Value;
 
 use crate::common::{all_of, binary, contains_all, single_node};
+use crate::scheduled_backups::{BACKED_UP_WITHIN, alarm_is, backup_with};
 
 const GUIDE: &str = include_str!("../../docs/operations/install.md");
 const UNIT: &str = include_str!("../../deploy/systemd/conclave.service");
 /// The backup folder that the guide recommends: in the systemd unit's state directory, next to the data directory.
 const GUIDE_FOLDER: &str = "/var/lib/conclave/backups";
-/// The timeout for a change to reach a backup. A node polls for changes every five seconds.
-const BACKED_UP_WITHIN: Duration = Duration::from_secs(30);
-
-/// Waits until the responding node has a backup that contains the key, and returns the backup's path.
-pub fn backup_with(cli: &CliRunner, key: &str) -> Result<PathBuf> {
-    wait_until(BACKED_UP_WITHIN, "a backup of the key", || {
-        let shown = cli.json(&["key", "show", key]).map_err(|error| error.to_string())?;
-        shown["key"]["backup"]["file"].as_str().map(PathBuf::from).ok_or_else(|| shown.to_string())
-    })
-}
-
-/// Checks that the `backup_missing` alarm is raised if and only if `expected` is true.
-pub fn alarm_is(cli: &CliRunner, expected: bool) -> Result<()> {
-    let alarms = cli.json(&["status"])?["cluster"]["alarms"].take();
-    let stands = alarms.as_array().into_iter().flatten().any(|it| it["kind"] == "backup_missing");
-    ensure(stands == expected, || format!("expected backup_missing to be {expected}: {alarms}"))
-}
 
 #[test]
 fn a_cluster_with_keys_alarms_until_the_guide_is_followed() -> Result<()> {

@@ -15,9 +15,9 @@ use conclave_storage::erasure::{DataFileKind, files_in};
 use memchr::memmem;
 use serde_json::{Value, json};
 
-use super::backup_schedule::backup_with;
 use super::members;
 use crate::common::{binary, contains_all};
+use crate::scheduled_backups::backup_with;
 
 const ATTESTED_WITHIN: Duration = Duration::from_secs(90);
 /// Algorithms, each with how CBOR starts its material when that is wrapped under the first wrapping key.

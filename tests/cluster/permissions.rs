@@ -1,5 +1,5 @@
 //! Builds the permission matrix against a running cluster: every API call, made with each of the eight general roles, bound
-//! at every kind of scope. The integration tests in `front_ends/least_privilege` cover the narrow roles.
+//! at every kind of scope. The integration tests in `protocols/least_privilege` cover the narrow roles.
 
 use std::fmt::Write;
 

@@ -5,30 +5,27 @@ use conclave_formats::limits::HEADER_LEN;
 use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use super::invalid_input_table::{all_refused, read, write, wrong};
-use crate::common::binary;
 
 /// A plaintext size that spans more than one chunk of the streaming format.
 const LARGE: usize = 200 * 1024;
 
-#[test]
-fn changed_ciphertexts_are_refused_and_leave_nothing() -> Result<()> {
-    let cluster = Cluster::unsealed(&binary()?)?;
+pub(super) fn changed_ciphertexts_are_refused_and_leave_nothing(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli();
     for alias in ["mine", "other"] {
         cli.ok(&["key", "create", alias])?;
     }
-    write(&cluster, "plain", b"some data that matters")?;
+    write(cluster, "plain", b"some data that matters")?;
     let large: Vec<u8> = (0..LARGE).map(|place| (place / 7) as u8).collect();
-    write(&cluster, "large", &large)?;
+    write(cluster, "large", &large)?;
     let text = cli.ok(&["encrypt", "mine", "plain"])?.text();
-    write(&cluster, "bin", &bytes_of_text(&text).unwrap())?;
+    write(cluster, "bin", &bytes_of_text(&text).unwrap())?;
     cli.ok(&["encrypt", "mine", "plain", "--aad", "right", "--out", "bound"])?;
     cli.ok(&["encrypt", "mine", "large", "--out", "stream"])?;
     cli.ok(&["encrypt", "mine", "large", "--aad", "right", "--out", "bound-stream"])?;
 
     let invalid = "CIPHERTEXT_INVALID";
     all_refused(
-        &cluster,
+        cluster,
         &cli,
         &[
             wrong("no associated data", &["decrypt", "bound", "--out", "x"], invalid, ""),
@@ -71,13 +68,13 @@ fn changed_ciphertexts_are_refused_and_leave_nothing() -> Result<()> {
         ],
     )?;
     cli.ok(&["decrypt", "bin", "--key", "mine", "--out", "back"])?;
-    ensure(read(&cluster, "back")? == b"some data that matters", || "changed".to_owned())?;
+    ensure(read(cluster, "back")? == b"some data that matters", || "changed".to_owned())?;
     cli.ok(&["decrypt", "bound-stream", "--aad", "right", "--out", "back-large"])?;
-    ensure(read(&cluster, "back-large")? == large, || "the stream came back changed".to_owned())?;
+    ensure(read(cluster, "back-large")? == large, || "the stream came back changed".to_owned())?;
 
-    flipped_bytes(&cluster, &cli)?;
-    broken_streams(&cluster, &cli)?;
-    same_answer_for_tag_and_data(&cluster, &cli)
+    flipped_bytes(cluster, &cli)?;
+    broken_streams(cluster, &cli)?;
+    same_answer_for_tag_and_data(cluster, &cli)
 }
 
 /// Flips each byte of a small ciphertext in turn, and checks that decryption fails.

@@ -8,25 +8,22 @@ use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Result, ensure};
 
 use super::invalid_input_table::{InvalidInputCase, all_refused, refused, write, wrong};
-use crate::common::binary;
 
 const REQUEST: &str = "0a2ed3c8-6a35-4b5e-8f43-b1f8be3c1a77";
 const UNKNOWN: &str = "7d1f4b8e-1111-4222-8333-944445555666";
 
-#[test]
-fn wrong_uses_of_keys_are_refused_and_change_nothing() -> Result<()> {
-    let cluster = Cluster::unsealed(&binary()?)?;
+pub(super) fn wrong_uses_of_keys_are_refused_and_change_nothing(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli();
-    write(&cluster, "plain", b"some data")?;
-    for alias in ["good", "off"] {
+    write(cluster, "plain", b"some data")?;
+    for alias in ["usable", "off"] {
         cli.ok(&["key", "create", alias])?;
     }
     cli.ok(&["encrypt", "off", "plain", "--out", "off.enc"])?;
     cli.ok(&["key", "disable", "off", "--yes"])?;
-    write(&cluster, "over", &vec![7; 64 * 1024 + 1])?;
+    write(cluster, "over", &vec![7; 64 * 1024 + 1])?;
 
     all_refused(
-        &cluster,
+        cluster,
         &cli,
         &[
             wrong(
@@ -57,29 +54,29 @@ fn wrong_uses_of_keys_are_refused_and_change_nothing() -> Result<()> {
                 "KEY_STATE",
                 "",
             ),
-            wrong("alias taken", &["key", "create", "good"], "ALREADY_EXISTS", "good"),
+            wrong("alias taken", &["key", "create", "usable"], "ALREADY_EXISTS", "usable"),
             wrong(
                 "too long for a text",
-                &["encrypt", "good", "over", "--format", "text", "--out", "x"],
+                &["encrypt", "usable", "over", "--format", "text", "--out", "x"],
                 "TOO_LARGE",
                 "",
             ),
             wrong(
                 "too much associated data",
-                &["encrypt", "good", "plain", "--aad-file", "over", "--out", "x"],
+                &["encrypt", "usable", "plain", "--aad-file", "over", "--out", "x"],
                 "TOO_LARGE",
                 "",
             ),
         ],
     )?;
     let row = wrong("state and what it allows", &["encrypt", "off", "plain"], "KEY_STATE", "");
-    let error = refused(&cluster, &cli, &row)?;
+    let error = refused(cluster, &cli, &row)?;
     let facts = &error["metadata"];
     ensure(facts["state"] == "Disabled" && facts["allowed"].is_string(), || error.to_string())?;
-    too_large_on_the_wire(&cluster)?;
-    request_id_reused(&cluster)?;
-    without_yes(&cluster)?;
-    sealed(&cluster)
+    too_large_on_the_wire(cluster)?;
+    request_id_reused(cluster)?;
+    without_yes(cluster)?;
+    sealed(cluster)
 }
 
 /// Bypasses the CLI to check that the node itself rejects oversized requests.
@@ -88,12 +85,12 @@ fn too_large_on_the_wire(cluster: &Cluster) -> Result<()> {
     block_on(async {
         for session in access.sessions(Duration::from_secs(20))? {
             for size in [64 * 1024 + 1, 1024 * 1024, 3 * 1024 * 1024] {
-                let (outcome, _) = session.encrypt("good", &vec![7; size]).await;
+                let (outcome, _) = session.encrypt("usable", &vec![7; size]).await;
                 ensure(outcome == Outcome::Refused("TOO_LARGE".into()), || {
                     format!("{size} bytes to node {}: {outcome:?}", session.node)
                 })?;
             }
-            let (most, _) = session.encrypt("good", &vec![7; 64 * 1024]).await;
+            let (most, _) = session.encrypt("usable", &vec![7; 64 * 1024]).await;
             ensure(most == Outcome::Used, || format!("64 KiB are allowed: {most:?}"))?;
         }
         Ok(())
@@ -133,11 +130,11 @@ fn request_id_reused(cluster: &Cluster) -> Result<()> {
 
 /// Checks that destructive commands require confirmation, which scripts must give with `--yes`.
 fn without_yes(cluster: &Cluster) -> Result<()> {
-    for args in [&["key", "disable", "good"][..], &["operator", "seal"]] {
+    for args in [&["key", "disable", "usable"][..], &["operator", "seal"]] {
         let out = cluster.cli().run(args)?;
         ensure(out.code == 2 && out.stderr.contains("--yes"), || out.describe())?;
     }
-    let key = cluster.cli().json(&["key", "show", "good"])?;
+    let key = cluster.cli().json(&["key", "show", "usable"])?;
     ensure(key["key"]["state"] == "Enabled", || key.to_string())
 }
 
@@ -150,10 +147,10 @@ fn sealed(cluster: &Cluster) -> Result<()> {
             cluster,
             &cluster.cli_at(id),
             &[
-                row("sealed node encrypts", &["encrypt", "good", "plain", "--out", "x"]),
+                row("sealed node encrypts", &["encrypt", "usable", "plain", "--out", "x"]),
                 row("sealed node decrypts", &["decrypt", "off.enc", "--out", "x"]),
                 row("sealed node makes a key", &["key", "create", "later"]),
-                row("sealed node rotates", &["key", "rotate", "good"]),
+                row("sealed node rotates", &["key", "rotate", "usable"]),
             ],
         )?;
     }

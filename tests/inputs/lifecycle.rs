@@ -3,15 +3,12 @@
 use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use super::invalid_input_table::{all_refused, write, wrong};
-use crate::common::binary;
 
 const UNKNOWN: &str = "7d1f4b8e-1111-4222-8333-944445555666";
 
-#[test]
-fn what_the_lifecycle_refuses_changes_nothing() -> Result<()> {
-    let cluster = Cluster::unsealed(&binary()?)?;
+pub(super) fn what_the_lifecycle_refuses_changes_nothing(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli();
-    write(&cluster, "plain", b"some data")?;
+    write(cluster, "plain", b"some data")?;
     for alias in ["good", "pending", "held"] {
         cli.ok(&["key", "create", alias])?;
     }
@@ -21,9 +18,9 @@ fn what_the_lifecycle_refuses_changes_nothing() -> Result<()> {
     cli.ok(&["instance", "create", "other", "--preset", "soft-delete"])?;
     cli.ok(&["key-ring", "create", "team"])?;
     cli.ok(&["key", "create", "teams", "--ring", "team"])?;
-    states(&cluster, &cli)?;
-    names_and_policies(&cluster, &cli)?;
-    scopes(&cluster, &cli)
+    states(cluster, &cli)?;
+    names_and_policies(cluster, &cli)?;
+    scopes(cluster, &cli)
 }
 
 fn states(cluster: &Cluster, cli: &CliRunner) -> Result<()> {

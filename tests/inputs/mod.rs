@@ -13,3 +13,19 @@ mod saved;
 mod server;
 pub mod shares;
 mod terminal;
+
+use conclave_harness::{Cluster, Result};
+
+use crate::common::{all_of, binary};
+
+#[test]
+fn invalid_requests_on_keys_are_refused_and_change_nothing() -> Result<()> {
+    let cluster = Cluster::unsealed(&binary()?)?;
+
+    // The last check seals the cluster.
+    all_of([
+        ciphertexts::changed_ciphertexts_are_refused_and_leave_nothing(&cluster),
+        lifecycle::what_the_lifecycle_refuses_changes_nothing(&cluster),
+        keys::wrong_uses_of_keys_are_refused_and_change_nothing(&cluster),
+    ])
+}

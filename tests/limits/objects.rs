@@ -74,7 +74,7 @@ pub const SECTION: Section = Section {
         count(
             "Destroyed keys that a key ring or an instance may still contain when you delete it",
             state::KEYS_PER_BULK,
-            In("crates/testing/integration/tests/machine/instances.rs"),
+            In("crates/testing/integration/tests/core/instances.rs"),
         ),
         count(
             "Key rings per instance",
@@ -167,12 +167,12 @@ pub const SECTION: Section = Section {
         count(
             "Individually revoked login tokens per credential. Revoking one more also ends that credential's oldest login tokens.",
             state::REVOKED_LOGINS,
-            In("crates/testing/integration/tests/machine/sessions.rs"),
+            In("crates/testing/integration/tests/core/sessions.rs"),
         ),
         count(
             "Ancestors of a child token: the login token and the child tokens from which it descends",
             service::LOGIN_PARENTS,
-            In("crates/testing/integration/tests/front_ends/logins.rs"),
+            In("crates/testing/integration/tests/protocols/logins.rs"),
         ),
         count(
             "Valid tokens, access keys and sessions per principal",

@@ -2,7 +2,7 @@
 
 use super::table::SECTIONS;
 use super::{Limit, Section};
-use crate::generated_pages::check_page;
+use conclave_testkit::generated_pages::check_page;
 
 const INTRODUCTION: &str = "# Limits
 

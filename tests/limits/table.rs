@@ -47,7 +47,7 @@ pub(super) const KEY_SET: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 pub(super) const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
-const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests.rs");
+const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests/mod.rs");
 const CERTIFICATE_TESTS: Probe = In("crates/api/src/keys/tests/certificates.rs");
 const JWKS_TESTS: Probe = In("crates/api/src/tests/public_jwks.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");

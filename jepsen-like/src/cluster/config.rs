@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use super::network::{API_PORT, LOCAL_PORT, Network, PEER_PORT};
+use super::network::{API_PORT, KMIP_PORT, LOCAL_PORT, Network, PEER_PORT};
 
 /// The configuration settings that differ between nodes or between tests.
 #[derive(Clone)]
@@ -22,6 +22,8 @@ pub struct NodeConfig {
     pub pki: PathBuf,
     /// File name of the node's certificate without its extension: `node-N`.
     pub certificate: String,
+    /// Whether the node serves KMIP.
+    pub kmip: bool,
     /// Extra lines at the end of the file.
     pub extra: String,
 }
@@ -65,6 +67,9 @@ impl NodeConfig {
             pki("ca.pem"),
             self.extra,
         );
+        if self.kmip {
+            let _ = write!(text, "\n[kmip]\nlisten = \"{ip}:{KMIP_PORT}\"\n");
+        }
         text
     }
 }

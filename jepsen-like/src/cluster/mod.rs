@@ -54,6 +54,7 @@ pub struct TestClusterBuilder {
     name: String,
     members: u32,
     lab: Option<Arc<NamespaceNetwork>>,
+    kmip: bool,
     extra: String,
     node_env: BTreeMap<u32, Vec<(OsString, OsString)>>,
 }
@@ -67,6 +68,7 @@ impl Cluster {
             name: "test".to_owned(),
             members: 3,
             lab: None,
+            kmip: false,
             extra: String::new(),
             node_env: BTreeMap::new(),
         }
@@ -297,6 +299,12 @@ impl TestClusterBuilder {
         self
     }
 
+    /// Makes every node serve KMIP.
+    pub fn kmip(mut self) -> TestClusterBuilder {
+        self.kmip = true;
+        self
+    }
+
     /// Enables readmission (peer-assisted unseal): unsealed nodes unseal a peer that restarts.
     pub fn readmits(self) -> TestClusterBuilder {
         self.extra("\n[seal]\nreadmission = true\nreadmissions_per_day = 10000\n")
@@ -372,6 +380,7 @@ impl TestClusterBuilder {
             data_dir: node_dir.join("data"),
             pki: pki.dir().to_owned(),
             certificate: format!("node-{id}"),
+            kmip: self.kmip,
             extra: self.extra.clone(),
         };
         let mut binary = self.binary.clone();

@@ -15,6 +15,8 @@ pub const API_PORT: u16 = 7400;
 pub const PEER_PORT: u16 = 7401;
 /// Port for health checks and metrics, always bound to a loopback address.
 pub const LOCAL_PORT: u16 = 7402;
+/// Port of the KMIP listener, if the node has one.
+pub const KMIP_PORT: u16 = 5696;
 
 const ATTEMPTS: u32 = 20;
 

@@ -7,7 +7,7 @@ use conclave_harness::scale::{generator, seed_from_env};
 use conclave_harness::{Cluster, Result, ensure};
 use data_encoding::{BASE32_NOPAD, BASE64, Encoding, HEXLOWER, HEXUPPER};
 
-use super::files::{self, Kind, words};
+use super::files::{Kind, words};
 use super::forms;
 
 const DAMAGES: u64 = 100;
@@ -84,20 +84,6 @@ fn the_canary_is_found_in_every_encoding() {
     assert!(!canary.is_in(&format!("error: missing end marker: {:?}", &secret[5..12])));
 }
 
-#[test]
-fn no_damaged_credential_is_printed() -> Result<()> {
-    let mut cluster = files::cluster()?;
-    let kinds = files::credentials(&cluster)?;
-    check(&mut cluster, &kinds)
-}
-
-#[test]
-fn no_damaged_identity_file_is_printed() -> Result<()> {
-    let mut cluster = files::cluster()?;
-    let kinds = files::identities(&cluster)?;
-    check(&mut cluster, &kinds)
-}
-
 /// A running node reads the SMTP password and the token of an audit sink, and logs only the reader's error.
 #[test]
 fn no_damaged_password_is_printed() {
@@ -116,7 +102,7 @@ fn no_damaged_password_is_printed() {
     assert!(refused > 0, "seed {seed}");
 }
 
-fn check(cluster: &mut Cluster, kinds: &[Kind]) -> Result<()> {
+pub(super) fn no_damaged_secret_is_printed(cluster: &mut Cluster, kinds: &[Kind]) -> Result<()> {
     let seed = seed_from_env().unwrap();
     for kind in kinds.iter().filter(|kind| !kind.secret.is_empty()) {
         let canary = Canary::of(&kind.secret, &kind.text);

@@ -6,20 +6,24 @@ use conclave_formats::text::InputText;
 use conclave_harness::{CliOutput, Cluster, Result, ensure};
 use serde_json::Value;
 
+use super::canary;
 use super::files::{self, Kind};
 use super::forms::{self, Effect};
+use crate::common::all_of;
 use crate::https;
 
 #[test]
-fn credentials_and_configuration_read_the_same_in_every_form() -> Result<()> {
-    let cluster = files::cluster()?;
-    check(&cluster, &files::credentials(&cluster)?)
+fn credentials_and_configuration_read_the_same_in_every_form_and_never_leak() -> Result<()> {
+    let mut cluster = files::cluster()?;
+    let kinds = files::credentials(&cluster)?;
+    all_of([check(&cluster, &kinds), canary::no_damaged_secret_is_printed(&mut cluster, &kinds)])
 }
 
 #[test]
-fn identity_files_read_the_same_in_every_form() -> Result<()> {
-    let cluster = files::cluster()?;
-    check(&cluster, &files::identities(&cluster)?)
+fn identity_files_read_the_same_in_every_form_and_never_leak() -> Result<()> {
+    let mut cluster = files::cluster()?;
+    let kinds = files::identities(&cluster)?;
+    all_of([check(&cluster, &kinds), canary::no_damaged_secret_is_printed(&mut cluster, &kinds)])
 }
 
 #[test]
@@ -90,20 +94,21 @@ fn names_the_place(error: &str) -> bool {
 }
 
 #[test]
-fn a_json_body_reads_the_same_in_every_form() -> Result<()> {
+fn json_bodies_are_normalised_but_plaintexts_are_not() -> Result<()> {
     let cluster = files::cluster()?;
+    all_of([
+        a_json_body_reads_the_same_in_every_form(&cluster),
+        plaintext_is_never_normalised(&cluster),
+    ])
+}
+
+fn a_json_body_reads_the_same_in_every_form(cluster: &Cluster) -> Result<()> {
     let token = format!("Bearer {}", std::fs::read_to_string(cluster.token_file())?.trim());
     let headers = [("authorization", &*token), ("content-type", "application/json")];
     let post = |call: &str, body: Vec<u8>| -> Result<Value> {
         let path = format!("/conclave.v1.{call}");
-        Ok(serde_json::from_str(&https::post(
-            &cluster,
-            Ipv4Addr::LOCALHOST,
-            &path,
-            &headers,
-            body,
-        )?)
-        .unwrap())
+        Ok(serde_json::from_str(&https::post(cluster, Ipv4Addr::LOCALHOST, &path, &headers, body)?)
+            .unwrap())
     };
     let text = cluster.cli().stdin(b"hi").ok(&["encrypt", "orders"])?.text();
     let body = format!("{:#}\n", serde_json::json!({"ciphertext": text.trim(), "key": "orders"}));
@@ -142,9 +147,7 @@ fn a_password_reads_the_same_in_every_encoding() {
     }
 }
 
-#[test]
-fn plaintext_is_never_normalised() -> Result<()> {
-    let cluster = files::cluster()?;
+fn plaintext_is_never_normalised(cluster: &Cluster) -> Result<()> {
     let forms = forms::all("a - \"b\"\nconclave:v1:\n");
     for plain in [forms[5].2.clone(), forms.into_iter().flat_map(|(_, _, bytes)| bytes).collect()] {
         let cipher = cluster.cli().stdin(&plain).ok(&["encrypt", "orders"])?.stdout;

@@ -2,10 +2,25 @@
 
 use std::fs;
 
-use conclave_harness::{CliRunner, Result, ensure};
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use super::files::{self, words};
 use crate::cluster::imports::wrap;
+use crate::common::all_of;
+
+#[test]
+fn typed_values_are_understood_or_refused_with_advice() -> Result<()> {
+    let cluster = files::cluster()?;
+
+    // The first check counts the keys, so it needs the new cluster.
+    all_of([
+        other_spellings_of_values_are_understood_and_shown(&cluster),
+        a_value_that_can_match_nothing_is_refused_with_the_nearest_one(&cluster),
+        key_material_that_looks_like_text_is_imported_only_on_request(&cluster),
+        the_suggested_command_has_real_values_and_works(&cluster),
+        an_output_that_would_destroy_an_input_is_refused(&cluster),
+    ])
+}
 
 /// Runs a command that must fail with `code` and say `expected`.
 fn refused(cli: &CliRunner, line: &str, code: i32, expected: &str) -> Result<()> {
@@ -15,9 +30,7 @@ fn refused(cli: &CliRunner, line: &str, code: i32, expected: &str) -> Result<()>
     })
 }
 
-#[test]
-fn other_spellings_of_values_are_understood_and_shown() -> Result<()> {
-    let cluster = files::cluster()?;
+fn other_spellings_of_values_are_understood_and_shown(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli().addr(&format!("https://{}/", cluster.address(1)));
     let create = words(
         "key create aa -o JSON --algorithm AES-256-GCM-SIV --expires 2127-03-01 --rotate-every",
@@ -36,8 +49,8 @@ fn other_spellings_of_values_are_understood_and_shown() -> Result<()> {
             .len(),
         3
     );
-    cli.ok(&words("principal create app"))?;
-    cli.ok(&words("role bind reader-plus --principal app --scope KEY:aa"))?;
+    cli.ok(&words("principal create web"))?;
+    cli.ok(&words("role bind reader-plus --principal web --scope KEY:aa"))?;
     assert!(cli.ok(&words("role list"))?.text().contains("ReaderPlus"));
     let instance =
         cli.json(&words("instance create shop --preset Scheduled --delete-now YES"))?.to_string();
@@ -47,9 +60,7 @@ fn other_spellings_of_values_are_understood_and_shown() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_value_that_can_match_nothing_is_refused_with_the_nearest_one() -> Result<()> {
-    let cluster = files::cluster()?;
+fn a_value_that_can_match_nothing_is_refused_with_the_nearest_one(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli();
     fs::write(cluster.dir().join("empty"), "\n")?;
     for (line, code, expected) in [
@@ -72,9 +83,7 @@ fn a_value_that_can_match_nothing_is_refused_with_the_nearest_one() -> Result<()
     Ok(())
 }
 
-#[test]
-fn key_material_that_looks_like_text_is_imported_only_on_request() -> Result<()> {
-    let cluster = files::cluster()?;
+fn key_material_that_looks_like_text_is_imported_only_on_request(cluster: &Cluster) -> Result<()> {
     let cli = cluster.cli();
     cli.ok(&words("key import-params --out params --timeout 2m"))?;
     let params = fs::read_to_string(cluster.dir().join("params"))?;
@@ -90,9 +99,7 @@ fn key_material_that_looks_like_text_is_imported_only_on_request() -> Result<()>
     Ok(())
 }
 
-#[test]
-fn the_suggested_command_has_real_values_and_works() -> Result<()> {
-    let cluster = files::cluster()?;
+fn the_suggested_command_has_real_values_and_works(cluster: &Cluster) -> Result<()> {
     let admin = cluster.cli();
     let suggestion = |cli: &CliRunner, line: &str| -> Result<String> {
         let out = cli.run(&words(line))?;
@@ -117,9 +124,7 @@ fn the_suggested_command_has_real_values_and_works() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn an_output_that_would_destroy_an_input_is_refused() -> Result<()> {
-    let cluster = files::cluster()?;
+fn an_output_that_would_destroy_an_input_is_refused(cluster: &Cluster) -> Result<()> {
     let (cli, file) = (cluster.cli(), |name: &str| cluster.dir().join(name));
     fs::write(file("plain"), "data")?;
     fs::write(file("context"), "context")?;

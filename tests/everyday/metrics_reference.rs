@@ -10,7 +10,7 @@ use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Result, ensure};
 
 use crate::common::binary;
-use crate::generated_pages::{cell, check_page};
+use conclave_testkit::generated_pages::{cell, check_page};
 
 /// The timeout for a metric to reflect an event, allowing for a debug build on a busy machine.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(60);

@@ -10,8 +10,8 @@ use conclave_harness::cli::CliRunner;
 use conclave_harness::cluster::dev::{DevClusterManifest, DevClusterProcess};
 use conclave_harness::{Result, ensure};
 
-use super::backup_schedule::{alarm_is, backup_with};
 use crate::common::binary;
+use crate::scheduled_backups::{alarm_is, backup_with};
 
 /// The name, role and token file of each principal besides `admin`.
 const PRINCIPALS: [(&str, &str, &str); 3] = [
