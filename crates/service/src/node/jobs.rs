@@ -6,7 +6,6 @@ use crate::erasure::OtherFiles;
 use conclave_core::health::alarms::Alarms;
 use conclave_core::mutants::Mutant;
 use std::io;
-use std::time::Duration;
 
 impl Services {
     /// Returns the jobs that need no real I/O. Without `other_files`, the node runs no erasure passes.
@@ -39,10 +38,7 @@ impl Services {
     fn rotation_job(&self) -> Job<'_> {
         let name = "key-rotation";
         if Mutant::JobEnds.active() {
-            return Job::fallible(name, async {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                Ok(())
-            });
+            return Job::fallible(name, async { Ok(()) });
         }
 
         Job::new(name, self.keep_rotating())
