@@ -112,7 +112,8 @@ fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &CliRunner) -> Resu
         let members = cluster.members(olga).map_err(|failure| failure.to_string())?;
         if members.iter().any(|it| it["id"] == id) { Ok(()) } else { Err(format!("{members:?}")) }
     })?;
-    let promoted = olga.run(&["operator", "members", "promote", &id.to_string(), "-o", "json"])?;
+    let promoted =
+        olga.run(&["operator", "members", "promote", &id.to_string(), "--wait=0s", "-o", "json"])?;
     promoted.refused(1, "INVALID_ARGUMENT")?;
     cluster.change_members(olga, &["remove", &id.to_string(), "--yes"])?;
     cluster.node(id).kill9()
@@ -172,7 +173,39 @@ fn a_node_joins_with_a_token_that_needed_approval() -> Result<()> {
     admin.ok(&["approval", "approve", open[0]["id"].as_str().unwrap_or_default(), "--yes"])?;
     let id = cluster.prepare_next(1, &token)?;
     cluster.node(id).start()?;
-    cluster.wait_member(&olga, id, "learner")
+    cluster.wait_member(&olga, id, "learner")?;
+
+    let add = ["operator", "members", "add", "4", "5", "--token-dir=.", "-o", "json"];
+    repeat_and_approve(&olga, &admin, &add, 1)?;
+    let id = cluster.prepare_next(1, &cluster.dir().join("join-5.token"))?;
+    cluster.node(id).start()?;
+
+    repeat_and_approve(
+        &olga,
+        &admin,
+        &["operator", "members", "promote", "4", "5", "-o", "json"],
+        2,
+    )?;
+    cluster.wait_member(&olga, 4, "voter")?;
+    cluster.wait_member(&olga, 5, "voter")
+}
+
+/// Checks that a repeated command waits for the same `count` requests, and approves them.
+fn repeat_and_approve(
+    olga: &CliRunner,
+    admin: &CliRunner,
+    command: &[&str],
+    count: usize,
+) -> Result<()> {
+    let first = olga.run(command)?;
+    let second = olga.run(command)?;
+    let approvals = first.json()?["approvals"].take();
+    ensure(second.code == 4 && second.json()?["approvals"] == approvals, || second.describe())?;
+
+    let ids: Vec<_> =
+        approvals.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    ensure(first.code == 4 && ids.len() == count, || first.describe())?;
+    ids.into_iter().try_for_each(|id| admin.ok(&["approval", "approve", id, "--yes"]).map(drop))
 }
 
 /// Wipes each node in turn, until no founding member remains, and checks that no data is lost.

@@ -11,6 +11,7 @@ mod enable_all;
 mod erased_history;
 mod erased_traces;
 pub mod erasure;
+mod failback;
 mod front_ends;
 mod health;
 pub mod hierarchy;

@@ -1,6 +1,7 @@
 //! Tasks that run without a cluster: on backups, on a node's files or copies of them, and with shares. The binary
 //! implements them, because this crate has no access to the storage layer or to the cluster's secrets.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -11,9 +12,15 @@ use conclave_formats::share_text::ShareText;
 use serde_json::Value;
 use uuid::Uuid;
 
+pub use crate::io::confirm::Confirmation;
+pub use crate::io::output::warn;
+pub use crate::io::unnamed_file::UnnamedFile;
+
 /// A task that the binary performs for the CLI without contacting a cluster.
 #[derive(Debug)]
 pub enum OfflineTask {
+    /// Find out what is left of a cluster, and plan its recovery. This task does contact the running nodes.
+    Assess(Assessment),
     /// Describe a backup file: which cluster it is from, and when it was made.
     Inspect {
         /// Path of the backup file.
@@ -31,42 +38,26 @@ pub enum OfflineTask {
         /// Where to write the ledger.
         out: std::fs::File,
     },
-    /// Restore a backup into a data directory from which a new cluster starts.
-    Restore {
-        /// Path of the backup file.
-        file: PathBuf,
-        /// The data directory to create; it must be absent or empty.
-        data_dir: PathBuf,
-        /// Revocation logs (`ledger` files) from nodes of the old cluster.
-        ledgers: Vec<PathBuf>,
-        /// `--accept-ledger-as-of` in Unix seconds: the operator accepts that later changes to keys are unknown.
-        accepted_s: Option<i64>,
-    },
-    /// Describe a data directory, so the operator can review it before forcing a new cluster from it.
-    Survey(QuorumRecovery),
-    /// Bar a stopped member from its cluster, and return its retirement record.
-    Retire {
-        /// The member's data directory.
-        data_dir: PathBuf,
-    },
-    /// Download, decrypt and verify the newest off-site backup.
-    Download {
+    /// Inspect or verify the newest off-site backup.
+    DescribeOffsite {
         /// Where the backup is.
         bucket: BucketAccess,
         /// The file with the age identity.
         identity: PathBuf,
-        /// Where to write the backup.
+        /// Whether to fail unless the backup is whole.
+        verifies: bool,
+    },
+    /// Read a node's configuration. Returns its [`NodeFiles`].
+    ReadConfig {
+        /// Path of the configuration file.
         file: PathBuf,
-        /// Where to write its ledger.
-        ledger: PathBuf,
     },
-    /// Unwrap every key version in a restored data directory. Returns their number.
-    UnwrapVersions {
-        /// The directory.
-        data_dir: PathBuf,
-        /// A threshold of shares.
-        shares: Vec<ShareText>,
-    },
+    /// Restore a backup into a data directory from which a new cluster starts.
+    Restore(BackupRestore),
+    /// Bar a member from its cluster, and return its retirement record.
+    Retire(Retirement),
+    /// Restore the current off-site backup of each uploader into unnamed files.
+    Drill(BackupDrill),
     /// Verify an audit export or a copy of a node's data-plane audit log.
     VerifyAudit {
         /// The folder that holds the audit log or the export.
@@ -85,6 +76,10 @@ pub enum OfflineTask {
     },
     /// Force a new cluster from this data directory after the quorum is permanently lost.
     RecoverQuorum(QuorumRecovery),
+    /// Check a rejoin without changing anything. The text is what the operator has to confirm, if anything.
+    CheckRejoin(Rejoin),
+    /// Set a node's data aside, and install a join token.
+    Rejoin(Rejoin),
     /// Convert a data directory of format 1.
     MigrateData {
         /// The old directory.
@@ -109,23 +104,138 @@ pub enum OfflineTask {
     },
 }
 
+/// Arguments of `operator assess`.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct Assessment {
+    /// Configuration file of this host's node, which names its data directory, its certificate, its peers and the bucket
+    #[arg(long, value_name = "FILE", default_value = "/etc/conclave/conclave.toml")]
+    pub config: PathBuf,
+    /// File with the age identity, to check the contents of the off-site backups and to restore them
+    #[arg(long, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
+    /// Copies of other data directories
+    #[arg(long = "copy", value_name = "DIR", num_args = 1..)]
+    pub copies: Vec<PathBuf>,
+    /// Records from `operator retire`
+    #[arg(long, value_name = "FILE", num_args = 1..)]
+    pub retired: Vec<PathBuf>,
+    /// Backup files, or directories of scheduled backups
+    #[arg(long = "backup", value_name = "PATH", num_args = 1..)]
+    pub backups: Vec<PathBuf>,
+    /// Revocation ledgers of lost nodes
+    #[arg(long = "ledger", value_name = "FILE", num_args = 1..)]
+    pub ledgers: Vec<PathBuf>,
+    /// If histories have diverged, keep the cluster with this ID
+    #[arg(long, value_name = "CLUSTER")]
+    pub keep: Option<Uuid>,
+    /// Do not plan to add or replace these nodes, because their hosts are not back yet
+    #[arg(long, value_name = "NODE", num_args = 1.., value_delimiter = ',')]
+    pub without: Vec<u32>,
+}
+
 /// The inputs of `recover-quorum`.
 #[derive(Clone, Debug)]
 pub struct QuorumRecovery {
-    /// The data directory of the surviving node.
-    pub data_dir: PathBuf,
-    /// Revocation logs (`ledger` files) of the lost nodes.
-    pub ledgers: Vec<PathBuf>,
+    /// The surviving node.
+    pub node: NodeFiles,
+    /// Whether to stop it if it is running.
+    pub may_stop: bool,
     /// Retirement records. With any, the recovery is a promotion.
     pub retired: Vec<PathBuf>,
-    /// The bucket in which to claim the promotion.
-    pub bucket: Option<BucketAccess>,
     /// Another node ID for the directory.
     pub as_node: Option<u32>,
+    /// Whether to do without the claim.
+    pub accepts_split_brain: bool,
+    /// The options that a restore has too.
+    pub options: RecoveryOptions,
+}
+
+/// The inputs of `snapshot restore`.
+#[derive(Clone, Debug)]
+pub struct BackupRestore {
+    /// The backup file, unless the backup is off-site.
+    pub source: PathBuf,
+    /// The folder of scheduled backups from which that file was chosen.
+    pub folder: Option<PathBuf>,
+    /// Whether the backup is in the bucket of `node`. Otherwise the bucket is only compared with it.
+    pub is_offsite: bool,
+    /// The new node, whose data directory must be absent or empty.
+    pub node: NodeFiles,
+    /// Whether this is a node's host, whose scheduled backups are compared too.
+    pub has_config: bool,
+    /// `--accept-ledger-as-of` in Unix seconds: the operator accepts that later changes to keys are unknown.
+    pub accepted_s: Option<i64>,
+    /// The options that a quorum recovery has too.
+    pub options: RecoveryOptions,
+}
+
+/// The inputs of every command that starts a new cluster from an old state.
+#[derive(Clone, Debug)]
+pub struct RecoveryOptions {
+    /// Revocation logs (`ledger` files) from nodes of the old cluster.
+    pub ledgers: Vec<PathBuf>,
+    /// The file with the age identity for the bucket.
+    pub identity: Option<PathBuf>,
+    /// What to do with a ledger in the bucket that cannot be verified.
+    pub unverified_ledger: Option<UnverifiedLedger>,
+    /// Whether the source may be older than another, or have diverged from it.
+    pub accepts_data_loss: bool,
+    /// Whether the result is an isolated copy.
+    pub is_rehearsal: bool,
+    /// Asks before the first change.
+    pub confirmation: Confirmation,
+}
+
+/// The inputs of `retire`.
+#[derive(Clone, Debug)]
+pub struct Retirement {
+    /// The member.
+    pub node: NodeFiles,
+    /// Whether to stop it if it is running.
+    pub may_stop: bool,
+    /// Whether to go on despite another member's claim.
+    pub accepts_split_brain: bool,
+    /// Whether the directory is a copy for practice.
+    pub is_rehearsal: bool,
+    /// Asks before the first change.
+    pub confirmation: Confirmation,
+}
+
+/// Where a node keeps its data.
+#[derive(Clone, Debug, Default, serde::Deserialize)]
+pub struct NodeFiles {
+    /// Its data directory.
+    pub data_dir: PathBuf,
+    /// The bucket with its cluster's off-site backups.
+    pub bucket: Option<BucketAccess>,
+}
+
+/// What to do with a newer off-site ledger whose signature cannot be verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum UnverifiedLedger {
+    /// Trust it like the unsigned `ledger` file of a node
+    Apply,
+    /// Ignore it, and make all usable keys Disabled
+    DisableKeys,
+}
+
+/// The inputs of a drill of the off-site backups.
+#[derive(Debug)]
+pub struct BackupDrill {
+    /// The bucket.
+    pub bucket: BucketAccess,
+    /// The file with the age identities.
+    pub identity: PathBuf,
+    /// The running cluster.
+    pub cluster: Uuid,
+    /// For each uploader's node ID, the log index that its backup must reach. An old backup would restore, but prove nothing.
+    pub uploaded: BTreeMap<u32, u64>,
+    /// A threshold of shares with which to unwrap every key version, or none.
+    pub shares: Vec<ShareText>,
 }
 
 /// How to reach S3-compatible storage.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BucketAccess {
     /// `s3://BUCKET/PREFIX`.
     pub url: String,
@@ -133,10 +243,27 @@ pub struct BucketAccess {
     pub endpoint: String,
     /// The bucket's region.
     pub region: Option<String>,
+    /// Whether requests have the bucket's name in the host name, and not in the path.
+    pub is_virtual_hosted: bool,
     /// The file with the access key.
     pub credentials_file: PathBuf,
     /// The service's CA, unless the system trusts it.
     pub ca: Option<PathBuf>,
+}
+
+/// The inputs of `rejoin`.
+#[derive(Clone, Debug)]
+pub struct Rejoin {
+    /// The node's configuration file.
+    pub config: PathBuf,
+    /// The file with the join token.
+    pub token_file: PathBuf,
+    /// Whether to stop a running node.
+    pub may_stop: bool,
+    /// Whether the data may belong to the token's cluster.
+    pub replaces: bool,
+    /// Whether the data may hold changes that the token's cluster lacks.
+    pub accepts_data_loss: bool,
 }
 
 /// A transit engine of Vault or OpenBao.

@@ -34,7 +34,7 @@ use schema::{ConfigField, ValueKind};
 use serde::{Deserialize, Serialize};
 pub use values::{
     AllowedDestination, AuditDurabilityMode, AuditSinkAddress, AuditSinkFilter, ErasedBackups,
-    IpNetwork, LogFormat, SmtpTls,
+    IpNetwork, LogFormat, SmtpTls, UrlStyle,
 };
 
 /// The cap on the default number of API worker threads. `api.workers` may exceed it.
@@ -109,8 +109,8 @@ settings! {
         /// `cluster.initial_members`. After joining, the node asks there for the members' addresses whenever it reaches
         /// no quorum.
         pub join: Option<String> = None => HostPort,
-        /// The file that holds the join token from `conclave operator members add`. The token is used once, and the
-        /// file can then be deleted.
+        /// The file that holds the join token from `conclave operator members add`. A node with a token joins only the
+        /// token's cluster, and never forms one. The token is used once, and the file can then be deleted.
         pub join_token_file: Option<PathBuf> = None => Path,
         /// The names of the operators whose certificates may initialize the cluster. An empty list allows every
         /// operator certificate that the cluster's CA has issued.
@@ -305,6 +305,9 @@ settings! {
         pub endpoint: Option<String> = None => Url,
         /// The bucket's region. Without it, requests are signed for `us-east-1`.
         pub region: Option<String> = None => Text,
+        /// How requests name the bucket: `path` as in `https://HOST/BUCKET/`, or `virtual-hosted` as in
+        /// `https://BUCKET.HOST/`. Some services accept only one of them.
+        pub url_style: UrlStyle = UrlStyle::Path => OneOf(&["path", "virtual-hosted"]),
         /// The file with `aws_access_key_id` and `aws_secret_access_key`. A change needs no restart.
         pub credentials_file: Option<PathBuf> = None => Path,
         /// The CA certificate of the storage service. Without it, the system's CAs are trusted.

@@ -2,6 +2,7 @@
 
 use crate::transport::messages::JoinSecret;
 use conclave_core::health::alarms::Alarms;
+use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{ApplyObserver, Member, PeerSealHandler};
 use conclave_storage::{AuditLogFiles, Disk, FatalHook, LogOptions, Spawner};
@@ -22,7 +23,8 @@ pub struct RaftConfig {
     pub new_cluster_id: Uuid,
     /// This node's identity: member id (generated with the data directory), label, advertised addresses and node key.
     pub member: Member,
-    /// The members that form the cluster at its first start, this one included.
+    /// The members that form the cluster at its first start, this one included. A node that joins later looks for the
+    /// cluster at these addresses, and may list a member at several.
     pub initial_members: Vec<InitialMember>,
     /// Whether to join an existing cluster. If so, this member waits to be admitted and never bootstraps one.
     pub joins: bool,
@@ -30,8 +32,11 @@ pub struct RaftConfig {
     pub lost_state: bool,
     /// Whether the state was restored without members and this node is to become the first; see [`crate::restore::force_new_cluster`].
     pub is_forced_new: bool,
-    /// The join token secret with which this node requests admission to a cluster that does not know it.
+    /// The join token secret with which this node requests admission to a cluster that does not know it. A node
+    /// that has one neither bootstraps a cluster nor helps to.
     pub join_secret: Option<JoinSecret>,
+    /// The cluster that the join token names. The node joins no other.
+    pub join_cluster: Option<Uuid>,
     /// Time between heartbeats of the leader.
     pub heartbeat: Duration,
     /// Lower end of the election timeout; the upper end is twice as long. A silent leader is replaced after half of it.
@@ -131,6 +136,17 @@ pub(crate) const BYTES_PER_APPEND: usize = 4 * 1024 * 1024;
 const STATE_MACHINE_QUEUE: u64 = 1 << 20;
 
 impl RaftConfig {
+    /// Returns whether this node was started with a join token.
+    pub(crate) fn has_join_token(&self) -> bool {
+        self.join_secret.is_some() && !Mutant::JoinerFoundsCluster.active()
+    }
+
+    /// Returns whether the join token allows a peer's cluster. It never allows `None`, a cluster that is yet to form.
+    pub(crate) fn may_join(&self, cluster: Option<Uuid>) -> bool {
+        let is_named = |id| self.join_cluster.is_none_or(|named| named == id);
+        !self.has_join_token() || cluster.is_some_and(is_named)
+    }
+
     /// Builds the openraft configuration.
     pub(crate) fn library(&self) -> Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);

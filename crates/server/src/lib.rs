@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod assess;
 mod audit;
 mod bench;
 mod dev;
@@ -20,6 +21,7 @@ mod migrate;
 mod offline;
 #[cfg(test)]
 mod reference;
+mod rejoin;
 mod restore;
 
 use conclave_cli::manual::{self, ManualArgs, ManualFiles};

@@ -2,7 +2,7 @@
 
 use crate::audit::verify;
 use crate::restore::{
-    inspect, offsite, recover, restore, retirement, survey, verify, write_ledger,
+    bucket_backup, inspect, node_config, recover, restore, retirement, verify, write_ledger,
 };
 use conclave_cli::offline::{OfflineResult, OfflineTask};
 use conclave_client::{Error, Reason};
@@ -16,20 +16,17 @@ use std::pin::Pin;
 pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
     Box::pin(async move {
         match work {
+            OfflineTask::Assess(asked) => crate::assess::run(asked).await,
             OfflineTask::Inspect { file } => inspect(&file),
             OfflineTask::Verify { file } => verify(&file),
             OfflineTask::WriteLedger { file, out } => write_ledger(&file, out),
-            OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
-                restore(&file, &data_dir, &ledgers, accepted_s).await
+            OfflineTask::DescribeOffsite { bucket, identity, verifies } => {
+                bucket_backup::describe(&bucket, &identity, verifies).await
             }
-            OfflineTask::Survey(asked) => survey(&asked).await,
-            OfflineTask::Retire { data_dir } => retirement::retire(&data_dir).await,
-            OfflineTask::Download { bucket, identity, file, ledger } => {
-                offsite::download(&bucket, &identity, &file, &ledger).await
-            }
-            OfflineTask::UnwrapVersions { data_dir, shares } => {
-                offsite::unwrap_versions(&data_dir, &shares)
-            }
+            OfflineTask::ReadConfig { file } => node_config::node_files(&file),
+            OfflineTask::Restore(asked) => restore(&asked).await,
+            OfflineTask::Retire(asked) => retirement::retire(&asked).await,
+            OfflineTask::Drill(drill) => crate::restore::drill::run(drill).await,
             OfflineTask::VerifyAudit { folder, anchors } => {
                 verify::check(&folder, anchors.as_deref())
             }
@@ -46,6 +43,8 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
             OfflineTask::RecoverQuorum(asked) => recover(&asked).await,
+            OfflineTask::CheckRejoin(request) => crate::rejoin::check(request).await,
+            OfflineTask::Rejoin(request) => crate::rejoin::run(request).await,
             OfflineTask::MigrateVault { source, client, instance, lock_export, dry_run } => {
                 crate::migrate::vault::run(&source, &client, &instance, lock_export, dry_run).await
             }

@@ -6,11 +6,6 @@ members-match() {
     conclave --token-file olga.token operator members list -o json | jq -en "input | .members | $1"
 }
 
-# wait-learner ID: waits until the node has joined and caught up.
-wait-learner() {
-    wait-prints "^$1 .*learner.* 0( |\$)" conclave --token-file olga.token operator members list
-}
-
 # wait-voters COUNT: waits until the cluster has that many members, all of them voters.
 wait-voters() {
     wait-for members-match "length == $1 and all(.role != \"learner\")"

@@ -73,6 +73,7 @@ def backups(s: Session) -> None:
     s.ok(f"operator snapshot schedule --every 6h --keep 2 --to {{to}} {OPERATOR}", to=s.work / "backups")
     s.ok(f"operator snapshot schedule {OPERATOR}")
     s.ok(f"operator snapshot schedule off {OPERATOR}")
+    s.ok(f"operator snapshot end-offsite {OPERATOR}")
 
 
 def audit(s: Session) -> None:
@@ -176,6 +177,7 @@ def membership(s: Session, nodes: list[Node]) -> Node:
     s.ok(f"operator members promote 3 {OPERATOR}")
     s.ok(f"operator members site 1 north {OPERATOR}")
     s.ok(f"operator members prefer '' {OPERATOR}")
+    s.fails("NOT_FOUND", f"operator members clear-claim 9d41c07be2a65f13 {OPERATOR}")
     s.ok("operator accept-time --yes")
     s.ok("operator confirm-restore --yes")
     leader = pick(s.ok("status"), "cluster.leader")
@@ -186,6 +188,9 @@ def membership(s: Session, nodes: list[Node]) -> Node:
         s.wait_for("cluster.alarms", "status")
         monitoring.scrape(s, survivor)
     s.ok("status")
+    s.ok(f"operator members add {{node}} --token-out rejoin.token {OPERATOR}", node=first.id)
+    config = f"dev/node-{first.id}/conclave.toml"
+    s.ok("operator rejoin --config {config} --join-token-file rejoin.token --replace --yes", config=config)
     s.ok(f"operator members remove {{node}} --yes {OPERATOR}", node=first.id)
     os.kill(second.pid, signal.SIGKILL)
     s.fails("NO_QUORUM", "key show orders --timeout 2s")
@@ -199,6 +204,7 @@ def restore(s: Session, node: Node) -> None:
     time = pick(s.ok("operator snapshot inspect backup"), "backup.made_at")
     restore = "operator snapshot restore backup --data-dir restored"
     s.ok(restore + " --ledger {data}/ledger --accept-ledger-as-of {time}", data=data, time=time)
+    s.ok("operator assess --config {config}", config=f"dev/node-{node.id}/conclave.toml")
     s.ok("operator retire --data-dir {data} --yes", data=data)
     s.ok("operator recover-quorum --data-dir {data} --yes", data=data)
 

@@ -10,9 +10,12 @@ use conclave_core::machine::outcome::Effect;
 use conclave_core::membership::{RevokedCertificate, token_hash};
 use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::Member;
+use conclave_core::restore::origin::RecoveryKind;
+use conclave_core::state::State;
 use conclave_crypto::identity::token;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
+use conclave_formats::token::join::{Directions, JoinToken, MemberAddress, Predecessor};
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -27,6 +30,7 @@ use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;
 use conclave_service::time::timestamp;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +82,7 @@ impl MembershipHandler {
             return Err(ApiError::field("node", "node IDs start at 1"));
         }
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        self.ctx.refuse_in_rehearsal("accepts no other nodes")?;
         let checked = self.check_not_live_member(node_id).await;
         let token = token::issue(&*self.entropy);
         let hash = token_hash(token.secret());
@@ -100,12 +105,16 @@ impl MembershipHandler {
                 .await?
             }
         };
-        let shown = if done.replayed { String::new() } else { token.encode().to_string() };
+
         // Only this response can carry the token, so it is returned even if the request still needs approval.
         let (approval, expires_at) = match done.effect {
             Effect::Waits { approval } => (approval.to_string(), None),
             _ => (String::new(), Some(timestamp(self.ctx.local().now.rights_ms() + JOIN_TOKEN_MS))),
         };
+        let directions = self.directions(node_id, &approval).await;
+        let token = JoinToken { token, directions };
+        let shown = if done.replayed { String::new() } else { token.encode().to_string() };
+
         Ok(v1::InviteMemberAnswer {
             node: node_id,
             token: shown,
@@ -114,6 +123,27 @@ impl MembershipHandler {
             log_index: done.index,
             replayed: done.replayed,
         })
+    }
+
+    /// Describes this cluster for the join token of `node_id`. `approval` is the ID of the token's request, or empty.
+    async fn directions(&self, node_id: u32, approval: &str) -> Option<Directions> {
+        let replica = self.ctx.replica();
+        let cluster_id = replica.report(None, REPORT_TIMEOUT).await.cluster_id?;
+        let keyspace_id = self.ctx.view.load().seal()?.keyspace.0;
+
+        let predecessor = State(&*replica.state()).origin().map(|origin| Predecessor {
+            cluster_id: origin.predecessor,
+            term: origin.term,
+            index: origin.index,
+            is_promotion: origin.kind == RecoveryKind::Promotion,
+        });
+        let others = replica.members().into_iter().filter(|member| member.node_id != node_id);
+        let members = others
+            .map(|Member { node_id: id, peer, api, .. }| MemberAddress { id, peer, api })
+            .collect();
+
+        let approval = approval.parse().ok();
+        Some(Directions { node_id, cluster_id, keyspace_id, approval, predecessor, members })
     }
 
     pub(crate) async fn change(
@@ -132,9 +162,7 @@ impl MembershipHandler {
         };
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
-        let member = chosen(&reports, request.node, to)
-            .cloned()
-            .and_then(|it| self.check_sites(&it, to, request.force).map(|()| it));
+        let member = self.check_change(&reports, request, to);
         let chosen = member.as_ref().ok().map(|member| (member.node_id, member.member));
         let own = self.ctx.replica().member_id().0;
         if to == MemberChange::Removed && chosen.is_some_and(|(_, id)| id == own) {
@@ -155,6 +183,34 @@ impl MembershipHandler {
             log_index: done.index,
             replayed: done.replayed,
         })
+    }
+
+    /// Returns the member that a request selects, after checking the change and the promotions that accompany it.
+    fn check_change(
+        &self,
+        reports: &MemberReports,
+        request: &v1::ChangeMemberRequest,
+        to: MemberChange,
+    ) -> Result<Member, ApiError> {
+        if to != MemberChange::Voter && !request.promoted_together.is_empty() {
+            return Err(ApiError::field("promoted_together", "is allowed only if `to` is VOTER"));
+        }
+
+        let select = |node: u32| {
+            let is_member = reports.iter().any(|(member, _)| member.node_id == node);
+            if !is_member && self.ctx.view.load().members().expects(node) {
+                let message = format!("node {node} was given a join token, but has not joined");
+                let next = "start the node with its token, check its log, and try again";
+                return Err(ApiError::new(Reason::NotFound, message, next));
+            }
+            chosen(reports, node, to)
+        };
+        let member = select(request.node)?;
+        let together: BTreeSet<u32> = request.promoted_together.iter().copied().collect();
+        let together: Vec<_> = together.into_iter().map(select).collect::<Result<_, _>>()?;
+
+        self.check_sites(member, to, &together, request.force)?;
+        Ok(member.clone())
     }
 
     pub(crate) async fn revoke_certificate(

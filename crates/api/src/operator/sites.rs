@@ -10,6 +10,7 @@ use conclave_formats::{Reason, names};
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
+use conclave_service::health::offsite_alarms;
 use conclave_service::request::call_context::CallContext;
 
 impl OperatorService {
@@ -63,6 +64,27 @@ impl OperatorService {
         self.change_sites::<rpc::RecordSiteDrill>(call, &request, |_| Ok(change)).await
     }
 
+    pub(super) async fn end_offsite_backups(
+        &self,
+        call: &CallContext,
+        request: v1::EndOffsiteBackupsRequest,
+    ) -> Result<v1::SitesAnswer, ApiError> {
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let reports = self.ctx.replica().report_all(None, call.deadline.remaining() / 2).await;
+
+        let command = match offsite_alarms::uploaders(&reports).next() {
+            None => Ok(Command::ChangeSites(ChangeSites::EndUploads)),
+            Some((member, _)) => Err(ApiError::new(
+                Reason::InvalidArgument,
+                format!("node {} is still configured to upload off-site backups", member.node_id),
+                "remove the section [offsite] from the configuration of every node, and restart those nodes first",
+            )),
+        };
+        let done =
+            self.members.change_members::<rpc::EndOffsiteBackups>(call, &request, command).await?;
+        Ok(v1::SitesAnswer { log_index: done.index, replayed: done.replayed })
+    }
+
     async fn change_sites<R: Rpc<Request: Change>>(
         &self,
         call: &CallContext,
@@ -98,11 +120,13 @@ impl MembershipHandler {
         Ok(Command::ChangeSites(ChangeSites::InviteWitness(invitation)))
     }
 
-    /// Refuses a change after which the loss of a site would do more harm. Pending changes count as done.
+    /// Refuses a change after which the loss of a site would do more harm. Pending changes count as done, and
+    /// the promotions of the members in `together` count as part of this change.
     pub(super) fn check_sites(
         &self,
         member: &Member,
         to: MemberChange,
+        together: &[&Member],
         force: bool,
     ) -> Result<(), ApiError> {
         let (view, mut before) = (self.ctx.view.load(), self.ctx.replica().members());
@@ -116,6 +140,11 @@ impl MembershipHandler {
         desired.leaving.iter().for_each(|it| apply(&mut before, it, MemberChange::Removed));
         let mut after = before.clone();
         apply(&mut after, member, to);
+        for promoted in together {
+            apply(&mut before, promoted, MemberChange::Learner);
+            apply(&mut after, promoted, MemberChange::Voter);
+        }
+
         let layout = desired.layout();
         if to == MemberChange::Leader && layout.is_witness(node) {
             return Err(ApiError::field("node", format!("node {node} is a witness"))

@@ -74,7 +74,7 @@ const OPERATOR: &[CommandGroup] = &[
     ),
     group(
         "Backup and disaster recovery commands",
-        &["snapshot", "retire", "recover-quorum", "confirm-restore"],
+        &["assess", "snapshot", "retire", "recover-quorum", "rejoin", "confirm-restore"],
     ),
     group(
         "Maintenance commands",

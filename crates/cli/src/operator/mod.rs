@@ -1,17 +1,24 @@
 //! `conclave operator …`.
 
 mod accept_clock_jump;
+mod add_members;
+mod assess;
 mod auto_unseal;
 mod certificates;
+mod clear_claim;
 mod confirm_restore;
 mod custodian;
 mod custodian_recovery;
 mod diagnose;
 mod init;
+mod member_batch;
 mod members;
+mod node_files;
 mod offsite;
+mod promote_members;
 mod qr;
 mod recover_quorum;
+mod rejoin;
 mod rekey_and_rotate;
 mod seal;
 mod share_drill;
@@ -92,13 +99,23 @@ pub enum OperatorSubcommand {
     /// that a restore does not undo those changes.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotSubcommand),
+    /// Find out what is left after a failure, and print the commands that recover it
+    ///
+    /// Start every recovery here. Run this as root on the host of any node, whether that node is running, is stopped or has
+    /// lost its data. The command compares the running nodes, the local files and the off-site bucket, and changes nothing.
+    Assess(crate::offline::Assessment),
     /// Rebuild the cluster from one node after most nodes are permanently lost
     ///
-    /// Run this on the surviving node's host while the node is stopped. Its data directory becomes the first node of a
-    /// new cluster.
+    /// Run this on the surviving node's host. Its data directory becomes the first node of a new cluster. The command
+    /// stops if it finds a newer state in the bucket or in a scheduled backup.
     RecoverQuorum(recover_quorum::RecoverQuorumArgs),
-    /// Permanently bar a stopped node from its cluster, and print the record that a promotion needs
+    /// Permanently bar a node from its cluster, and print the record that a promotion needs
     Retire(recover_quorum::RetireArgs),
+    /// Set a node's old data aside, and install the join token for its next start
+    ///
+    /// Run this on the node's host, as root or as the node's user. The old data moves into a folder of the data directory,
+    /// from which no node can start. The configuration needs no change.
+    Rejoin(rejoin::RejoinArgs),
     /// Check the host and peer connections of each node in --addr, and suggest fixes
     Diagnose,
     /// List upcoming expiries and limits, each with the command that deals with it
@@ -151,6 +168,8 @@ pub(crate) async fn run(
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
         OperatorSubcommand::RecoverQuorum(args) => recover_quorum::recover(args, offline).await,
         OperatorSubcommand::Retire(args) => recover_quorum::retire(args, offline).await,
+        OperatorSubcommand::Assess(args) => assess::run(args, offline).await,
+        OperatorSubcommand::Rejoin(args) => rejoin::run(args, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Upcoming(args) => upcoming::run(&args, globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
@@ -186,6 +205,13 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
         OperatorSubcommand::Retire(_) => {
             ("interrupted; the node may already be retired", "run `conclave operator retire` again")
         }
+        OperatorSubcommand::Rejoin(_) => (
+            "interrupted; the old data may be only partly set aside",
+            "run `conclave operator rejoin` again before starting the node",
+        ),
+        OperatorSubcommand::Members(verb) if verb.is_batch() => {
+            ("interrupted; some of the nodes may be done", member_batch::REPEAT)
+        }
         OperatorSubcommand::Drill(_) => (
             "interrupted; the drill may not have been recorded",
             "run `conclave operator drill` again",
@@ -194,6 +220,7 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
         | OperatorSubcommand::AutoUnseal(_)
         | OperatorSubcommand::Snapshot(_)
         | OperatorSubcommand::Members(_)
+        | OperatorSubcommand::Assess(_)
         | OperatorSubcommand::Diagnose
         | OperatorSubcommand::Upcoming(_)
         | OperatorSubcommand::Reload

@@ -40,6 +40,9 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
 }
 
 fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
+    if let Some(v1::JoinWait { text, next }) = &cluster.joining {
+        return format!("NOT JOINED: {text}.\nnext: {next}");
+    }
     if !cluster.waits_for.is_empty() {
         return not_started_headline(status, &cluster.waits_for);
     }
@@ -94,7 +97,8 @@ fn no_quorum(status: &v1::StatusAnswer) -> String {
     let silent = status.nodes.iter().filter(|node| node.voter && is_silent(node)).map(named);
     format!(
         "NO QUORUM: {answering} of {voters} voters reachable, {needed} needed. Requests cannot be served.\n\
-         next: start {}",
+         next: start {}\n\
+         if that is impossible, run on the host of a surviving node: conclave operator assess",
         some_of(needed - answering, &silent.collect::<Vec<_>>()),
     )
 }
@@ -305,7 +309,8 @@ pub(super) mod tests {
             (
                 "ax",
                 "NO QUORUM: 1 of 2 voters reachable, 2 needed. Requests cannot be served.\n\
-                 next: start node 2 (h2)\n",
+                 next: start node 2 (h2)\n\
+                 if that is impossible, run on the host of a surviving node: conclave operator assess\n",
             ),
             (
                 "xxaxx",

@@ -10,6 +10,7 @@ use crate::ids::MemberId;
 use crate::machine::entry::{EntryTime, Proposal};
 use crate::machine::outcome::Applied;
 pub use crate::membership::Member;
+use crate::membership::claims::ClaimId;
 use crate::seal::auto_unseal::DeviceCheck;
 use crate::state::digest::TouchedRecordKey;
 use crate::state::record_store::RecordsRead;
@@ -45,6 +46,12 @@ pub trait Replica: Send + Sync + 'static {
     /// The nodes that have asked to join with this node id and are not members yet; normally one.
     fn applicants(&self, node_id: u32) -> Vec<Member>;
 
+    /// Why this node has not joined the existing cluster that it belongs in. `None` for a member, and for a node that is
+    /// forming a new cluster.
+    fn join_wait(&self) -> Option<JoinWait> {
+        None
+    }
+
     /// This node's own member id.
     fn member_id(&self) -> MemberId;
 
@@ -74,6 +81,11 @@ pub trait Replica: Send + Sync + 'static {
         Box::pin(async { None })
     }
 
+    /// Returns the term of an entry from [`Self::entries_after`].
+    fn term_of(&self, _entry: &EncodedLogEntry) -> Option<u64> {
+        None
+    }
+
     /// Returns the eraser of this member's files. In-memory replicas have none.
     fn eraser(&self) -> Option<&dyn FileEraser> {
         None
@@ -88,6 +100,15 @@ pub trait Replica: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Vec<u8>, Unavailable>>;
 }
 
+/// What a node waits for before it is a member. Such a node cannot authenticate its callers, so the texts name no address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinWait {
+    /// The obstacle, without a full stop.
+    pub text: String,
+    /// The action that the operator should take.
+    pub next: String,
+}
+
 /// A log index and the encoded entry at that index.
 pub type EncodedLogEntry = (u64, Arc<[u8]>);
 
@@ -95,6 +116,9 @@ pub type EncodedLogEntry = (u64, Arc<[u8]>);
 pub trait StateSnapshotFile: Send + Sync {
     /// The index of the last log entry in the snapshot.
     fn index(&self) -> u64;
+
+    /// The term of that entry.
+    fn term(&self) -> u64;
 
     /// The size of the snapshot in bytes.
     fn length(&self) -> u64;
@@ -153,6 +177,16 @@ pub trait PeerSealHandler: Send + Sync + 'static {
 
     /// The log index of this node's off-site backup: 0 before the first upload, and `None` if the node has no bucket.
     fn offsite_index(&self) -> Option<u64> {
+        None
+    }
+
+    /// The age recipient of this node's off-site backups, if it has a bucket.
+    fn offsite_recipient(&self) -> Option<String> {
+        None
+    }
+
+    /// The promotion claim on this cluster that this node has found in its bucket.
+    fn offsite_claim(&self) -> Option<ClaimId> {
         None
     }
 
@@ -273,6 +307,12 @@ pub struct NodeReport {
     /// See [`PeerSealHandler::offsite_index`].
     #[n(21)]
     pub offsite_index: Option<u64>,
+    /// See [`PeerSealHandler::offsite_claim`].
+    #[n(22)]
+    pub offsite_claim: Option<ClaimId>,
+    /// See [`PeerSealHandler::offsite_recipient`]; `None` from a release that does not report it.
+    #[n(23)]
+    pub offsite_recipient: Option<String>,
 }
 
 impl NodeReport {

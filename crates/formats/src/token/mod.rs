@@ -2,6 +2,7 @@
 //! (32 bytes) and four bytes of a BLAKE3 digest of both. The checksum distinguishes a mistyped or truncated token from
 //! a revoked one, and the prefix lets scanners find leaked tokens.
 
+pub mod join;
 pub mod login;
 
 use std::fmt;

@@ -3,7 +3,7 @@
 use super::data_dir::{DataDir, DataDirIdentity, new_cluster_marker};
 use super::reload::ReloadableConfig;
 use super::seal_observer::SealChangeObserver;
-use super::{cannot_run, handle_fatal_error, join, repair};
+use super::{cannot_run, handle_fatal_error, join_token, repair};
 use crate::audit::log_files::NodeAuditLogs;
 use crate::events;
 use crate::exit_error::ExitError;
@@ -19,11 +19,13 @@ use conclave_core::health::alarms::Alarms;
 use conclave_core::membership::sites::SiteLayout;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
+use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{
     ClockRate, InitialMember, LOG_KEPT, MemberOpenError, RaftConfig, RaftDependencies, RunningNode,
 };
 use conclave_service::config::{ApiConfig, TlsReloadHook};
 use conclave_service::node::{NodeComponents, Services};
+use conclave_service::ports::NotificationTransportHandle;
 use conclave_storage::{FatalHook, LogOptions};
 use conclave_version::Build;
 use std::net::TcpListener;
@@ -44,13 +46,16 @@ pub(super) struct StartedNodeParts {
 pub(super) fn start(
     files: &ReloadableConfig,
     directory: DataDir,
-    peer_listener: TcpListener,
+    peer_listener: Option<TcpListener>,
     drain_signal: &Arc<DrainSignal>,
     alarms: Arc<Alarms>,
     build: Build,
 ) -> Result<StartedNodeParts, ExitError> {
     let ReloadableConfig { config, tls, .. } = files;
-    let DataDir { disk, node_key, identity, is_forced_new, lock } = directory;
+    let join_cluster = directory.directions().map(|directions| directions.cluster_id);
+    let token_members = directory.directions().map(join_token::members);
+    let DataDir { join_token, disk, node_key, identity, is_forced_new, is_rehearsal, lock } =
+        directory;
     let (clock, entropy) = (Arc::new(SystemClock), Arc::new(SystemEntropy));
     let known = identity.current();
     let ended = config.clone();
@@ -68,11 +73,16 @@ pub(super) fn start(
             node_key: node_key.public_key(),
             voter: true,
         },
-        initial_members: initial_members(config, &known),
+        initial_members: initial_members(
+            config,
+            &known,
+            token_members.as_deref().unwrap_or_default(),
+        ),
         joins: known.joined.is_some(),
         is_forced_new,
         lost_state: repair::has_lost_its_state(&config.node.data_dir),
-        join_secret: join::secret(config.cluster.join_token_file.as_deref(), config.node.id)?,
+        join_secret: join_token.map(|join| JoinSecret(*join.token.secret())),
+        join_cluster,
         heartbeat: Duration::from_millis(config.raft.heartbeat_ms),
         election: Duration::from_millis(config.raft.election_ms),
         log_kept: LOG_KEPT,
@@ -85,8 +95,12 @@ pub(super) fn start(
         state_cache_bytes: config.cache.state_mib << 20,
         keep_changes: Duration::from_secs(config.audit.keep_days * 24 * 60 * 60),
     };
-    let shared =
-        NodeComponents::new(api_config(files, &journals, build), clock.clone(), entropy, node_key);
+    let shared = NodeComponents::new(
+        api_config(files, &journals, build, is_rehearsal),
+        clock.clone(),
+        entropy,
+        node_key,
+    );
     let files_of_node = disk.clone();
     let ledger = RevocationLogObserver::new(shared.observer(), disk.clone(), identity.clone());
     let ledger = Arc::new(ledger.map_err(|error| cannot_run(&error))?);
@@ -106,7 +120,13 @@ pub(super) fn start(
         alarms,
         certificate_over_ms: tls.over_ms(),
         audit: journals.files.clone(),
-        on_cluster_id: Arc::new(move |id| identity.learn(Some(id), None)),
+        on_cluster_id: Arc::new(move |id| {
+            // From here on, the node must find its peers without the token file.
+            if let Some(members) = &token_members {
+                identity.joins(members.clone())?;
+            }
+            identity.learn(Some(id), None)
+        }),
     };
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
@@ -125,11 +145,17 @@ fn clock_rate(config: &Config) -> ClockRate {
     }
 }
 
-fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) -> ApiConfig {
+fn api_config(
+    files: &ReloadableConfig,
+    journals: &NodeAuditLogs,
+    build: Build,
+    is_rehearsal: bool,
+) -> ApiConfig {
     let (config, refused, files) = (&files.config, files.refused.clone(), files.clone());
     let reload = move || files.reload().map_err(|errors| errors.to_string());
     ApiConfig {
         development: config.development.enabled,
+        is_rehearsal,
         operators: config.cluster.operators.clone(),
         version: build.node_version(),
         syncs: conclave_storage::syncs,
@@ -143,7 +169,7 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) 
         reload: TlsReloadHook(Some(Arc::new(reload))),
         diagnose: diagnose::of(&config.node.data_dir),
         audit: journals.records(),
-        notices: events::of(config),
+        notices: if is_rehearsal { NotificationTransportHandle(None) } else { events::of(config) },
         refused,
         console_url: config.console_url(),
         calls_per_source: NonZeroU32::new(config.limits.calls_per_source),
@@ -159,17 +185,34 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs, build: Build) 
     }
 }
 
-/// Returns the configured initial members or, for a node that joined later, the members it discovered plus itself.
-fn initial_members(config: &Config, known: &DataDirIdentity) -> Vec<InitialMember> {
-    let member =
-        |m: conclave_config::InitialMember| InitialMember { id: m.id, peer: m.peer, api: m.api };
-    if !config.cluster.initial_members.is_empty() {
-        return config.cluster.initial_members.iter().cloned().map(member).collect();
+/// Returns this node and the addresses at which it looks for its peers: those in its join token, the configured ones, and
+/// those that it learned when it joined. A member may have moved since the token was issued, so it can appear twice.
+fn initial_members(
+    config: &Config,
+    known: &DataDirIdentity,
+    of_token: &[conclave_config::InitialMember],
+) -> Vec<InitialMember> {
+    let own = InitialMember {
+        id: config.node.id,
+        peer: config.peer_advertise().to_owned(),
+        api: config.api_advertise().to_owned(),
+    };
+    let configured = &config.cluster.initial_members;
+    let learned = known
+        .joined
+        .iter()
+        .flatten()
+        .filter(|learned| configured.iter().all(|member| member.id != learned.id));
+
+    let mut members = vec![own];
+    for other in of_token.iter().chain(configured).chain(learned) {
+        let other =
+            InitialMember { id: other.id, peer: other.peer.clone(), api: other.api.clone() };
+        if other.id != config.node.id && !members.contains(&other) {
+            members.push(other);
+        }
     }
-    let others = known.joined.iter().flatten().filter(|other| other.id != config.node.id);
-    let (api, peer) = (config.api_advertise().to_owned(), config.peer_advertise().to_owned());
-    let own = InitialMember { id: config.node.id, peer, api };
-    others.cloned().map(member).chain([own]).collect()
+    members
 }
 
 fn initial_sites(config: &Config) -> SiteLayout {

@@ -1,14 +1,16 @@
 //! The last step of an erasure pass: backups, the ledger, and the files in the data directory that the node no longer uses.
 
+use super::data_dir::OLD_DATA_PREFIX;
 use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
 use crate::restore::revocation_log::{LEDGER_FILE, RevocationLogObserver};
-use conclave_config::Config;
+use conclave_config::{Config, ErasedBackups};
 use conclave_core::erasure::receipt::KeptFile;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::ErasureProgress;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
 use conclave_service::node::Services;
+use conclave_service::offsite::{OffsiteUploader, unattended_bucket};
 use conclave_storage::erasure::{DataFileKind, files_in};
 use std::io;
 use std::path::Path;
@@ -18,7 +20,7 @@ use std::sync::Arc;
 pub(super) struct NodeFiles<'a> {
     pub(super) config: &'a Config,
     pub(super) writer: &'a BackupWriter<'a>,
-    pub(super) offsite: Option<&'a crate::offsite::uploader::OffsiteUploader<'a>>,
+    pub(super) offsite: Option<&'a OffsiteUploader>,
     pub(super) services: &'a Services,
     pub(super) hardware: &'a HostHardware,
     pub(super) ledger: &'a Arc<RevocationLogObserver>,
@@ -41,9 +43,16 @@ impl OtherFiles for NodeFiles<'_> {
             let mut report = backups.await.map_err(io::Error::other)?;
             if let Some(offsite) = self.offsite {
                 let OtherFilesReport { erased, kept } =
-                    offsite.erase(self.config.erasure.backups).await;
+                    offsite.erase(self.config.erasure.backups == ErasedBackups::Replace).await;
                 report.erased.extend(erased);
                 report.kept.extend(kept);
+            } else {
+                report.kept.extend(unattended_bucket(&self.services.0.ctx).await);
+            }
+            if self.services.0.ctx.config.is_rehearsal {
+                // The receipt is signed like one of production, where nothing was erased.
+                let name = "the cluster that this rehearsal was copied from, and its backups";
+                report.kept.push(KeptFile { name: name.to_owned(), expires_ms: None });
             }
             report.kept.splice(..0, strays);
             report.erased.extend(has_replaced_ledger.then(|| LEDGER_FILE.to_owned()));
@@ -62,10 +71,17 @@ fn strays(data_dir: &Path) -> io::Result<Vec<KeptFile>> {
                 return Err(io::Error::other(format!("{name} has not been deleted yet")));
             }
             Some(DataFileKind::AuditEvidence) | None => {
-                kept.push(KeptFile { name, expires_ms: None })
+                // The data that a rejoin has set aside is listed once, as a folder.
+                let folder = name
+                    .split_inclusive('/')
+                    .next()
+                    .filter(|first| first.starts_with(OLD_DATA_PREFIX));
+                kept.push(KeptFile { name: folder.unwrap_or(&name).to_owned(), expires_ms: None });
             }
             Some(_) => {}
         }
     }
+
+    kept.dedup_by(|next, previous| next.name == previous.name);
     Ok(kept)
 }

@@ -1,16 +1,11 @@
-//! Joining a running cluster: one of its nodes supplies the member addresses, and a join token authorises this node.
+//! Asks the node in `cluster.join` for the addresses of the members.
 
-use conclave_formats::text::{FileError, InputText};
 use std::convert::Infallible;
-use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use conclave_client::{Client, Reason};
 use conclave_core::ports::replica::{Replica, Unavailable};
-use conclave_formats::token::Token;
 use conclave_raft::RaftNode;
-use conclave_raft::transport::messages::JoinSecret;
 
 use crate::exit_error::ExitError;
 use conclave_config::{Config, InitialMember};
@@ -71,30 +66,4 @@ pub async fn keep_finding_members(config: &Config, member: &RaftNode) -> Infalli
 fn client(config: &Config, address: &str) -> Result<Client, conclave_client::Error> {
     let builder = Client::builder().addr(address).ca_cert(&config.tls.ca);
     builder.client_cert(&config.tls.cert).client_key(&config.tls.key).build()
-}
-
-/// Reads the secret from the join token file. A missing file gives `None`, as the token is single-use.
-///
-/// # Errors
-/// Fails if the file cannot be read or does not hold a valid token.
-pub fn secret(file: Option<&Path>, node: u32) -> Result<Option<JoinSecret>, ExitError> {
-    let Some(path) = file else { return Ok(None) };
-    let refused = |why: &dyn std::fmt::Display| {
-        ExitError::refused(
-            format!("cluster.join_token_file = \"{}\": {why}", path.display()),
-            format!(
-                "create a new token: conclave operator members add {node} --token-out join.token"
-            ),
-        )
-    };
-    let text = match InputText::read(path) {
-        Ok(text) => text,
-        Err(FileError::Io(error)) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => {
-            let problem = format!("cluster.join_token_file = \"{}\": {error}", path.display());
-            return Err(ExitError::refused(problem, "make the file readable by the node's user"));
-        }
-    };
-    let token = Token::find(&text).map_err(|error| refused(&error))?;
-    Ok(Some(JoinSecret(*token.secret())))
 }

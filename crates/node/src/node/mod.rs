@@ -7,8 +7,10 @@ mod erasure;
 mod front_ends;
 mod job_thread;
 mod join;
+mod join_token;
 mod listeners;
 mod preflight;
+mod rehearsal;
 mod reload;
 mod removal;
 pub mod repair;
@@ -28,7 +30,7 @@ use crate::listen::{
     self, ApiWorkerPool, ConnectionLimits, DrainSignal, HttpHandler, Listener, ProtocolHandler,
     health_probes,
 };
-use crate::offsite::uploader::{OffsiteSettings, OffsiteUploader};
+use crate::offsite::settings::OffsiteSettings;
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::idle_memory::releasing_when_idle;
@@ -44,6 +46,7 @@ use conclave_crypto::self_test;
 use conclave_raft::RaftNode;
 use conclave_service::node::Services;
 use conclave_service::node::supervisor::{Job, supervise};
+use conclave_service::offsite::{OffsiteUploader, claim_monitor};
 use conclave_storage::{DataLossKind, LOST_NODE};
 use conclave_version::Build;
 use data_dir::DataDir;
@@ -88,11 +91,16 @@ fn serve(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     self_test::run().map_err(|error| {
         ExitError::fatal(error, "install a release build for this processor, or check the machine")
     })?;
-    let files =
-        ReloadableConfig::new(config.clone(), Arc::new(NodeTls::load(config, &SystemClock)?));
-    let directory = DataDir::open(config, &SystemEntropy)?;
+    let tls = Arc::new(NodeTls::load(config, &SystemClock)?);
+    let mut directory = DataDir::open(config, &SystemEntropy)?;
+    directory.join_token = join_token::load(config, &directory)?;
     refuse_without_members(config, &directory)?;
-    let sockets = ListenerSockets::bind(config)?;
+
+    let is_rehearsal = directory.is_rehearsal;
+    let config = if is_rehearsal { Arc::new(rehearsal::isolate(config)) } else { config.clone() };
+    let sockets = ListenerSockets::bind(&config, is_rehearsal)?;
+    let files = ReloadableConfig::new(config, tls);
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_run(&error))?;
     runtime.block_on(releasing_when_idle(live(&files, directory, sockets, build)))
@@ -153,8 +161,10 @@ async fn live(
 
     let data_dir = &config.node.data_dir;
     let current = tokio::sync::Mutex::default();
-    let offsite =
-        offsite.map(|settings| OffsiteUploader::new(settings, &services, identity.clone()));
+    let bucket_host = offsite.as_ref().map(|settings| settings.host.clone());
+    let offsite = offsite.map(|settings| {
+        OffsiteUploader::new(settings.upload, settings.host, services.clone(), alarms.clone())
+    });
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
     let other_files = erasure::NodeFiles {
         config,
@@ -199,7 +209,10 @@ async fn live(
         jobs.extend(listener.as_ref().map(|listener| Job::new(name, listener.accept(&workers))));
     }
     if let Some(uploader) = &offsite {
-        jobs.push(Job::new("offsite-backup", uploader.keep_uploading(&alarms)));
+        jobs.push(Job::new("offsite-backup", uploader.run()));
+    }
+    if let Some(host) = bucket_host {
+        jobs.push(Job::new("claim-monitor", claim_monitor::watch(&services, host, &alarms)));
     }
 
     ready(config, build);
@@ -249,11 +262,14 @@ async fn live(
     }
 }
 
-/// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
+/// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members, unless its
+/// join token has them.
 async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let known = directory.identity.current();
     let is_new = known.cluster_id.is_none() && !directory.is_forced_new;
-    let Some(address) = config.cluster.join.as_deref().filter(|_| is_new) else {
+    let Some(address) =
+        config.cluster.join.as_deref().filter(|_| is_new && directory.directions().is_none())
+    else {
         return Ok(());
     };
     let members = join::find_members(config, address).await?;
@@ -297,12 +313,12 @@ async fn drain(workers: ApiWorkerPool, member: &RaftNode, services: &Services) {
 fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let is_new = directory.identity.current().cluster_id.is_none();
     let has_others = !config.cluster.initial_members.is_empty() || config.cluster.join.is_some();
-    if is_new && !has_others {
+    if is_new && !has_others && !directory.is_forced_new && directory.directions().is_none() {
         return Err(ExitError::usage(
             "missing field \"cluster.initial_members\": this node does not belong to a cluster \
              yet; allowed: the cluster's initial members, \
              [{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}, …]",
-            "set cluster.initial_members, the same on all nodes; or cluster.join, to join a running cluster",
+            "set cluster.initial_members, the same on all nodes; or cluster.join_token_file, to join a running cluster",
         ));
     }
     Ok(())

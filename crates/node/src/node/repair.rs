@@ -53,7 +53,9 @@ fn files(lost: DataLossKind) -> &'static [&'static str] {
 
 /// Writes the repair marker and re-executes this program in the same process. Returns only on failure.
 pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> io::Error {
-    let others = config.cluster.initial_members.len() > 1 || config.cluster.join.is_some();
+    let others = config.cluster.initial_members.len() > 1
+        || config.cluster.join.is_some()
+        || super::join_token::file(config).is_some();
     if lost == DataLossKind::Word && !others {
         return io::Error::other(
             "no other node is configured; if one exists, set cluster.join to its address",
@@ -139,6 +141,12 @@ pub fn has_lost_its_state(data_dir: &Path) -> bool {
 /// Returns whether this node lost its Raft log and identity, and has not rejoined the cluster yet.
 pub fn has_lost_its_log(data_dir: &Path) -> bool {
     data_dir.join(QUARANTINE_DIRECTORY).join(IDENTITY_FILE).exists()
+}
+
+/// Returns the cluster that a node under repair belonged to, unless its identity file was the damaged one.
+pub(super) fn former_cluster(data_dir: &Path) -> Option<uuid::Uuid> {
+    let bytes = fs::read(data_dir.join(QUARANTINE_DIRECTORY).join(IDENTITY_FILE)).ok()?;
+    super::data_dir::parse(&bytes).ok()?.cluster_id
 }
 
 /// Overwrites and deletes the quarantined files once the node has rejoined the cluster. Never returns.

@@ -11,6 +11,7 @@ use conclave_core::ports::replica::{Member, Unavailable};
 use conclave_core::state::State;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,7 +126,9 @@ impl LocalMember {
                 ..Member::default()
             }
         });
-        configured.collect()
+
+        let mut seen = BTreeSet::new();
+        configured.filter(|member| seen.insert(member.node_id)).collect()
     }
 
     /// Returns the desired membership from the latest applied state.

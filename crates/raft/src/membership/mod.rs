@@ -18,6 +18,7 @@ use crate::write::propose::Proposer;
 use conclave_core::ports::replica::Member;
 use fast_failover::FailoverState;
 use join::RollbackDisputes;
+use join::progress::JoinProgress;
 use parking_lot::Mutex;
 use reconciler::JoinApplicants;
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub(crate) struct PeerTracker {
     proposer: Arc<Proposer>,
     disputes: RollbackDisputes,
     nodes: PeerHandshakeInfo,
+    join_progress: JoinProgress,
     pub(crate) applicants: JoinApplicants,
     pub(crate) failover: FailoverState,
 }
@@ -67,6 +69,7 @@ impl PeerTracker {
             proposer,
             disputes,
             nodes,
+            join_progress: JoinProgress::default(),
             applicants,
             failover,
         })

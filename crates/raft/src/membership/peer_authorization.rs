@@ -1,6 +1,7 @@
 //! Decides which peers may send which requests, and responds to their introductions.
 
 use super::PeerTracker;
+use super::join::progress::{ALSO_JOINING, UNKNOWN_NODE};
 use crate::transport::messages::{
     HelloResponse, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest, PeerResponse,
 };
@@ -17,6 +18,20 @@ const MAX_ADDRESS_BYTES: usize = 300;
 /// Returns whether an address from a peer is safe to store and to show.
 pub(super) fn is_plausible_address(address: &str) -> bool {
     address.len() <= MAX_ADDRESS_BYTES && address.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+/// Says where a caller is. A copy of a node may still advertise the address of the original, so the source is added.
+fn caller_address(from: &PeerHeader, member: &Member) -> String {
+    let advertised = if is_plausible_address(&member.peer) {
+        member.peer.as_str()
+    } else {
+        "an invalid address"
+    };
+
+    match from.source {
+        Some(source) => format!("{advertised} (connecting from {source})"),
+        None => advertised.to_owned(),
+    }
 }
 
 /// The level of authorization that a peer needs for a request.
@@ -46,11 +61,11 @@ impl PeerTracker {
             || self.local.desired_members().expects(node_id)
     }
 
-    /// Returns the authorization level that a request needs. A node certificate is enough for `Hello` and, between the
-    /// initial members during bootstrap, for `Report`.
+    /// Returns the authorization level that a request needs. A node certificate is enough for `Hello`, for `Survey`
+    /// and, between the initial members during bootstrap, for `Report`.
     pub(crate) fn needed_for(&self, from: &PeerHeader, request: &PeerRequest) -> PeerAuthLevel {
         match request {
-            PeerRequest::Hello(_) => PeerAuthLevel::Stranger,
+            PeerRequest::Hello(_) | PeerRequest::Survey => PeerAuthLevel::Stranger,
             PeerRequest::Report(..) => {
                 let forming = from.cluster_id.is_none() || self.local.cluster_id.load().is_none();
                 if forming && self.knows_node(from.node_id) {
@@ -83,7 +98,6 @@ impl PeerTracker {
                 self.local.config.cluster_name
             ));
         }
-        self.status.note_cluster_of(from.node_id, from.cluster_id);
         if from.to.is_some_and(|to| to != self.local.id()) {
             return refuse(format!(
                 "wrong member: the receiving node is member {}",
@@ -149,20 +163,31 @@ impl PeerTracker {
         from: PeerHeader,
         introduction: PeerIntroduction,
     ) -> Result<PeerResponse, PeerRejection> {
-        let PeerIntroduction { member, knowledge, secret, rejoin_id } = introduction;
+        let PeerIntroduction { member, knowledge, secret, rejoin_id, history } = introduction;
         if member.member != from.member || member.node_id != from.node_id {
             return Err(rejection("the handshake names a different member than the caller"));
         }
 
+        let address = caller_address(&from, &member);
+        self.status.note_cluster_of(from.node_id, &address, from.cluster_id, history.as_deref());
+
         let membership = self.local.membership().map_err(rejection)?;
         let known = membership.membership().get_node(&from.member);
         let has_members = membership.membership().nodes().next().is_some();
+        // Any response would let the caller list this node as a founding member.
+        if !has_members && !self.local.config.may_join(from.cluster_id) {
+            return Err(PeerRejection(format!(
+                "node {} {ALSO_JOINING}, so it will not help to form a new one",
+                self.local.config.member.node_id
+            )));
+        }
+
         let id = from.node_id;
         let own = self.local.cluster_id();
         let is_of_this_cluster = own.is_some() && from.cluster_id == own;
         if !self.knows_node(id) && !is_of_this_cluster {
             if own.is_some() && from.cluster_id.is_some() {
-                // The caller learns only that there is another cluster, so that it raises the alarm too.
+                // The caller learns only what it needs to raise the alarm too.
                 let member = self.local.config.member.clone();
                 return Ok(PeerResponse::Hello(Box::new(HelloResponse {
                     member,
@@ -171,10 +196,11 @@ impl PeerTracker {
                     knows_caller: false,
                     seen: None,
                     members: None,
+                    history: Some(self.status.history()),
                 })));
             }
             return Err(PeerRejection(format!(
-                "node {id} is not a member. A new node requires an unused join token: conclave operator members add \
+                "node {id} {UNKNOWN_NODE}. A new node requires an unused join token: conclave operator members add \
                  {id} --token-out FILE; then restart the node"
             )));
         }
@@ -222,6 +248,7 @@ impl PeerTracker {
             knows_caller: known.is_some(),
             seen,
             members: self.local.raft.get().map(|_| self.local.members()),
+            history: Some(self.status.history()),
         })))
     }
 }

@@ -9,8 +9,8 @@ use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::eraser::FileEraser;
 use conclave_core::ports::replica::{
-    AppliedStateRecords, Barrier, BoxFuture, EncodedLogEntry, Member, NodeReport, ProposeError,
-    Replica, StateSnapshotFile, Unavailable,
+    AppliedStateRecords, Barrier, BoxFuture, EncodedLogEntry, JoinWait, Member, NodeReport,
+    ProposeError, Replica, StateSnapshotFile, Unavailable,
 };
 use conclave_storage::SnapshotFile;
 use futures::future::join_all;
@@ -29,8 +29,9 @@ impl RaftNode {
     }
 }
 
-/// A snapshot file of this member's state, with its last applied index.
+/// A snapshot file of this member's state, with the position of its last applied entry.
 struct SnapshotFileAtIndex {
+    term: u64,
     index: u64,
     file: SnapshotFile,
 }
@@ -38,6 +39,10 @@ struct SnapshotFileAtIndex {
 impl StateSnapshotFile for SnapshotFileAtIndex {
     fn index(&self) -> u64 {
         self.index
+    }
+
+    fn term(&self) -> u64 {
+        self.term
     }
 
     fn length(&self) -> u64 {
@@ -83,6 +88,10 @@ impl Replica for RaftNode {
         self.inner.membership.applicants.of(node_id)
     }
 
+    fn join_wait(&self) -> Option<JoinWait> {
+        self.inner.membership.join_wait()
+    }
+
     fn member_id(&self) -> MemberId {
         MemberId(self.inner.local.id())
     }
@@ -110,8 +119,9 @@ impl Replica for RaftNode {
 
     fn copy_state(&self) -> BoxFuture<'_, io::Result<Arc<dyn StateSnapshotFile>>> {
         Box::pin(async {
-            let (index, file) = self.inner.local.machine.snapshots.copy().await?;
-            Ok(Arc::new(SnapshotFileAtIndex { index, file }) as Arc<dyn StateSnapshotFile>)
+            let (last, file) = self.inner.local.machine.snapshots.copy().await?;
+            let (term, index) = last.map_or((0, 0), |id| (id.leader_id.term, id.index));
+            Ok(Arc::new(SnapshotFileAtIndex { term, index, file }) as Arc<dyn StateSnapshotFile>)
         })
     }
 
@@ -133,6 +143,10 @@ impl Replica for RaftNode {
             let entries = self.inner.local.log.read(index + 1..=applied.index, max_bytes).await;
             entries.first().is_some_and(|(first, _)| *first == index + 1).then_some(entries)
         })
+    }
+
+    fn term_of(&self, (_, entry): &EncodedLogEntry) -> Option<u64> {
+        Some(log_store::decode_entry(entry).ok()?.log_id.leader_id.term)
     }
 
     fn eraser(&self) -> Option<&dyn FileEraser> {

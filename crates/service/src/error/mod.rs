@@ -6,7 +6,7 @@ mod advice;
 use crate::time;
 use conclave_core::ids::ApprovalId;
 use conclave_core::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
-use conclave_core::ports::replica::{ProposeError, Unavailable};
+use conclave_core::ports::replica::{JoinWait, ProposeError, Unavailable};
 use conclave_formats::Reason;
 pub use conclave_formats::metadata::DOMAIN;
 pub use conclave_formats::metadata::NEXT;
@@ -108,6 +108,11 @@ impl ApiError {
     /// Returns the error for a cluster that is not initialized and so has no root key yet.
     pub fn not_initialized() -> Self {
         Refusal::NotInitialized.into()
+    }
+
+    /// Returns the error of a node that has no state because it is still waiting to join its cluster.
+    pub(crate) fn not_joined(wait: JoinWait) -> Self {
+        Self::new(Reason::NotInitialized, wait.text, wait.next)
     }
 
     /// Returns the error for an operation that was not run because it awaits the given approval request.

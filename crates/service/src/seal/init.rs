@@ -97,6 +97,9 @@ impl CeremonyCoordinator {
     /// not start them.
     async fn check_cluster_formed(&self) -> Result<(), ApiError> {
         let replica = self.ctx.replica();
+        if let Some(wait) = replica.join_wait() {
+            return Err(ApiError::not_joined(wait));
+        }
         if replica.report(None, REPORT_TIMEOUT).await.cluster_id.is_some() {
             return Ok(());
         }

@@ -13,10 +13,14 @@ use std::{fs, io};
 pub const AUTO_UNSEAL_FILE: &str = "auto-unseal";
 /// The file that records which cluster and node the directory belongs to.
 pub const IDENTITY_FILE: &str = "node.json";
+/// The join token that `operator rejoin` has installed.
+pub const JOIN_TOKEN_FILE: &str = "rejoin.token";
 /// The file that holds the node's private key.
 pub const KEY_FILE: &str = "node.key";
 /// The file of revocations, which a restore applies again.
 pub const LEDGER_FILE: &str = "ledger";
+/// The marker file of a directory that is a copy for practice.
+pub const REHEARSAL_MARKER_FILE: &str = "rehearsal";
 /// The file that records which version of the PIN file each PKCS #11 token has rejected.
 pub const REJECTED_PINS_FILE: &str = "rejected-pins";
 /// The marker file that tells the next start which data to repair.
@@ -51,11 +55,13 @@ pub enum DataFileKind {
 }
 
 /// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory.
-const BOOKKEEPING: [&str; 7] = [
+const BOOKKEEPING: [&str; 9] = [
     LOCK_FILE,
     IDENTITY_FILE,
+    JOIN_TOKEN_FILE,
     KEY_FILE,
     LEDGER_FILE,
+    REHEARSAL_MARKER_FILE,
     REJECTED_PINS_FILE,
     REPAIR_MARKER_FILE,
     RESTORE_MARKER_FILE,

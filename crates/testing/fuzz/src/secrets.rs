@@ -9,6 +9,7 @@ use conclave_formats::Algorithm;
 use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::share_text::ShareText;
 use conclave_formats::text::InputText;
+use conclave_formats::token::join::JoinToken;
 use conclave_formats::token::{self, Token};
 use conclave_key_file::Key;
 use conclave_service::access::jwt::{self, Jwt};
@@ -36,6 +37,10 @@ pub fn tokens(input: &[u8]) -> bool {
     for token in [Token::parse(&text), Token::find(&decoded)].into_iter().flatten() {
         let again = Token::parse(&token.encode()).unwrap();
         assert_eq!((again.token_id(), again.secret()), (token.token_id(), token.secret()));
+    }
+    if let Ok(token) = JoinToken::find(&decoded) {
+        let again = JoinToken::find(&token.encode().as_str().into()).unwrap();
+        assert_eq!(again.directions, token.directions);
     }
     [
         token::find_bearer(&decoded).is_ok(),

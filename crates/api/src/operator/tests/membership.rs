@@ -64,7 +64,7 @@ async fn a_membership_change_that_would_lose_quorum_is_refused() {
             request_id: request_id(),
             node,
             to: to.into(),
-            force: false,
+            ..Default::default()
         })
     };
     cluster.nodes[1].set_up(false);

@@ -5,6 +5,7 @@
 //! ```
 
 pub mod new_cluster_marker;
+pub mod rehearsal_marker;
 
 pub use conclave_storage::erasure::IDENTITY_FILE;
 pub use conclave_storage::erasure::KEY_FILE;
@@ -15,6 +16,8 @@ use std::sync::Arc;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ports::platform::Entropy;
 use conclave_crypto::identity::node_key::NodeKey;
+use conclave_formats::token::join::{Directions, JoinToken};
+use conclave_storage::erasure::REHEARSAL_MARKER_FILE;
 use conclave_storage::{
     DataLossKind, DirectoryLock, Disk, FsDisk, LOG_DIRECTORY, LOST_NODE, read_small_file,
     write_small_file_atomically,
@@ -27,6 +30,8 @@ use super::repair;
 use crate::exit_error::ExitError;
 use conclave_config::{Config, InitialMember};
 
+/// The start of the names of the folders into which `operator rejoin` moves old data.
+pub const OLD_DATA_PREFIX: &str = "old-";
 /// Format of the data directory that this release writes and reads.
 const FORMAT: u32 = 2;
 /// The Raft log file of data format 1. No later format has a file of this name.
@@ -42,6 +47,10 @@ pub struct DataDir {
     pub identity: Arc<IdentityFile>,
     /// Whether this start creates a new cluster from restored data, with this node as its only member.
     pub is_forced_new: bool,
+    /// Whether the directory is a copy for practice, whose node must stay isolated.
+    pub is_rehearsal: bool,
+    /// The join token that applies to this start. The node sets it after opening the directory.
+    pub join_token: Option<JoinToken>,
     /// The exclusive lock that keeps other processes out of the directory.
     pub lock: DirectoryLock,
 }
@@ -87,16 +96,8 @@ impl DataDir {
         }
         let disk = FsDisk::open(path).map_err(|error| ExitError::data_dir(&error))?;
         let lock = DirectoryLock::acquire(path).map_err(|error| ExitError::data_dir(&error))?;
-        if read_small_file(&disk, new_cluster_marker::RESTORE_MARKER_FILE)
-            .is_ok_and(|it| it.as_deref() == Some(new_cluster_marker::RETIRED))
-        {
-            let problem =
-                format!("{}: this member was retired, and never starts again", path.display());
-            return Err(ExitError::refused(
-                problem,
-                "once the promoted cluster works, move the directory away and let the node join that cluster",
-            ));
-        }
+        refuse_barred(&disk)?;
+
         let not_repaired = |error| {
             let problem =
                 format!("{}: cannot quarantine the damaged files: {error}", path.display());
@@ -114,9 +115,24 @@ impl DataDir {
         let identity = directory.identity(entropy, kept_id)?;
         repair::finish(path).map_err(not_repaired)?;
         let node_key = directory.node_key()?;
+        let is_rehearsal = rehearsal_marker::exists(&*directory.disk)
+            .map_err(|error| directory.io(REHEARSAL_MARKER_FILE, &error))?;
         let identity =
             Arc::new(IdentityFile { disk: directory.disk.clone(), current: Mutex::new(identity) });
-        Ok(Self { disk: directory.disk, node_key, identity, is_forced_new, lock })
+        Ok(Self {
+            disk: directory.disk,
+            node_key,
+            identity,
+            is_forced_new,
+            is_rehearsal,
+            join_token: None,
+            lock,
+        })
+    }
+
+    /// Returns what the join token says about its cluster.
+    pub fn directions(&self) -> Option<&Directions> {
+        self.join_token.as_ref()?.directions.as_ref()
     }
 }
 
@@ -297,6 +313,22 @@ impl DataDirOpener<'_> {
             "check the disk and that the directory belongs to the user that runs the node",
         )
     }
+}
+
+/// Refuses a directory that was retired, or whose data is only partly set aside.
+fn refuse_barred(disk: &FsDisk) -> Result<(), ExitError> {
+    let mark = read_small_file(disk, new_cluster_marker::RESTORE_MARKER_FILE).unwrap_or_default();
+    let (problem, next) = match mark.as_deref() {
+        Some(new_cluster_marker::RETIRED) => (
+            "this member was retired, and never starts again",
+            "once the promoted cluster works, let the node join it: conclave operator rejoin",
+        ),
+        Some(new_cluster_marker::REJOINING) => {
+            ("a rejoin was interrupted", "run conclave operator rejoin again")
+        }
+        _ => return Ok(()),
+    };
+    Err(ExitError::refused(format!("{}: {problem}", disk.root().display()), next))
 }
 
 /// Returns an error message and a suggested fix if the directory has data format 1.

@@ -14,6 +14,8 @@ pub const READY: &[u8] = b"ready\n";
 pub const RETIRED: &[u8] = b"retired\n";
 /// Like [`UNFINISHED`], for a promotion whose retirement records have been checked.
 pub const PROMOTING: &[u8] = b"promoting\n";
+/// The content of the marker while `operator rejoin` sets the data aside.
+pub const REJOINING: &[u8] = b"rejoining\n";
 
 /// Returns whether this data directory is marked to start a new cluster.
 ///

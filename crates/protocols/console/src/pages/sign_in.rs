@@ -61,8 +61,9 @@ pub(super) async fn form(
     if !cluster.initialized || cluster.sealed || !cluster.quorum {
         return Ok(ConsoleResponse::page(&ClusterNotReadyPage {
             sign_in: format!("{ROOT}/sign-in?{query}"),
-            is_initialized: cluster.initialized,
-            has_quorum: cluster.quorum,
+            // A node that waits to join cannot reach its cluster, which needs no initialization.
+            is_initialized: cluster.initialized || cluster.joining.is_some(),
+            has_quorum: cluster.quorum && cluster.joining.is_none(),
             threshold: seal.threshold,
             progress: seal.ceremony.map(|it| (it.accepted.len(), time(it.expires_at.as_ref()))),
         }));

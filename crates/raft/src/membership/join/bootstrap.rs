@@ -9,6 +9,7 @@ use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
 
 /// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
 /// the others, returns `None` once the cluster id is known.
@@ -23,8 +24,11 @@ pub(crate) async fn form_cluster(
     }
     let configured = peers(manager)?;
     let first = local.config.member.node_id;
+    let joins = joins || local.config.has_join_token();
     let founder = !joins && configured.iter().all(|peer| first < peer.node_id);
     let (mut has_asked, mut has_waited) = (false, false);
+    let began = Instant::now();
+
     while !local.is_stopping() {
         let own = manager.introduction()?;
         let peers = peers(manager)?;
@@ -40,32 +44,16 @@ pub(crate) async fn form_cluster(
         }
         // A removed or lagging peer may not know that this node was admitted, so one that does is enough.
         let is_known = answered.iter().any(|(_, it)| it.knows_caller);
-        let unaware = answered.iter().find(|(_, it)| it.has_members && !it.knows_caller);
-        if let Some((peer, _)) = unaware.filter(|_| !is_known) {
-            let is_first = !std::mem::replace(&mut has_asked, true);
-            if is_first && local.config.join_secret.is_some() {
-                tracing::info!(
-                    "joining the cluster with the join token. If this node is not admitted within seconds, the \
-                     token has been used or has expired; create another: conclave operator members add {} \
-                     --token-out FILE",
-                    own.member.node_id
-                );
-            } else if is_first {
-                tracing::warn!(
-                    peer,
-                    member = format!("{:016x}", own.member.member),
-                    "NOT_A_MEMBER: the data directory is new, but the cluster has already started. If the original \
-                     data directory still exists, put it back (never a copy). Otherwise an Operator must let the \
-                     node rejoin as a new member: conclave operator members add {} --member {:016x}",
-                    own.member.node_id,
-                    own.member.member
-                );
-            }
+        let is_unknown = !is_known && answered.iter().any(|(_, answer)| answer.has_members);
+        manager.report_join_round(is_known, is_unknown, began.elapsed());
+        if is_unknown {
+            has_asked = true;
             tokio::time::sleep(HELLO_PAUSE).await;
             continue;
         }
-        let formed = answered.iter().find(|(_, answer)| answer.has_members);
-        let adopted = answered.iter().find_map(|(_, answer)| answer.cluster_id);
+        let formed = answered.iter().find(|(_, answer)| answer.knows_caller);
+        // Nodes of two clusters may have responded. The right cluster is the one that has admitted this member.
+        let adopted = formed.into_iter().chain(&answered).find_map(|(_, answer)| answer.cluster_id);
         match (formed, adopted) {
             // The cluster exists but this member has no data: it crashed during bootstrap or is an older copy. Only a
             // peer that replicated to it can tell which, so all peers must respond. A non-voter need not wait, since no
@@ -155,8 +143,15 @@ mod tests {
             let member = Member { member, node_id: member as u32, ..Member::default() };
             let (cluster_id, seen) = (None, None);
             let (has_members, knows_caller) = (true, true);
-            let answer =
-                HelloResponse { member, cluster_id, has_members, knows_caller, seen, members };
+            let answer = HelloResponse {
+                member,
+                cluster_id,
+                has_members,
+                knows_caller,
+                seen,
+                members,
+                history: None,
+            };
             (answer.member.node_id, answer)
         };
         /// The responding members, each with the voter set it reports, and the expected result.

@@ -1,5 +1,6 @@
 //! Discovers peers and exchanges introductions (`Hello` requests) with them.
 
+use super::progress::Obstacle;
 use crate::membership::PeerTracker;
 use crate::membership::peer_authorization::is_plausible_address;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, PeerRequest, PeerResponse};
@@ -29,7 +30,7 @@ pub(super) async fn introduce(
     let asked = open.map(|peer| async move {
         let request = PeerRequest::Hello(own.clone());
         match transport.call(peer.clone(), request, HELLO_TIMEOUT).await {
-            Ok(PeerResponse::Hello(answer)) => manager.meet(peer.node_id, *answer),
+            Ok(PeerResponse::Hello(answer)) => manager.meet(peer, *answer),
             Ok(other) => {
                 tracing::warn!(
                     peer = peer.node_id,
@@ -39,6 +40,7 @@ pub(super) async fn introduce(
                 None
             }
             Err(error) => {
+                manager.join_progress.note(peer.node_id, Obstacle::of_error(&error));
                 manager.log_peer_rejection(peer.node_id, &error);
                 None
             }
@@ -94,8 +96,9 @@ pub(super) fn have_all_answered(peers: &[PeerTarget], answered: &[(u32, HelloRes
 }
 
 impl PeerTracker {
-    /// Validates and records a peer's response to an introduction. `node_id` comes from the peer's certificate.
-    fn meet(&self, node_id: u32, answer: HelloResponse) -> Option<(u32, HelloResponse)> {
+    /// Validates and records a peer's response to an introduction. The peer's certificate names `peer.node_id`.
+    fn meet(&self, peer: &PeerTarget, answer: HelloResponse) -> Option<(u32, HelloResponse)> {
+        let node_id = peer.node_id;
         if answer.member.node_id != node_id {
             tracing::warn!(
                 node_id,
@@ -104,7 +107,15 @@ impl PeerTracker {
             );
             return None;
         }
-        self.status.note_cluster_of(node_id, answer.cluster_id);
+        let history = answer.history.as_ref();
+        self.status.note_cluster_of(node_id, &peer.address, answer.cluster_id, history);
+        if self.local.raft.get().is_none() && !self.local.config.may_join(answer.cluster_id) {
+            let obstacle =
+                answer.cluster_id.map_or(Obstacle::NoCluster, |_| Obstacle::OtherCluster);
+            self.join_progress.note(node_id, obstacle);
+            return None;
+        }
+
         // Record the peer's member id: peers do not introduce themselves again to a member that restarts during bootstrap.
         let has_members = self.local.membership().ok()?.membership().nodes().next().is_some();
         if !has_members && let Err(error) = self.introduce_first(node_id, answer.member.member) {

@@ -3,10 +3,11 @@
 //!
 //! The first start bootstraps the cluster. The initial member with the lowest node id waits until all others have
 //! introduced themselves (member ids are random and not in the configuration), picks the cluster id and initializes
-//! Raft. The others adopt that cluster id.
+//! Raft. The others adopt that cluster id. A node with a join token takes no part in this.
 
 pub(crate) mod bootstrap;
 mod introductions;
+pub(crate) mod progress;
 mod rollback_disputes;
 
 use super::PeerTracker;
@@ -122,7 +123,9 @@ impl PeerTracker {
         let last = log_store::last_log_id(&local.log)?.max(applied);
         let (member, secret) = (local.config.member.clone(), local.config.join_secret.clone());
         let rejoin_id = self.disputes.rejoin_id();
-        Ok(PeerIntroduction { member, knowledge: RaftProgress::new(vote, last), secret, rejoin_id })
+        let knowledge = RaftProgress::new(vote, last);
+        let history = Some(Box::new(self.status.history()));
+        Ok(PeerIntroduction { member, knowledge, secret, rejoin_id, history })
     }
 }
 

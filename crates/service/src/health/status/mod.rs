@@ -16,13 +16,14 @@ use crate::request::read_point::ViewAndTime;
 use crate::seal::auto_unseal::render_warning;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
-use conclave_core::health::alarms::Alarm;
+use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::ids::MemberId;
 use conclave_core::membership::sites::SiteLayout;
-use conclave_core::ports::replica::{Member, NodeReport, NodeRole, Unavailable};
+use conclave_core::ports::replica::{JoinWait, Member, NodeReport, NodeRole, Unavailable};
 use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_proto::v1;
+use std::collections::BTreeSet;
 
 impl ClusterHealth {
     /// Returns the full status to an authorized caller, and the short form to a caller without a credential or role. An
@@ -41,14 +42,19 @@ impl ClusterHealth {
         let proven = is_quorum(&barrier);
         let point = barrier.map_or_else(|_| self.ctx.local(), |covered| covered.point);
         self.ctx.prepare(call, &point).await;
-        let sees_all = !is_nobody && sees_all(&point, call)?;
+
+        // A node without the state cannot check a token. Its error sends the client on to the next address.
+        let joining = self.ctx.replica().join_wait();
+        let explain = |error| joining.clone().map_or(error, ApiError::not_joined);
+        let sees_all = !is_nobody && sees_all(&point, call).map_err(explain)?;
+
         let reports = match request.at_index.filter(|_| sees_all) {
             None => self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await,
             at_index => self.ctx.replica().report_all(at_index, call.deadline.remaining()).await,
         };
         let quorum = proven || self.wait_for_election(call, &reports).await;
         if !sees_all {
-            return Ok(short(&point, &reports, quorum));
+            return Ok(short(&point, &reports, quorum, joining, self.public_alarms()));
         }
         // Reports for a given log index may be out of date, so do not evaluate alarms from them.
         let alarms = match request.at_index {
@@ -58,10 +64,17 @@ impl ClusterHealth {
         Ok(self.full(&point, &reports, quorum, alarms))
     }
 
+    /// Custodians may have no credential, but must be able to tell a rehearsal from production.
+    fn public_alarms(&self) -> Vec<v1::Alarm> {
+        let alarms = self.alarm_monitor.last().into_iter();
+        alarms.filter(|(_, raised)| raised.kind == AlarmKind::Rehearsal).map(alarm).collect()
+    }
+
     /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
     async fn wait_for_election(&self, call: &CallContext, reports: &MemberReports) -> bool {
         let answering = answers(reports).filter(|(member, _)| member.voter).count();
-        if answering < majority(reports) || !waits_for(reports).is_empty() {
+        let is_joining = self.ctx.replica().join_wait().is_some();
+        if is_joining || answering < majority(reports) || !waits_for(reports).is_empty() {
             return false;
         }
         is_quorum(
@@ -125,6 +138,8 @@ impl ClusterHealth {
             alarms: Vec::new(),
             quorum,
             waits_for: waits_for(reports),
+            joining: self.ctx.replica().join_wait().map(join_wait),
+            expected: expected(point),
             time_jump: self.time_jump().map(|(since_ms, ahead_ms)| v1::TimeJump {
                 held_s: ahead_ms / 1_000,
                 since: Some(timestamp(since_ms)),
@@ -147,7 +162,27 @@ pub(crate) fn is_quorum<T>(barrier: &Result<T, Unavailable>) -> bool {
     matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp))
 }
 
-fn short(point: &ViewAndTime, reports: &MemberReports, quorum: bool) -> v1::StatusAnswer {
+/// Returns the nodes that have an unexpired join token, or a pending admission or promotion.
+fn expected(point: &ViewAndTime) -> Vec<u32> {
+    let members = point.view.members();
+    let valid = members.invited.iter().filter(|token| token.until_ms > point.now.rights_ms());
+
+    let mut nodes: BTreeSet<u32> = valid.map(|token| token.node_id).collect();
+    nodes.extend(members.coming.iter().map(|member| member.node_id));
+    nodes.into_iter().collect()
+}
+
+fn join_wait(JoinWait { text, next }: JoinWait) -> v1::JoinWait {
+    v1::JoinWait { text, next }
+}
+
+fn short(
+    point: &ViewAndTime,
+    reports: &MemberReports,
+    quorum: bool,
+    joining: Option<JoinWait>,
+    alarms: Vec<v1::Alarm>,
+) -> v1::StatusAnswer {
     let seal = point.view.seal();
     v1::StatusAnswer {
         cluster: Some(v1::ClusterStatus {
@@ -155,6 +190,8 @@ fn short(point: &ViewAndTime, reports: &MemberReports, quorum: bool) -> v1::Stat
             sealed: is_sealed(reports),
             quorum,
             waits_for: waits_for(reports),
+            joining: joining.map(join_wait),
+            alarms,
             ..Default::default()
         }),
         seal: Some(seal.map(|seal| seal::public(seal, point, reports)).unwrap_or_default()),
@@ -178,6 +215,7 @@ fn node(
     };
     let device_check = report.and_then(|report| report.device_check.as_ref());
     let device_warnings = device_check.iter().flat_map(|check| &check.warnings);
+    let claim = report.and_then(|report| report.offsite_claim);
     v1::NodeStatus {
         id: member.node_id,
         api: member.api.clone(),
@@ -186,6 +224,7 @@ fn node(
         site: layout.site_of(member.node_id).unwrap_or_default().to_owned(),
         witness: layout.is_witness(member.node_id),
         offsite_log_index: report.and_then(|it| it.offsite_index),
+        offsite_claim: claim.map(|claim| claim.to_string()).unwrap_or_default(),
         state: state.into(),
         sealed: report.map(|report| report.sealed),
         can_auto_unseal: report.and_then(|report| report.can_auto_unseal),

@@ -6,6 +6,7 @@ mod archive;
 mod availability;
 mod byzantine;
 mod durability;
+mod join_tokens;
 mod leadership_transfer;
 mod learner;
 mod operator_commands;

@@ -15,7 +15,7 @@ use conclave_core::ports::replica::{
 use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::record_store::RecordsRead;
-use conclave_raft::transport::messages::{PROTOCOL, PeerHeader};
+use conclave_raft::transport::messages::{JoinSecret, PROTOCOL, PeerHeader};
 use conclave_raft::{
     ClockRate, InitialMember, MemberOpenError, RaftConfig, RaftDependencies, RaftNode,
 };
@@ -42,6 +42,10 @@ pub struct RaftTestCluster {
     pub member_ids: u64,
     /// The feature level supported by members that are started from now on.
     pub feature_level: u32,
+    /// The join token of members that are started from now on.
+    pub join_secret: Option<JoinSecret>,
+    /// The cluster that their token names.
+    pub join_cluster: Option<Uuid>,
     size: u32,
 }
 
@@ -129,6 +133,7 @@ impl RaftTestCluster {
         let side = Arc::new(node.peer_handler());
         let incarnation = 0;
         let header = PeerHeader {
+            source: None,
             protocol: PROTOCOL,
             cluster_name: "test".to_owned(),
             cluster_id: None,
@@ -169,7 +174,8 @@ impl RaftTestCluster {
             joins: false,
             is_forced_new: false,
             lost_state: false,
-            join_secret: None,
+            join_secret: self.join_secret.clone(),
+            join_cluster: self.join_cluster,
             heartbeat: Duration::from_millis(250),
             election: Duration::from_millis(1_500),
             log_kept: self.log_kept,
