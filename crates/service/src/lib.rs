@@ -24,6 +24,7 @@ pub mod keys;
 pub mod limits;
 mod metrics;
 pub mod node;
+pub mod offsite;
 pub mod peer;
 pub mod ports;
 pub mod request;

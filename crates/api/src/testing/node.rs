@@ -10,9 +10,10 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::FileEraser;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
-    AppliedStateRecords, Barrier, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
-    ProposeError, Replica, StateSnapshotFile, Unavailable,
+    AppliedStateRecords, Barrier, EncodedLogEntry, Member, MemberIncarnation, NodeReport, NodeRole,
+    PeerSealHandler, ProposeError, Replica, StateSnapshotFile, Unavailable,
 };
+use conclave_core::restore::origin::{ClusterOrigin, OriginRecord};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::record_store::{MemoryRecords, Record, RecordsRead, Table};
 use conclave_core::state::view::EmptyRecordStore;
@@ -67,7 +68,22 @@ struct VolatileNodeState {
 impl FakeNode {
     /// Returns the dummy bytes that serve as this node's state copy. They span more than two backup chunks.
     pub fn copied(&self) -> Vec<u8> {
-        (0..(5 << 19)).map(|at: u32| at.to_le_bytes()[at as usize % 4]).collect()
+        static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
+        let generate = || (0..(5 << 19)).map(|at: u32| at.to_le_bytes()[at as usize % 4]).collect();
+        BYTES.get_or_init(generate).clone()
+    }
+
+    /// The term that a log entry has in a backup, as if there were frequent elections.
+    pub fn term_at(index: u64) -> u64 {
+        1 + index / 8
+    }
+
+    /// Stores an origin in this node's state, as a recovery does.
+    pub fn set_origin(&self, origin: ClusterOrigin) {
+        let mut state = self.state.lock();
+        let records = Arc::make_mut(&mut state.records);
+        let lineage = State(records).machine().lineage;
+        StateMut(records).put_origin(&OriginRecord { origin, lineage, former_members: Vec::new() });
     }
 
     pub(super) fn new(
@@ -244,6 +260,9 @@ impl FakeNode {
             deadlines: Some(self.alarms.deadlines()),
             feature_level: Some(self.cluster().log.feature_level()),
             erasure_pass: self.eraser.get().and_then(|_| self.peer_seal().erasure_pass()),
+            offsite_claim: self.peer_seal().offsite_claim(),
+            offsite_index: self.peer_seal().offsite_index(),
+            offsite_recipient: self.peer_seal().offsite_recipient(),
             ..NodeReport::default()
         }
     }
@@ -283,6 +302,10 @@ impl StateSnapshotFile for FakeStateCopy {
         self.index
     }
 
+    fn term(&self) -> u64 {
+        FakeNode::term_at(self.index)
+    }
+
     fn length(&self) -> u64 {
         self.bytes.len() as u64
     }
@@ -292,7 +315,8 @@ impl StateSnapshotFile for FakeStateCopy {
     }
 
     fn read(&self, offset: u64, max: usize) -> std::io::Result<Vec<u8>> {
-        Ok(self.bytes.iter().skip(offset as usize).take(max).copied().collect())
+        let rest = self.bytes.get(offset as usize..).unwrap_or_default();
+        Ok(rest[..max.min(rest.len())].to_vec())
     }
 }
 
@@ -383,6 +407,16 @@ impl Replica for FakeReplica {
     fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateSnapshotFile>>> {
         let index = self.0.state.lock().index;
         Box::pin(async move { Ok(Arc::new(FakeStateCopy { index, bytes: self.0.copied() }) as _) })
+    }
+
+    /// The entries have dummy contents, like the copy of the state.
+    fn entries_after(&self, index: u64, _: usize) -> BoxFuture<'_, Option<Vec<EncodedLogEntry>>> {
+        let indexes = index + 1..=self.0.state.lock().index;
+        Box::pin(async { Some(indexes.map(|index| (index, index.to_le_bytes().into())).collect()) })
+    }
+
+    fn term_of(&self, (index, _): &EncodedLogEntry) -> Option<u64> {
+        Some(FakeNode::term_at(*index))
     }
 
     fn report(&self, _: Option<u64>, _: Duration) -> BoxFuture<'_, NodeReport> {

@@ -5,13 +5,19 @@ use super::{share_drill, share_input};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::value_formats::counted;
-use crate::offline::{OfflineRunner, OfflineTask};
+use crate::offline::{BackupDrill, OfflineRunner, OfflineTask};
 use crate::status::sites::consequence;
 use clap::Args;
-use conclave_client::{Error, Reason, v1};
+use conclave_client::{Client, Error, Reason, v1};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// A node begins its first upload within two seconds of being unsealed, so a drill right after that waits for it.
+const FIRST_UPLOAD_WAIT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Arguments of `operator drill`.
 #[derive(Debug, Args)]
@@ -23,7 +29,7 @@ pub struct DrillArgs {
     /// Check that the cluster would lose nothing with this site
     #[arg(long, value_name = "NAME")]
     without_site: Option<String>,
-    /// Restore the newest off-site backup in this bucket into a temporary directory
+    /// Restore the current off-site backup of every node that uploads to this bucket, without keeping the result
     #[arg(long, value_name = "URL")]
     bucket: Option<String>,
     #[command(flatten)]
@@ -45,7 +51,7 @@ pub(super) async fn run(
         return share_drill::run(args.share_file.pop(), globals, offline).await;
     }
     let client = globals.client()?;
-    let status = client.status(None).await?;
+    let status = status_after_first_uploads(&client).await?;
     if status.short_form {
         return Err(Error::new(
             Reason::PermissionDenied,
@@ -60,30 +66,44 @@ pub(super) async fn run(
         .iter()
         .map(|it| format!("If site {} is lost, {}.\n", it.name, consequence(it)))
         .collect();
+
+    check_alarms(&cluster)?;
+    let uploaders: Vec<_> = status
+        .nodes
+        .iter()
+        .filter(|node| node.offsite_log_index.is_some() && !node.witness)
+        .collect();
+    let backups = match &args.bucket {
+        Some(url) => {
+            let uploaded = uploaded_indexes(&uploaders, args.without_site.as_deref())?;
+            let (backups, restored) = restore(&args, url, &cluster, uploaded, offline).await?;
+            text += &restored;
+            backups
+        }
+        None if uploaders.is_empty() => {
+            output::warn("no node uploads off-site backups, so none was restored");
+            Vec::new()
+        }
+        None => {
+            return Err(CliError::usage(
+                "the drill must also restore the cluster's off-site backup",
+                "pass --bucket, --identity, --s3-endpoint and --s3-credentials-file",
+            ));
+        }
+    };
+    for node in status
+        .nodes
+        .iter()
+        .filter(|node| node.sealed.is_none() && !node.witness && args.bucket.is_some())
+    {
+        output::warn(&format!(
+            "node {} does not respond, so any backup of it was not checked",
+            node.id
+        ));
+    }
+
     let backup =
-        match (&args.bucket, status.nodes.iter().filter_map(|it| it.offsite_log_index).max()) {
-            (Some(url), uploaded) => {
-                let uploaded = checked_upload(&cluster, uploaded)?;
-                restore(
-                    &args,
-                    format!("{}/clusters/{}", url.trim_end_matches('/'), cluster.id),
-                    uploaded,
-                    offline,
-                    &mut text,
-                )
-                .await?
-            }
-            (None, Some(_)) => {
-                return Err(CliError::usage(
-                    "the drill must also restore the cluster's off-site backup",
-                    "pass --bucket, --identity, --s3-endpoint and --s3-credentials-file",
-                ));
-            }
-            (None, None) => {
-                output::warn("no node uploads off-site backups, so none was restored");
-                Value::Null
-            }
-        };
+        backups.iter().max_by_key(|backup| backup["log_index"].as_u64()).unwrap_or(&Value::Null);
     let request = v1::RecordSiteDrillRequest {
         request_id: globals.request_id(),
         site: args.without_site.unwrap_or_default(),
@@ -100,7 +120,7 @@ pub(super) async fn run(
     } else {
         "The drill has passed, but recording it needs the Operator role."
     };
-    let json = json!({"site": site.map(crate::status::sites::json), "backup": backup, "recorded": is_recorded});
+    let json = json!({"site": site.map(crate::status::sites::json), "backup": backup, "backups": backups, "recorded": is_recorded});
     Ok(CommandOutput::new(json, text))
 }
 
@@ -126,51 +146,93 @@ fn checked_site<'a>(
     }
 }
 
-/// Returns the log index that the backup must reach. An old backup would restore, but prove nothing.
-fn checked_upload(cluster: &v1::ClusterStatus, uploaded: Option<u64>) -> Result<u64, Error> {
-    if let Some(alarm) = cluster.alarms.iter().find(|it| it.kind == "offsite_backup_fails") {
-        return Err(failed(format!("node {}: {}", alarm.node, alarm.text)));
+async fn status_after_first_uploads(client: &Client) -> Result<v1::StatusAnswer, Error> {
+    let deadline = Instant::now() + FIRST_UPLOAD_WAIT;
+    loop {
+        let status = client.status(None).await?;
+        let is_starting =
+            |node: &v1::NodeStatus| node.sealed == Some(false) && node.offsite_log_index == Some(0);
+        if !status.nodes.iter().any(is_starting) || Instant::now() >= deadline {
+            return Ok(status);
+        }
+        sleep(POLL_INTERVAL).await;
     }
-    uploaded
-        .filter(|index| *index > 0)
-        .ok_or_else(|| failed("no unsealed node has uploaded an off-site backup".to_owned()))
 }
 
+/// Fails if the cluster knows that changes do not reach the bucket.
+fn check_alarms(cluster: &v1::ClusterStatus) -> Result<(), Error> {
+    cluster.alarms.iter().try_for_each(|alarm| match alarm.kind.as_str() {
+        "offsite_backup_fails" => Err(failed(format!("node {}: {}", alarm.node, alarm.text))),
+        "offsite_uploader_missing" => Err(failed(alarm.text.clone())),
+        _ => Ok(()),
+    })
+}
+
+/// Returns how far each unsealed uploader has come. One of them must outlast the loss of the site.
+fn uploaded_indexes(
+    uploaders: &[&v1::NodeStatus],
+    lost_site: Option<&str>,
+) -> Result<BTreeMap<u32, u64>, Error> {
+    let mut uploaded = BTreeMap::new();
+    let mut has_survivor = false;
+    for node in uploaders {
+        if node.sealed != Some(false) {
+            output::warn(&format!(
+                "node {} is sealed, so it has no current backup to check",
+                node.id
+            ));
+            continue;
+        }
+
+        let index = node.offsite_log_index.filter(|index| *index > 0);
+        let index = index.ok_or_else(|| {
+            failed(format!("node {} has not uploaded an off-site backup yet", node.id))
+        })?;
+        uploaded.insert(node.id, index);
+        // A node without a site could stand anywhere.
+        has_survivor |= lost_site.is_none_or(|site| !node.site.is_empty() && node.site != site);
+    }
+
+    if !has_survivor {
+        let place = lost_site.map(|site| format!(" outside site {site}")).unwrap_or_default();
+        return Err(Error::new(
+            Reason::InvalidArgument,
+            format!("the drill has failed: no unsealed node{place} uploads off-site backups"),
+            "configure [offsite] on a node in each site, and unseal those nodes",
+        ));
+    }
+    Ok(uploaded)
+}
+
+/// Returns the restored backups as JSON and as text.
 async fn restore(
     args: &DrillArgs,
-    url: String,
-    uploaded: u64,
+    url: &str,
+    cluster: &v1::ClusterStatus,
+    uploaded: BTreeMap<u32, u64>,
     offline: OfflineRunner,
-    text: &mut String,
-) -> Result<Value, CliError> {
+) -> Result<(Vec<Value>, String), CliError> {
+    let bucket = args.offsite.storage.access(url.to_owned())?;
+    let identity = args.offsite.required_identity()?;
+    let cluster =
+        cluster.id.parse().map_err(|_| failed("the cluster has not formed".to_owned()))?;
     let mut shares = Vec::new();
     for file in &args.share_file {
         shares.extend(share_input::in_file(file).await?);
     }
-    let mut download = args.offsite.download(url, offline).await?;
-    let (mut backup, data_dir) =
-        (download.json["backup"].take(), download.folder.path().join("data"));
-    if backup["log_index"].as_u64() < Some(uploaded) {
-        return Err(failed(format!("the newest objects are missing: the bucket ends at log index {}, but a node has uploaded {uploaded}", backup["log_index"])).into());
-    }
-    offline(OfflineTask::Restore {
-        file: download.file,
-        data_dir: data_dir.clone(),
-        ledgers: vec![download.ledger],
-        accepted_s: None,
-    })
-    .await?;
-    *text += &format!("The off-site backup restores: {}", download.text);
-    backup["url"] = download.json["url"].take();
-    if !shares.is_empty() {
-        let (count, _) = offline(OfflineTask::UnwrapVersions { data_dir, shares }).await?;
-        *text += &format!(
-            "The shares unwrap its {}.\n",
-            counted(count.as_u64().unwrap_or(0), "key version")
-        );
-        backup["unwrapped_versions"] = count;
-    }
-    Ok(backup)
+
+    let drill = BackupDrill { bucket, identity, cluster, uploaded, shares };
+    let (json, text) = offline(OfflineTask::Drill(drill)).await.map_err(|error| {
+        Error::new(
+            error.reason,
+            format!("the drill has failed: {}", error.message),
+            error.next.clone(),
+        )
+    })?;
+
+    let warnings = json["warnings"].as_array().into_iter().flatten();
+    warnings.filter_map(Value::as_str).for_each(output::warn);
+    Ok((json["backups"].as_array().cloned().unwrap_or_default(), text))
 }
 
 fn failed(why: String) -> Error {

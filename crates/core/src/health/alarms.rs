@@ -140,6 +140,21 @@ crate::named_enum::named_enum! {
     /// No site drill has passed for a long time.
     #[n(38)]
     SiteDrillOverdue => "site_drill_overdue",
+    /// The bucket says that a promotion has replaced this cluster.
+    #[n(39)]
+    ClusterClaimed => "cluster_claimed",
+    /// The node is an isolated copy for practice. No report carries it.
+    #[n(40)]
+    Rehearsal => "rehearsal",
+    /// The node cannot delete old objects from the bucket. Its uploads are not affected.
+    #[n(41)]
+    OffsiteRetentionFails => "offsite_retention_fails",
+    /// Nodes encrypt their off-site backups to different recipients. Derived from the reports of all nodes.
+    #[n(42)]
+    OffsiteRecipientsDiffer => "offsite_recipients_differ",
+    /// The cluster has had off-site backups, but no node uploads them now. Derived from the state and the reports of all nodes.
+    #[n(43)]
+    OffsiteUploaderMissing => "offsite_uploader_missing",
 }
 
 /// A problem on one node that needs an operator's attention.

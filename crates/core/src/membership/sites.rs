@@ -1,6 +1,7 @@
 //! Where the members stand, and what the loss of a site would mean. See `docs/design/sites.md`.
 
 use super::Member;
+use crate::mutants::Mutant;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,10 @@ pub struct SiteLayout {
     /// When a site drill last passed.
     #[n(4)]
     pub drilled_at_ms: Option<u64>,
+    /// The URL of the off-site backups, from the first upload until an operator ends the uploads. Only alarms and receipts
+    /// use it: each node uploads to the bucket in its own configuration.
+    #[n(5)]
+    pub bucket: Option<String>,
 }
 
 crate::named_enum::named_enum! {
@@ -46,6 +51,7 @@ impl SiteLayout {
         witnesses: BTreeSet::new(),
         named_at_ms: None,
         drilled_at_ms: None,
+        bucket: None,
     };
 
     /// Returns a node's site.
@@ -77,7 +83,11 @@ impl SiteLayout {
     ) -> SiteLoss {
         let left = || members.iter().filter(|it| self.survives(it.node_id, site));
         let voters = members.iter().filter(|it| it.voter).count();
-        let responding = left().filter(|it| it.voter && is_unsealed(it).is_some()).count();
+        let responds = |member: &Member| {
+            is_unsealed(member).is_some() || Mutant::ForecastCountsDownVoters.active()
+        };
+        let responding = left().filter(|member| member.voter && responds(member)).count();
+
         if !meets_every_majority(left().filter(|it| it.voter).count(), voters) {
             SiteLoss::LosesData
         } else if 2 * responding > voters && left().any(|it| is_unsealed(it) == Some(true)) {

@@ -1,7 +1,7 @@
 //! The `conclave server` command, which runs a node.
 
 use crate::exit_error::ExitError;
-use crate::offsite::uploader::OffsiteSettings;
+use crate::offsite::settings::OffsiteSettings;
 use crate::process::clock_and_entropy::SystemClock;
 use crate::process::{hardening, logging};
 use crate::tls::NodeTls;

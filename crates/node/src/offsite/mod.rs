@@ -1,10 +1,13 @@
-//! Off-site backups in S3-compatible storage. Nodes only write them; the offline commands in `server` read them.
+//! The client for S3-compatible storage, which the uploader in `service` and the offline commands in `server` share.
 
 pub mod bucket;
-pub mod catalog;
 mod credentials;
 pub mod error;
-pub(crate) mod uploader;
+pub mod listing;
+pub mod refusal;
+pub mod retry;
+pub(crate) mod settings;
 
 pub use conclave_service::backup::signed_ledger;
+pub use conclave_service::offsite::{bucket as store, catalog, claims, origin};
 pub use conclave_service::seal::offline_check;

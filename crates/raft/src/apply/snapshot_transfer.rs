@@ -161,11 +161,11 @@ impl SnapshotTransfers {
         Ok(OutgoingSnapshot { file, under_way })
     }
 
-    /// Writes a snapshot file of the current state, and returns it with its last applied index.
-    pub(crate) async fn copy(&self) -> io::Result<(u64, SnapshotFile)> {
+    /// Writes a snapshot file of the current state, and returns it with the ID of its last applied entry.
+    pub(crate) async fn copy(&self) -> io::Result<(Option<LogId>, SnapshotFile)> {
         let read = self.state.read();
-        let index = read_applied(&read)?.index().unwrap_or(0);
-        Ok((index, self.file_of(SnapshotData::State(Box::new(read))).await?))
+        let last = read_applied(&read)?.last;
+        Ok((last, self.file_of(SnapshotData::State(Box::new(read))).await?))
     }
 
     /// Writes the snapshot file on a background thread, concurrently with writes to the state. After a timeout the next

@@ -54,6 +54,7 @@ pub struct WrittenBackup {
 /// The position up to which a backup is current, with the data needed to append the next increment.
 #[derive(Clone, Debug)]
 pub struct BackupPosition {
+    term: u64,
     index: u64,
     at_ms: u64,
     /// Number of control-plane audit records at this position. Every change increments it.
@@ -66,6 +67,11 @@ impl BackupPosition {
     /// The index of the last log entry in the backup.
     pub fn index(&self) -> u64 {
         self.index
+    }
+
+    /// The term of that entry.
+    pub fn term(&self) -> u64 {
+        self.term
     }
 }
 
@@ -102,9 +108,11 @@ pub enum BackupStep {
 }
 
 impl BackupManager {
-    /// Returns the cluster's backup schedule, or `None` if no backups are scheduled.
+    /// Returns the cluster's backup schedule, or `None` if no backups are scheduled. A rehearsal has none, because the
+    /// folder is production's.
     pub fn schedule(&self) -> Option<BackupSchedule> {
-        State(&*self.ctx.replica().state()).machine().backups
+        let schedule = State(&*self.ctx.replica().state()).machine().backups;
+        schedule.filter(|_| !self.ctx.config.is_rehearsal)
     }
 
     /// Returns whether this node is sealed, and so cannot sign a backup.
@@ -131,6 +139,7 @@ impl BackupManager {
         self.record(self.copy_record(Operation::WriteBackup, &complete))?;
         let header = &complete.header;
         let end = BackupPosition {
+            term: complete.state.term(),
             index: header.index,
             at_ms: header.at_ms,
             audited,
@@ -145,32 +154,52 @@ impl BackupManager {
     /// # Errors
     /// Fails if the node is sealed.
     pub async fn next(&self, end: &BackupPosition) -> Result<BackupStep, ApiError> {
-        let replica = self.ctx.replica();
-        let audited = State(&*replica.state()).machine().next_audit;
-        if audited == end.audited && end.index >= self.wanted_index.load(Ordering::Relaxed) {
+        let state = self.ctx.replica().state();
+        if !self.is_behind(end, &*state) {
             return Ok(BackupStep::Nothing);
         }
+        self.step_towards(end, &*state).await
+    }
+
+    /// Whether a backup lacks a change of `state`, or log entries that an erasure pass is about to purge.
+    pub(crate) fn is_behind(&self, end: &BackupPosition, state: &dyn AppliedStateRecords) -> bool {
+        State(state).machine().next_audit != end.audited
+            || end.index < self.wanted_index.load(Ordering::Relaxed)
+    }
+
+    /// Returns the increment that leads from `end` to exactly `state`, or as much of it as fits into one.
+    pub(crate) async fn step_towards(
+        &self,
+        end: &BackupPosition,
+        state: &dyn AppliedStateRecords,
+    ) -> Result<BackupStep, ApiError> {
+        let replica = self.ctx.replica();
         let entries = replica.entries_after(end.index, MAX_INCREMENT_BYTES).await;
         let seal = &self.seal()?;
-        let Some(entries) = entries.filter(|_| ShareEpochAndSignerKey::of(seal) == end.opener)
+        let Some(mut entries) = entries.filter(|_| ShareEpochAndSignerKey::of(seal) == end.opener)
         else {
             return Ok(BackupStep::Whole);
         };
-        let Some((first, _)) = entries.first() else { return Ok(BackupStep::Nothing) };
+
+        entries.retain(|(index, _)| *index <= state.applied_index());
+        let Some(last) = entries.last() else { return Ok(BackupStep::Nothing) };
+        let Some(term) = replica.term_of(last) else { return Ok(BackupStep::Whole) };
+
         let point = BackupIncrement {
             at_ms: self.ctx.clock.wall_ms(),
-            first: *first,
+            first: end.index + 1,
             entries: entries.iter().map(|(_, entry)| entry.to_vec().into()).collect(),
         };
         let sealed = point.sealed(&end.signature, |message| self.key_use.seal.sign(seal, message));
         let (bytes, signature) = sealed.ok_or_else(ApiError::sealed)?;
-        let index = point.last();
+
         // If not all entries fitted, keep the old counter so that the next call returns the rest.
-        let is_all = replica.state().applied_index() <= index;
-        let audited = if is_all { audited } else { end.audited };
+        let index = point.last();
+        let is_all = index == state.applied_index();
+        let audited = if is_all { State(state).machine().next_audit } else { end.audited };
         Ok(BackupStep::Point(
             bytes,
-            BackupPosition { index, at_ms: point.at_ms, audited, signature, ..end.clone() },
+            BackupPosition { term, index, at_ms: point.at_ms, audited, signature, ..end.clone() },
         ))
     }
 
@@ -217,6 +246,7 @@ impl BackupManager {
         mutations: &MutationPipeline,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         let asked = call.asked::<rpc::ScheduleBackups>(request)?;
+        self.ctx.refuse_in_rehearsal("writes no scheduled backups")?;
         let schedule = request.schedule.as_ref().map(checked).transpose()?;
         let (action, on) = (Action::ManageMembers, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
@@ -237,6 +267,7 @@ impl BackupManager {
     ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
         let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ManageMembers)?;
+        self.ctx.refuse_in_rehearsal("writes no scheduled backups")?;
         let schedule = checked(&request.schedule.clone().unwrap_or_default())?;
         let unreadable = |why: &str| {
             ApiError::field(

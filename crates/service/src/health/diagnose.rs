@@ -59,6 +59,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         AlarmKind::AuditBlocked
         | AlarmKind::AuditChanged
         | AlarmKind::CertificateExpired
+        | AlarmKind::ClusterClaimed
         | AlarmKind::DiskFull
         | AlarmKind::DiskHangs
         | AlarmKind::NodeUnreachable
@@ -85,9 +86,13 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
         | AlarmKind::OffsiteBackupFails
+        | AlarmKind::OffsiteRecipientsDiffer
+        | AlarmKind::OffsiteRetentionFails
+        | AlarmKind::OffsiteUploaderMissing
         | AlarmKind::PeerSuspect
         | AlarmKind::PolicyUnsatisfiable
         | AlarmKind::Recovery
+        | AlarmKind::Rehearsal
         | AlarmKind::RenewalStuck
         | AlarmKind::RestoreUnconfirmed
         | AlarmKind::ShareUnproven

@@ -6,6 +6,7 @@ pub mod deadlines;
 pub mod diagnose;
 pub mod member_reports;
 mod metrics_export;
+pub mod offsite_alarms;
 pub mod readiness;
 mod scrape_access;
 pub mod status;
@@ -122,7 +123,13 @@ impl ClusterHealth {
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
         let now_ms = self.ctx.local().now.at_ms;
-        found.extend(backup_alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
+        if let Some(rehearsal) = self.rehearsal() {
+            found.push(rehearsal);
+        } else {
+            let state = self.ctx.replica().state();
+            found.extend(backup_alarm::missing(&State(&*state), reports, now_ms));
+            found.extend(offsite_alarms::find(&State(&*state), reports));
+        }
         found.extend([self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.calendar(reports).alarms(self.ctx.local().now));
         found.extend(self.unconfirmed_restore());
@@ -130,6 +137,16 @@ impl ClusterHealth {
         found.extend(self.erasures.alarm(&self.ctx, reports).filter(|_| !is_sealed(reports)));
         found.extend(self.unsatisfiable_policy());
         found
+    }
+
+    /// Returns the alarm by which a rehearsal says what it is. Its text is public.
+    fn rehearsal(&self) -> Option<(AlarmKind, String, String)> {
+        let text = "this node is a REHEARSAL: it has no peers, writes no backups, and sends no audit records or \
+             notifications";
+        let next =
+            "keep applications away from it, and destroy its data directory when you have finished";
+        let is_rehearsal = self.ctx.config.is_rehearsal;
+        is_rehearsal.then(|| (AlarmKind::Rehearsal, text.to_owned(), next.to_owned()))
     }
 
     /// Returns an alarm if an approval policy has too few approvers. It names no policy, since all tenants see alarms.

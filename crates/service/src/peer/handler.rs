@@ -6,6 +6,7 @@ use crate::erasure::relay;
 use crate::error::ApiError;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::machine::entry::Proposal;
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::ErasurePassReport;
 use conclave_core::ports::replica::{MemberIncarnation, PeerSealHandler};
@@ -40,8 +41,16 @@ impl PeerSealHandler for SealAndAuditHandler {
         Some(self.0.ctx.erasure_pass.report())
     }
 
+    fn offsite_recipient(&self) -> Option<String> {
+        self.0.ctx.offsite_recipient.get().cloned()
+    }
+
     fn offsite_index(&self) -> Option<u64> {
         *self.0.ctx.offsite_index.lock()
+    }
+
+    fn offsite_claim(&self) -> Option<ClaimId> {
+        *self.0.ctx.offsite_claim.lock()
     }
 
     fn device_check(&self) -> Option<DeviceCheck> {

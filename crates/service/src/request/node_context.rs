@@ -22,6 +22,7 @@ use crate::metrics::Metrics;
 use arc_swap::ArcSwap;
 use conclave_core::ids::PrincipalId;
 use conclave_core::machine::entry::EntryTime;
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::ports::replica::{AppliedStateRecords, Barrier, NodeRole, Replica, Unavailable};
@@ -62,6 +63,10 @@ pub struct NodeContext {
     pub(crate) cache_holders: CacheHolders,
     /// The log index of this node's off-site backup: 0 before the first upload, and `None` if the node has no bucket.
     pub offsite_index: parking_lot::Mutex<Option<u64>>,
+    /// The age recipient of this node's off-site backups, if it has a bucket.
+    pub(crate) offsite_recipient: OnceLock<String>,
+    /// The promotion claim on this cluster that this node has found in its bucket.
+    pub(crate) offsite_claim: parking_lot::Mutex<Option<ClaimId>>,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
@@ -80,6 +85,8 @@ impl NodeContext {
         Self {
             erasure_pass: Arc::new(PassTracker::new(clock.clone())),
             offsite_index: Default::default(),
+            offsite_recipient: OnceLock::new(),
+            offsite_claim: Default::default(),
             watches: Arc::default(),
             cache_holders: CacheHolders::new(clock.wall_ms()),
             config,
@@ -95,6 +102,22 @@ impl NodeContext {
             webhook_checks: FairSlots::new(WEBHOOK_CHECKS),
             replica,
         }
+    }
+
+    /// Refuses a call that could have no effect in a rehearsal. `limitation` completes "a rehearsal".
+    ///
+    /// # Errors
+    /// This node is a rehearsal.
+    pub fn refuse_in_rehearsal(&self, limitation: &str) -> Result<(), ApiError> {
+        if !self.config.is_rehearsal {
+            return Ok(());
+        }
+
+        Err(ApiError::new(
+            Reason::InvalidArgument,
+            format!("this node is a rehearsal, which {limitation}"),
+            "skip this step; for a real recovery, start again from the original files without --rehearsal",
+        ))
     }
 
     /// Starts work that may block, on another thread unless the node is [single-threaded](ApiConfig::single_threaded).

@@ -2,10 +2,12 @@
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::panic, clippy::new_without_default)]
 
+mod bucket;
 mod entropy;
 mod journal;
 mod permits;
 
+pub use bucket::{BucketFault, BucketRequest, MemoryBucket};
 pub use conclave_core::ports::manual_clock::ManualClock;
 pub use entropy::SeededEntropy;
 pub use journal::FakeJournal;

@@ -1,7 +1,10 @@
 mod accept_time;
 mod backup;
+mod claims;
 mod deadlines;
 mod diagnose;
 mod membership;
+mod offsite;
+mod rehearsal;
 mod seal;
 mod status;

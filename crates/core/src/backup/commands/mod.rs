@@ -1,6 +1,7 @@
 //! Commands that schedule and track backups.
 
 mod record_backup_time;
+mod record_bucket;
 mod schedule_backups;
 use crate::machine::model::BackupSchedule;
 use minicbor::{Decode, Encode};
@@ -17,3 +18,11 @@ pub struct ScheduleBackups {
 /// the newest backup is, also after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NoteBackup;
+
+/// A node uploads off-site backups. The fact is replicated, so that the cluster notices when no node does any longer.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordBucket {
+    /// The `s3://` URL in the node's configuration.
+    #[n(0)]
+    pub url: String,
+}

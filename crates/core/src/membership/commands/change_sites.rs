@@ -1,6 +1,7 @@
-//! Naming sites, inviting a witness, and recording a site drill.
+//! Naming sites, inviting a witness, recording a site drill, and ending the off-site backups.
 
 use super::ChangeSites;
+use crate::feature_levels;
 use crate::machine::prelude::*;
 
 impl CommandRules for ChangeSites {
@@ -10,8 +11,16 @@ impl CommandRules for ChangeSites {
             Self::Prefer(_) => CommandName::PreferSite,
             Self::InviteWitness(_) => CommandName::InviteWitness,
             Self::Drilled(..) => CommandName::RecordSiteDrill,
+            Self::EndUploads => CommandName::EndOffsiteBackups,
         };
         CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
+    }
+
+    fn since(&self) -> u32 {
+        match self {
+            Self::EndUploads => feature_levels::TRACKED_UPLOADS,
+            _ => feature_levels::SITES,
+        }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -24,6 +33,7 @@ impl CommandRules for ChangeSites {
             Self::Drilled(site, index) => AuditFacts::default()
                 .and_some("site", site.as_deref())
                 .and_some("backup_log_index", *index),
+            Self::EndUploads => AuditFacts::default(),
         }
     }
 
@@ -46,6 +56,7 @@ impl CommandRules for ChangeSites {
             Self::Prefer(site) => layout.preferred.clone_from(site),
             Self::InviteWitness(invitation) => layout.witnesses.extend([invitation.node_id]),
             Self::Drilled(..) => layout.drilled_at_ms = Some(now_ms),
+            Self::EndUploads => layout.bucket = None,
         }
         step.state.put_members(&members);
         Ok(effect)
@@ -63,6 +74,7 @@ impl CommandRules for ChangeSites {
                 format!("create a join token for node {} as a witness", invitation.node_id)
             }
             Self::Drilled(..) => "record that a site drill has passed".to_owned(),
+            Self::EndUploads => "accept that no node uploads off-site backups".to_owned(),
         }
     }
 
@@ -72,7 +84,7 @@ impl CommandRules for ChangeSites {
                 "node ID {} can never be used for a node that holds keys",
                 invitation.node_id
             )),
-            Self::Site(..) | Self::Prefer(_) | Self::Drilled(..) => None,
+            Self::Site(..) | Self::Prefer(_) | Self::Drilled(..) | Self::EndUploads => None,
         }
     }
 

@@ -1,0 +1,62 @@
+//! The object that says how a recovery has created a cluster. It is neither encrypted nor signed, like the names of objects.
+
+use conclave_core::restore::origin::{ClusterOrigin, RecoveryKind};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+struct OriginJson {
+    kind: String,
+    predecessor: String,
+    term: u64,
+    log_index: u64,
+    at_ms: u64,
+    rehearsal: bool,
+}
+
+/// Returns the contents of the object.
+pub fn encode(origin: &ClusterOrigin) -> Vec<u8> {
+    let json = OriginJson {
+        kind: origin.kind.as_str().to_owned(),
+        predecessor: origin.predecessor.to_string(),
+        term: origin.term,
+        log_index: origin.index,
+        at_ms: origin.at_ms,
+        rehearsal: origin.is_rehearsal,
+    };
+    serde_json::to_vec(&json).expect("strings and numbers are valid JSON")
+}
+
+/// Reads the object. Returns `None` if it is damaged.
+pub fn decode(bytes: &[u8]) -> Option<ClusterOrigin> {
+    let json: OriginJson = serde_json::from_slice(bytes).ok()?;
+    Some(ClusterOrigin {
+        kind: *RecoveryKind::ALL.iter().find(|kind| kind.as_str() == json.kind)?,
+        predecessor: json.predecessor.parse().ok()?,
+        term: json.term,
+        index: json.log_index,
+        at_ms: json.at_ms,
+        is_rehearsal: json.rehearsal,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_is_stable() {
+        let stored = br#"{"kind":"promotion","predecessor":"00000000-0000-0000-0000-000000000001","term":2,"log_index":3,"at_ms":4,"rehearsal":false}"#;
+        let origin = ClusterOrigin {
+            kind: RecoveryKind::Promotion,
+            predecessor: uuid::Uuid::from_u128(1),
+            term: 2,
+            index: 3,
+            at_ms: 4,
+            is_rehearsal: false,
+        };
+
+        assert_eq!(encode(&origin), stored);
+        assert_eq!(decode(stored), Some(origin));
+        assert_eq!(decode(&stored[..stored.len() - 1]), None);
+    }
+}

@@ -1,0 +1,102 @@
+//! The off-site backups in an erasure receipt. A backup counts as erased only if the bucket shows that nothing of it is left.
+
+use super::bucket::{Deletion, ObjectStore};
+use super::catalog::{self, BackupId, CLUSTERS, ListedBackup};
+use super::context::UploadContext;
+use super::retention::delete_backup;
+use crate::erasure::OtherFilesReport;
+use crate::health::offsite_alarms;
+use crate::request::node_context::NodeContext;
+use conclave_core::erasure::receipt::KeptFile;
+use conclave_core::health::alarms::AlarmKind;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use uuid::Uuid;
+
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the cluster's bucket if no running node has access to it. The receipts of the other nodes then list it as kept.
+pub async fn unattended_bucket(ctx: &NodeContext) -> Option<KeptFile> {
+    let url = ctx.view.load().members().layout().bucket.clone()?;
+    let reports = ctx.replica().report_all(None, REPORT_TIMEOUT).await;
+
+    let is_unattended = offsite_alarms::uploaders(&reports).next().is_none();
+    is_unattended.then_some(KeptFile { name: url, expires_ms: None })
+}
+
+/// The entry for a bucket whose contents are unknown.
+pub(super) fn whole_bucket(context: &UploadContext) -> KeptFile {
+    KeptFile { name: context.settings.url.clone(), expires_ms: None }
+}
+
+/// Reports the backups for which this node accounts. With a `replacement`, it first deletes those of its own cluster.
+pub(super) async fn erase_backups(
+    context: &UploadContext,
+    bucket: &dyn ObjectStore,
+    mut backups: Vec<ListedBackup>,
+    replacement: Option<BackupId>,
+) -> OtherFilesReport {
+    // Each member that uploads accounts for its own backups, and for those of nodes that no longer do.
+    let cluster = context.cluster().await;
+    let others = other_uploaders(&context.node.ctx).await;
+    let is_ours = |id: BackupId| {
+        Some(id) != replacement && (id.cluster != cluster || !others.contains(&id.node))
+    };
+    backups.retain(|backup| is_ours(backup.id));
+
+    let mut erased = BTreeSet::new();
+    let mut kept = BTreeMap::new();
+    for backup in &backups {
+        if backup.id.cluster != cluster {
+            // Nothing deletes the backups of a predecessor.
+            kept.insert(backup.id, None);
+        } else if replacement.is_none() {
+            let expiry_ms = context.settings.expiry_ms(backup.id);
+            kept.insert(backup.id, Some(expiry_ms.saturating_add(context.settings.every_ms)));
+        } else if delete_backup(bucket, backup).await == Ok(Deletion::Removed) {
+            erased.insert(backup.id);
+        } else {
+            kept.insert(backup.id, None);
+        }
+    }
+
+    // Retention and earlier passes leave noncurrent versions too.
+    let deletes_permanently = deletes_permanently(bucket, cluster).await;
+    let noncurrent = bucket.list_noncurrent(CLUSTERS).await;
+    let retained = noncurrent.iter().flatten().filter_map(|name| catalog::parse_object(name));
+    for (id, _) in retained.filter(|(id, _)| is_ours(*id)) {
+        erased.remove(&id);
+        kept.insert(id, None);
+    }
+
+    let alarms = context.alarms.list();
+    let will_expire = deletes_permanently
+        && alarms.iter().all(|alarm| alarm.kind != AlarmKind::OffsiteRetentionFails);
+    let unknown = (noncurrent.is_err() && !deletes_permanently).then(|| whole_bucket(context));
+    let kept = kept.into_iter().map(|(id, expires_ms)| KeptFile {
+        name: bucket.url(&id.folder()),
+        expires_ms: expires_ms.filter(|_| will_expire),
+    });
+    OtherFilesReport {
+        erased: erased.iter().map(|id| bucket.url(&id.folder())).collect(),
+        kept: unknown.into_iter().chain(kept).collect(),
+    }
+}
+
+/// Returns the other members that have a bucket, or do not respond.
+async fn other_uploaders(ctx: &NodeContext) -> BTreeSet<u32> {
+    let reports = ctx.replica().report_all(None, REPORT_TIMEOUT).await;
+    reports
+        .iter()
+        .filter(|(_, report)| !report.as_ref().is_ok_and(|report| report.offsite_index.is_none()))
+        .map(|(member, _)| member.node_id)
+        .filter(|node| *node != ctx.config.node_id)
+        .collect()
+}
+
+/// Tries a deletion. Reading the bucket's versioning would need another permission, and would not show a refusal.
+async fn deletes_permanently(bucket: &dyn ObjectStore, cluster: Uuid) -> bool {
+    let name = catalog::probe_name(cluster);
+    bucket.put(&name, b"probe\n".to_vec()).await.is_ok()
+        && bucket.delete(&name).await == Ok(Deletion::Removed)
+}
