@@ -280,3 +280,42 @@ fn the_newest_scheduled_backup_restores_after_a_crash() -> Result<()> {
     });
     checks.finish()
 }
+
+#[test]
+fn a_recovery_stops_at_a_newer_scheduled_backup_and_a_rehearsal_can_be_undone() -> Result<()> {
+    let mut cluster = Cluster::unsealed(&binary()?)?;
+    let backups = cluster.dir().join("backups");
+    let schedule =
+        format!("operator snapshot schedule --every 1h --keep 2 --to {}", backups.display());
+    all(&person(&cluster, "olga", "Operator")?, &[&schedule])?;
+    cluster.digests_agree(&cluster.ids())?;
+
+    cluster.node(3).kill9()?;
+    cluster.wait_leader(&[1, 2])?;
+    let admin = cluster.cli_for(&[1, 2]);
+    all(&admin, &["key create late"])?;
+    cluster.wait(WITHIN, "the backup of the key", || match run(&admin, "key show late") {
+        Ok(shown) if shown.text().contains(".backup") => Ok(()),
+        other => Err(format!("{:?}", other.map(|shown| shown.text()))),
+    })?;
+
+    let recover = "operator recover-quorum --data-dir node-3/data --yes";
+    let stopped = run(&admin, recover)?;
+    let advice = format!("snapshot restore {}", backups.display());
+    ensure(stopped.code != 0 && stopped.describe().contains(&advice), || stopped.describe())?;
+
+    let rehearsed = json(&admin, &format!("{recover} --rehearsal"))?;
+    ensure(rehearsed["rehearsal"] == true, || rehearsed.to_string())?;
+    let data = cluster.dir().join("node-3/data");
+    fs::rename(&data, cluster.dir().join("rehearsal"))?;
+    fs::rename(cluster.dir().join("rehearsal/before-rehearsal"), &data)?;
+    cluster.node(3).start()?;
+    cluster.digests_agree(&cluster.ids())?;
+
+    for id in [1, 2] {
+        cluster.node(id).kill9()?;
+    }
+    all(&admin, &[&format!("{recover} --stop")])?;
+    let status = cluster.node(3).gone(WITHIN)?;
+    ensure(status.success(), || format!("systemd would restart the node after {status}"))
+}

@@ -226,7 +226,10 @@ fn the_only_node_that_is_left_begins_a_new_cluster() -> Result<()> {
     let cli = cluster.cli_at(3);
     let recover = ["operator", "recover-quorum", "--data-dir", &left];
     cli.refused(&recover, 2, "INVALID_ARGUMENT")?;
-    let recovered: Value = cli.json(&[&recover[..], &["--yes"]].concat())?;
+
+    // The node's own ledger covers no gap, so the key is still disabled.
+    let own_ledger = format!("--ledger={left}/ledger");
+    let recovered: Value = cli.json(&[&recover[..], &["--yes", &own_ledger]].concat())?;
     ensure(recovered["disabled"] == 1 && recovered["log_index"].is_u64(), || {
         recovered.to_string()
     })?;

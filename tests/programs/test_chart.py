@@ -54,6 +54,16 @@ def test_the_kmip_port_is_open_only_on_request(helm, enabled):
         assert ("kmip" in json.dumps(part).lower()) == enabled, part
 
 
+def test_the_program_accepts_the_arguments_of_the_restore_job(helm, site):
+    for source in {"backup": str(site.directory / "missing")}, {"recoverQuorum": True}:
+        values = {"restore": {"enabled": True, "ledger": "-", "extraArgs": ["--accept-data-loss"], **source}}
+        [container] = by_kind(helm(values))["Job"]["spec"]["template"]["spec"]["containers"]
+        assert container["args"][-1] == "--accept-data-loss"
+
+        arguments = [word.replace("/var/lib/conclave/data", "missing") for word in container["args"]]
+        assert "missing cannot be used" in site.run(*arguments, check=False).stderr
+
+
 def test_the_ordinary_values_reach_the_pods(helm):
     proxy, volume = {"name": "HTTPS_PROXY", "value": "http://proxy:3128"}, {"name": "siem", "emptyDir": {}}
     mount, sidecar = {"name": "siem", "mountPath": "/siem"}, {"name": "agent", "image": "agent"}

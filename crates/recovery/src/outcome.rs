@@ -171,6 +171,15 @@ impl Request {
 }
 
 impl Verdict {
+    /// Whether the source's own cluster has later revocations that no ledger supplies. A command that accepts this loss makes
+    /// all keys Disabled.
+    pub fn misses_revocations(&self, evidence: &crate::evidence::Evidence) -> bool {
+        let cluster = evidence.sources[self.source].cluster;
+        self.losses
+            .iter()
+            .any(|loss| loss.revives && evidence.sources[loss.source].cluster == cluster)
+    }
+
     /// Whether the command may say that no acknowledged change is lost. It must add the condition that no retired disk was
     /// put back from an earlier image, because a node that has not run since then cannot know.
     pub fn is_lossless(&self) -> bool {

@@ -33,9 +33,11 @@ pub use audit::{AuditLogFiles, AuditScrubState};
 pub use disk::append_only_file::AppendOnlyFile;
 pub use disk::file_system::{FsDisk, LOST_AND_FOUND, syncs};
 pub use disk::lock::{DirectoryLock, LOCK_FILE};
+pub use disk::read_only::ReadOnlyDisk;
 pub use disk::small_file::{
     append_durably, read_small_file, sync_repeatedly, write_small_file_atomically,
 };
+pub use disk::unnamed::UnnamedDisk;
 pub use disk::{Disk, OpenMode, Spawner, ThreadPriority, ThreadSpawner};
 pub use error::{DataLossKind, LOST_NODE, OpenError};
 pub use fatal::{FatalHook, FatalPanicPayload};

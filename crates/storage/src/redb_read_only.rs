@@ -1,16 +1,12 @@
 //! Reading a redb file without changing it, even if it needs crash recovery.
 
+use crate::disk::read_only::CopyOnWriteFile;
 use crate::limits::STATE_CACHE_BYTES;
 use crate::{record_checksum, redb_open};
-use parking_lot::Mutex;
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use redb::{
-    BackendError, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition,
-};
+use redb::{Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 
 /// Offset of the flags in the header of a redb file.
 const FLAGS_OFFSET: u64 = 9;
@@ -117,97 +113,4 @@ fn recover(file: CopyOnWriteFile) -> io::Result<Database> {
 
 fn invalid(error: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error.to_string())
-}
-
-/// A file whose changes stay in memory.
-#[derive(Debug)]
-struct CopyOnWriteFile {
-    file: File,
-    changes: Mutex<InMemoryWrites>,
-}
-
-#[derive(Debug)]
-struct InMemoryWrites {
-    len: u64,
-    /// The shortest that the file has been. Unwritten bytes beyond it are zeros.
-    kept_len: u64,
-    /// Offsets and bytes, oldest first. Recovery writes only a few pages.
-    writes: Vec<(u64, Vec<u8>)>,
-}
-
-impl CopyOnWriteFile {
-    fn open(path: &Path) -> io::Result<Self> {
-        let file = File::open(path)?;
-        let len = file.metadata()?.len();
-        let changes = Mutex::new(InMemoryWrites { len, kept_len: len, writes: Vec::new() });
-        Ok(Self { file, changes })
-    }
-}
-
-impl StorageBackend for CopyOnWriteFile {
-    fn len(&self) -> Result<u64, BackendError> {
-        Ok(self.changes.lock().len)
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        let changes = self.changes.lock();
-        let end = offset.saturating_add(out.len() as u64);
-        if end > changes.len {
-            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-        }
-        let in_file = changes.kept_len.min(end).saturating_sub(offset);
-        let (kept, zeros) = out.split_at_mut(in_file as usize);
-        self.file.read_exact_at(kept, offset)?;
-        zeros.fill(0);
-        for (at, bytes) in &changes.writes {
-            let (from, to) = (offset.max(*at), end.min(at + bytes.len() as u64));
-            if from < to {
-                let part = &bytes[(from - at) as usize..(to - at) as usize];
-                out[(from - offset) as usize..][..part.len()].copy_from_slice(part);
-            }
-        }
-        Ok(())
-    }
-
-    fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        let mut changes = self.changes.lock();
-        (changes.len, changes.kept_len) = (len, changes.kept_len.min(len));
-        for (at, bytes) in &mut changes.writes {
-            bytes.truncate(usize::try_from(len.saturating_sub(*at)).unwrap_or(usize::MAX));
-        }
-        Ok(())
-    }
-
-    fn sync_data(&self) -> Result<(), BackendError> {
-        Ok(())
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        let mut changes = self.changes.lock();
-        changes.len = changes.len.max(offset + data.len() as u64);
-        changes.writes.push((offset, data.to_vec()));
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn changes_are_read_back_and_never_reach_the_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
-        std::fs::write(&path, b"abcdef").unwrap();
-        let file = CopyOnWriteFile::open(&path).unwrap();
-        file.write(1, b"1234").unwrap();
-        file.write(2, b"X").unwrap();
-        file.set_len(4).unwrap();
-        file.set_len(7).unwrap();
-        let mut all = [9; 7];
-        file.read(0, &mut all).unwrap();
-        assert_eq!(&all, b"a1X3\0\0\0");
-        assert!(file.read(1, &mut all).is_err());
-        assert_eq!(std::fs::read(&path).unwrap(), b"abcdef");
-    }
 }

@@ -59,6 +59,8 @@ restore:
   ledger: ""
   # For a restore without a ledger: the time that the failed Job has printed. All keys come back Disabled.
   acceptLedgerAsOf: ""
+  # More options for the command, such as --accept-data-loss or those for a bucket.
+  extraArgs: []
   # Instead of restoring a backup, start a new cluster from the data that the pod still has.
   recoverQuorum: false
   # Volumes with the files, as in a pod. Each is mounted read-only at /from/NAME.

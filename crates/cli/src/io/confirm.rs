@@ -1,8 +1,13 @@
 //! The confirmation prompt shown before a destructive command.
 
+use super::output::{CliResult, CommandOutput};
 use super::{output, prompt};
 use crate::error::CliError;
+use conclave_client::Error;
 use conclave_formats::text::typed;
+use serde_json::Value;
+use std::cell::RefCell;
+use std::rc::Rc;
 
 /// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct ConfirmationPrompt<'a> {
@@ -41,6 +46,42 @@ impl<'a> ConfirmationPrompt<'a> {
             format!("{} requires confirmation, but no terminal is attached", self.command),
             format!("add --yes: conclave {} … --yes", self.command),
         ))
+    }
+}
+
+/// Lets an offline task ask for confirmation between its checks and its changes, so that it reads its inputs only once.
+#[derive(Clone, Debug)]
+pub struct Confirmation {
+    yes: bool,
+    command: &'static str,
+    /// Keeps the exit code of a refusal, which the task's error type cannot carry.
+    refusal: Rc<RefCell<Option<CliError>>>,
+}
+
+impl Confirmation {
+    /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
+    ///
+    /// # Errors
+    /// The user declines, or there is no terminal.
+    pub async fn ask(&self, impact: &str) -> Result<(), Error> {
+        let answer = async { ConfirmationPrompt::new(self.yes, self.command)?.ask(impact).await };
+        answer.await.map_err(|refusal| self.refusal.borrow_mut().insert(refusal).error().clone())
+    }
+
+    pub(crate) fn new(yes: bool, command: &'static str) -> Self {
+        Self { yes, command, refusal: Rc::default() }
+    }
+
+    /// Like [`Self::new`], but fails at once if nobody could answer.
+    pub(crate) fn answerable(yes: bool, command: &'static str) -> Result<Self, CliError> {
+        ConfirmationPrompt::new(yes, command).map(|_| Self::new(yes, command))
+    }
+
+    /// Converts the result of the task.
+    pub(crate) fn output(self, result: Result<(Value, String), Error>) -> CliResult {
+        let (json, text) =
+            result.map_err(|error| self.refusal.take().unwrap_or_else(|| error.into()))?;
+        Ok(CommandOutput::new(json, text))
     }
 }
 

@@ -133,7 +133,7 @@ pub(crate) fn note(line: &str) {
 }
 
 /// Prints a warning on stderr.
-pub(crate) fn warn(line: &str) {
+pub fn warn(line: &str) {
     note_raw(&format!("warning: {line}\n"));
 }
 

@@ -1,15 +1,9 @@
-//! The options for a bucket, and the download of an off-site backup.
+//! The options for a bucket.
 
 use crate::error::CliError;
-use crate::io::output;
-use crate::offline::{BucketAccess, OfflineRunner, OfflineTask};
+use crate::offline::BucketAccess;
 use clap::Args;
-use conclave_client::{Error, Reason};
-use serde_json::Value;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use tempfile::TempDir;
 
 /// How to reach a bucket.
 #[derive(Debug, Args)]
@@ -20,6 +14,9 @@ pub struct StorageArgs {
     /// Region of the bucket [default: us-east-1]
     #[arg(long, value_name = "NAME")]
     s3_region: Option<String>,
+    /// Whether requests go to HOST/BUCKET or to BUCKET.HOST [default: path]
+    #[arg(long, value_name = "STYLE")]
+    s3_url_style: Option<UrlStyleArg>,
     /// File with aws_access_key_id and aws_secret_access_key for the bucket
     #[arg(long, value_name = "FILE")]
     s3_credentials_file: Option<PathBuf>,
@@ -28,21 +25,52 @@ pub struct StorageArgs {
     s3_ca_cert: Option<PathBuf>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum UrlStyleArg {
+    Path,
+    VirtualHosted,
+}
+
 impl StorageArgs {
     pub(super) fn access(&self, url: String) -> Result<BucketAccess, CliError> {
-        let (endpoint, credentials_file) =
-            self.s3_endpoint.clone().zip(self.s3_credentials_file.clone()).ok_or_else(|| {
-                CliError::usage(
-                    "a bucket needs an endpoint and credentials",
-                    "pass --s3-endpoint and --s3-credentials-file",
-                )
-            })?;
+        self.merged(url, None)
+    }
+
+    /// Takes whatever the options leave out from a node's configuration. Returns `None` if neither names a bucket.
+    pub(super) fn access_or(
+        &self,
+        url: Option<String>,
+        configured: Option<&BucketAccess>,
+    ) -> Result<Option<BucketAccess>, CliError> {
+        let url = url.or_else(|| Some(configured?.url.clone()));
+        url.map(|url| self.merged(url, configured)).transpose()
+    }
+
+    fn merged(
+        &self,
+        url: String,
+        configured: Option<&BucketAccess>,
+    ) -> Result<BucketAccess, CliError> {
+        let endpoint = self.s3_endpoint.as_ref().or_else(|| Some(&configured?.endpoint));
+        let credentials =
+            self.s3_credentials_file.as_ref().or_else(|| Some(&configured?.credentials_file));
+        let (endpoint, credentials) = endpoint.zip(credentials).ok_or_else(|| {
+            CliError::usage(
+                "a bucket needs an endpoint and credentials",
+                "pass --s3-endpoint and --s3-credentials-file",
+            )
+        })?;
+
         Ok(BucketAccess {
             url,
-            endpoint,
-            credentials_file,
-            region: self.s3_region.clone(),
-            ca: self.s3_ca_cert.clone(),
+            endpoint: endpoint.clone(),
+            credentials_file: credentials.clone(),
+            region: self.s3_region.clone().or_else(|| configured?.region.clone()),
+            ca: self.s3_ca_cert.clone().or_else(|| configured?.ca.clone()),
+            is_virtual_hosted: match self.s3_url_style {
+                Some(style) => style == UrlStyleArg::VirtualHosted,
+                None => configured.is_some_and(|bucket| bucket.is_virtual_hosted),
+            },
         })
     }
 }
@@ -50,61 +78,20 @@ impl StorageArgs {
 /// How to read an off-site backup.
 #[derive(Debug, Args)]
 pub struct OffsiteArgs {
-    /// File with the age identity that decrypts an off-site backup
+    /// File with the age identity that decrypts an off-site backup and its ledger
     #[arg(long, value_name = "FILE")]
-    identity: Option<PathBuf>,
+    pub(super) identity: Option<PathBuf>,
     #[command(flatten)]
-    storage: StorageArgs,
-}
-
-/// A decrypted backup and its ledger, in a private directory that is removed with this value.
-pub(super) struct Download {
-    pub(super) folder: TempDir,
-    pub(super) file: PathBuf,
-    pub(super) ledger: PathBuf,
-    /// The backup's `url`, and its header as `backup`.
-    pub(super) json: Value,
-    pub(super) text: String,
+    pub(super) storage: StorageArgs,
 }
 
 impl OffsiteArgs {
-    pub(super) async fn download(
-        &self,
-        url: String,
-        offline: OfflineRunner,
-    ) -> Result<Download, CliError> {
-        let bucket = self.storage.access(url)?;
-        let identity = self.identity.clone().ok_or_else(|| {
+    pub(super) fn required_identity(&self) -> Result<PathBuf, CliError> {
+        self.identity.clone().ok_or_else(|| {
             CliError::usage(
                 "an off-site backup is encrypted",
                 "pass its age identity with --identity",
             )
-        })?;
-        let folder = tempfile::Builder::new()
-            .prefix("conclave-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir();
-        let folder = folder.map_err(|error| {
-            Error::new(
-                Reason::LocalFile,
-                format!("cannot create a temporary directory: {error}"),
-                "set TMPDIR to a writable directory",
-            )
-        })?;
-        let [file, ledger] = ["backup", "ledger"].map(|name| folder.path().join(name));
-        let (json, text) = offline(OfflineTask::Download {
-            bucket,
-            identity,
-            file: file.clone(),
-            ledger: ledger.clone(),
         })
-        .await?;
-        json["warnings"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .for_each(output::warn);
-        Ok(Download { folder, file, ledger, json, text })
     }
 }

@@ -1,19 +1,24 @@
 //! `conclave operator recover-quorum` and `conclave operator retire`.
 
-use super::offsite::StorageArgs;
+use super::node_files::NodeFilesArgs;
+use super::offsite::{OffsiteArgs, StorageArgs};
 use crate::error::CliError;
-use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::offline::{OfflineRunner, OfflineTask, QuorumRecovery};
+use crate::io::output::CliResult;
+use crate::offline::{
+    Confirmation, OfflineRunner, OfflineTask, QuorumRecovery, RecoveryOptions, Retirement,
+    UnverifiedLedger,
+};
 use clap::Args;
 use std::path::PathBuf;
 
 /// Arguments of `operator recover-quorum`.
 #[derive(Debug, Args)]
 pub struct RecoverQuorumArgs {
-    /// Data directory of the surviving node, which must be stopped
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    node: NodeFilesArgs,
+    /// Stop the node if it is running, after the checks and the confirmation
+    #[arg(long)]
+    stop: bool,
     /// Revocation ledger (the file `ledger`) of a lost node, used to apply revocations and protections that this node
     /// missed. Can be repeated. Without a ledger or --retired, all keys will be recovered as Disabled
     #[arg(long = "ledger", value_name = "FILE")]
@@ -22,14 +27,25 @@ pub struct RecoverQuorumArgs {
     /// and loses nothing
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "ledgers")]
     retired: Vec<PathBuf>,
-    /// The cluster's off-site bucket, in which to claim the promotion so that the other site cannot promote itself too
+    /// The cluster's off-site bucket. The command compares it with this node, and claims the recovery there so that the other
+    /// site cannot promote itself too. With --identity, it also applies the bucket's ledger
     #[arg(long, value_name = "URL")]
     bucket: Option<String>,
     #[command(flatten)]
-    storage: StorageArgs,
-    /// Promote without a bucket, and accept that the other site could promote itself too
-    #[arg(long, requires = "retired", conflicts_with = "bucket")]
+    offsite: OffsiteArgs,
+    /// What to do with a newer ledger in the bucket whose signature cannot be verified
+    #[arg(long, value_name = "ACTION", requires = "identity")]
+    unverified_ledger: Option<UnverifiedLedger>,
+    /// Make no claim and ignore that of another node, and accept that two clusters could then serve
+    #[arg(long)]
     accept_split_brain_risk: bool,
+    /// Recover this node although a backup is newer or has diverged from it
+    #[arg(long)]
+    accept_data_loss: bool,
+    /// Only practice, on a copy of the directory: make no claim, and isolate the node from peers, buckets, audit sinks and
+    /// subscribers
+    #[arg(long)]
+    rehearsal: bool,
     /// Give the directory this node ID, to recover from a copy of a witness's data
     #[arg(long, value_name = "NODE", value_parser = clap::value_parser!(u32).range(1..))]
     as_node: Option<u32>,
@@ -41,51 +57,74 @@ pub struct RecoverQuorumArgs {
 /// Arguments of `operator retire`.
 #[derive(Debug, Args)]
 pub struct RetireArgs {
-    /// Data directory of the node, which must be stopped
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[command(flatten)]
+    node: NodeFilesArgs,
+    /// Stop the node if it is running, after the checks and the confirmation
+    #[arg(long)]
+    stop: bool,
+    /// The cluster's off-site bucket, in which to look for another node's claim first
+    #[arg(long, value_name = "URL")]
+    bucket: Option<String>,
+    #[command(flatten)]
+    storage: StorageArgs,
+    /// Retire the node although another one has claimed the promotion
+    #[arg(long)]
+    accept_split_brain_risk: bool,
+    /// Only practice, on a copy of the directory: isolate the node, and print a record that no real promotion accepts
+    #[arg(long)]
+    rehearsal: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
 pub(super) async fn recover(args: RecoverQuorumArgs, offline: OfflineRunner) -> CliResult {
-    let RecoverQuorumArgs {
-        data_dir,
-        ledgers,
-        retired,
-        bucket,
-        storage,
-        accept_split_brain_risk,
-        as_node,
-        yes,
-    } = args;
-    if !retired.is_empty() && bucket.is_none() && !accept_split_brain_risk {
-        let next = "pass the off-site bucket with --bucket; without one, make sure that nobody promotes the other site, and pass --accept-split-brain-risk";
+    let node = args.node.resolve(args.bucket, &args.offsite.storage, offline).await?;
+    if !args.retired.is_empty()
+        && node.bucket.is_none()
+        && !args.accept_split_brain_risk
+        && !args.rehearsal
+    {
+        let next = "pass the off-site bucket with --config or --bucket; without one, make sure that nobody promotes the other site, and pass --accept-split-brain-risk";
         return Err(CliError::usage(
             "the other site could promote itself too, which would leave two clusters",
             next,
         ));
     }
-    let question = ConfirmationPrompt::new(yes, "operator recover-quorum")?;
+    if args.offsite.identity.is_some() && node.bucket.is_none() {
+        return Err(CliError::usage(
+            "--identity needs a bucket",
+            "pass --bucket, or --config with a section [offsite]",
+        ));
+    }
+
+    let confirmation = Confirmation::answerable(args.yes, "operator recover-quorum")?;
     let asked = QuorumRecovery {
-        data_dir,
-        ledgers,
-        retired,
-        bucket: bucket.map(|url| storage.access(url)).transpose()?,
-        as_node,
+        node,
+        may_stop: args.stop,
+        retired: args.retired,
+        as_node: args.as_node,
+        accepts_split_brain: args.accept_split_brain_risk,
+        options: RecoveryOptions {
+            ledgers: args.ledgers,
+            identity: args.offsite.identity,
+            unverified_ledger: args.unverified_ledger,
+            accepts_data_loss: args.accept_data_loss,
+            is_rehearsal: args.rehearsal,
+            confirmation: confirmation.clone(),
+        },
     };
-    question.ask(&offline(OfflineTask::Survey(asked.clone())).await?.1).await?;
-    let (json, text) = offline(OfflineTask::RecoverQuorum(asked)).await?;
-    Ok(CommandOutput::new(json, text))
+    confirmation.output(offline(OfflineTask::RecoverQuorum(asked)).await)
 }
 
-pub(super) async fn retire(
-    RetireArgs { data_dir, yes }: RetireArgs,
-    offline: OfflineRunner,
-) -> CliResult {
-    let question = ConfirmationPrompt::new(yes, "operator retire")?;
-    question.ask(&format!("The node in {} will never start in its present cluster again. Its data stays, for a promotion, which needs half of the voters.", data_dir.display())).await?;
-    let (json, text) = offline(OfflineTask::Retire { data_dir }).await?;
-    Ok(CommandOutput::new(json, text))
+pub(super) async fn retire(args: RetireArgs, offline: OfflineRunner) -> CliResult {
+    let confirmation = Confirmation::answerable(args.yes, "operator retire")?;
+    let asked = Retirement {
+        node: args.node.resolve(args.bucket, &args.storage, offline).await?,
+        may_stop: args.stop,
+        accepts_split_brain: args.accept_split_brain_risk,
+        is_rehearsal: args.rehearsal,
+        confirmation: confirmation.clone(),
+    };
+    confirmation.output(offline(OfflineTask::Retire(asked)).await)
 }

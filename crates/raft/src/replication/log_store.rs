@@ -22,6 +22,8 @@ const COMMITTED: MetaKey = MetaKey::new("committed");
 const PURGED: MetaKey = MetaKey::new("purged");
 /// Log metadata key for the peers that report this member as rolled back.
 pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
+/// Log metadata key for how far the log must get after such a report.
+pub(crate) const REPORTED_ROLLBACK: MetaKey = MetaKey::new("reported-rollback");
 
 /// openraft's log storage for this member, backed by the log file and a cache of recent entries.
 #[derive(Clone)]
@@ -147,7 +149,8 @@ pub(crate) async fn begin_after(log: &LogFile, last: LogId) -> io::Result<()> {
     log.purge_to(last.index, purged).await.map_err(io_error)?;
     log.note_meta(COMMITTED, codec::encode(&last)).map_err(io_error)?;
     // Clear the rollback disputes: the peers that raised them are no longer members.
-    let changes = vec![(VOTE, Some(codec::encode(&vote))), (DISPUTES, None)];
+    let changes =
+        vec![(VOTE, Some(codec::encode(&vote))), (DISPUTES, None), (REPORTED_ROLLBACK, None)];
     log.write_meta(changes).await.map_err(io_error)
 }
 

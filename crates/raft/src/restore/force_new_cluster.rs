@@ -2,6 +2,7 @@
 //! offline; on startup the node finds no members in its state and becomes the first one.
 
 use super::bulk_load::BulkRecordWriter;
+use super::log_summary::LogSummary;
 use crate::adapter::types::{LogId, Membership, io_error};
 use crate::apply::{
     APPLIED, AppliedMeta, Applier, ApplierDependencies, membership_hash, read_applied,
@@ -9,11 +10,12 @@ use crate::apply::{
 use crate::config::{RaftConfig, RaftDependencies};
 use crate::error::{MemberOpenError, check_feature_level};
 use crate::replication::log_store;
-use crate::time::newest_time;
 use conclave_core::machine::apply;
+use conclave_core::membership::Member;
 use conclave_core::ports::replica::{ApplyObserver, EncodedLogEntry};
 use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
 use conclave_core::restore::ledger::LedgerSet;
+use conclave_core::restore::origin::{ClusterOrigin, RecoveryKind};
 use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::state::State;
 use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
@@ -42,6 +44,19 @@ pub struct OfflineNodeFiles {
     fatal: FatalHook,
 }
 
+/// The part of a [`ClusterOrigin`] that the files do not tell.
+#[derive(Clone, Copy, Debug)]
+pub struct Recovery {
+    /// The kind of the recovery.
+    pub kind: RecoveryKind,
+    /// The ID of the cluster that the files come from.
+    pub predecessor: uuid::Uuid,
+    /// The wall clock, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// Whether the recovery is only practice.
+    pub is_rehearsal: bool,
+}
+
 /// The result of a restore: the new cluster's starting index and the restore report.
 #[derive(Clone, Debug)]
 pub struct ForceNewClusterResult {
@@ -62,6 +77,17 @@ impl ApplyObserver for NoopRestoreObserver {
 /// Returns whether `bytes` are a log entry with this index that this release can read.
 pub fn is_entry(index: u64, bytes: &[u8]) -> bool {
     log_store::decode_entry(bytes).is_ok_and(|entry| entry.log_id.index == index)
+}
+
+/// Returns the term of an encoded log entry.
+pub fn entry_term(bytes: &[u8]) -> Option<u64> {
+    Some(log_store::decode_entry(bytes).ok()?.log_id.leader_id.term)
+}
+
+/// Returns the term of a snapshot's last entry, if this metadata record of the snapshot is the one that has it.
+pub fn applied_term(name: &str, value: &[u8]) -> Option<u64> {
+    let meta = codec::decode::<AppliedMeta>(value).ok().filter(|_| name == APPLIED)?;
+    Some(meta.last?.leader_id.term)
 }
 
 impl OfflineNodeFiles {
@@ -87,50 +113,12 @@ impl OfflineNodeFiles {
         self.state.read()
     }
 
-    /// Returns the term, index and time (milliseconds since the Unix epoch) of the newest entry.
+    /// Describes the log. Call this before [`Self::replay`], after which every entry looks committed.
     ///
     /// # Errors
     /// A file is unreadable, there are no entries, or entries are missing between the state and the start of the log.
-    pub async fn newest(&self) -> io::Result<(u64, u64, u64)> {
-        let machine = State(&self.state.read()).machine();
-        let applied = read_applied(&self.state.read())?.last;
-        let index = applied.map(|id| id.index);
-        if index < self.log.purged_index() {
-            return Err(io_error(
-                "entries are missing between the state and the start of the Raft log",
-            ));
-        }
-        let last = log_store::last_log_id(&self.log)?.max(applied);
-        let last = last.ok_or_else(|| io_error("the data directory contains no log entries"))?;
-        let at_ms = newest_time(&self.log, index, machine.unscaled_ms).await;
-        Ok((last.leader_id.term, last.index, at_ms))
-    }
-
-    /// Returns the voters of the newest membership, even if that is not known to be committed. During a change there are two
-    /// sets.
-    ///
-    /// # Errors
-    /// A file is unreadable.
-    pub async fn voter_sets(&self) -> io::Result<Vec<Vec<conclave_core::membership::Member>>> {
-        let applied = read_applied(&self.state.read())?;
-        let (mut newest, mut next) =
-            (applied.membership.membership().clone(), applied.index().map_or(0, |index| index + 1));
-        loop {
-            let entries = self.log.read(next..next + REPLAY_BATCH_ENTRIES as u64, usize::MAX).await;
-            let Some((last, _)) = entries.last() else { break };
-            next = last + 1;
-            for (_, bytes) in &entries {
-                if let openraft::EntryPayload::Membership(membership) =
-                    log_store::decode_entry(bytes)?.payload
-                {
-                    newest = membership;
-                }
-            }
-        }
-        let members = |voters: &BTreeSet<u64>| {
-            voters.iter().filter_map(|id| newest.get_node(id).cloned()).collect()
-        };
-        Ok(newest.get_joint_config().iter().map(members).collect())
+    pub async fn summary(&self) -> io::Result<LogSummary> {
+        LogSummary::of(&self.state, &self.log).await
     }
 
     /// Replaces the state with the contents of a snapshot.
@@ -192,7 +180,7 @@ impl OfflineNodeFiles {
     /// Disk I/O fails.
     pub async fn begin(
         self,
-        action: &'static str,
+        recovery: Recovery,
         lineage: [u8; 16],
         ledgers: &LedgerSet,
         unknown: LedgerGapPolicy,
@@ -203,7 +191,10 @@ impl OfflineNodeFiles {
         let term =
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
-        let forced = ForceNewClusterParams { action, index, lineage };
+        let origin = Some(self.origin(recovery, &meta, last));
+        let forced =
+            ForceNewClusterParams { action: recovery.kind.action(), index, lineage, origin };
+
         let mut restore = Restore::new(forced, &State(&self.state.read()), ledgers, unknown);
         let mut has_more = true;
         while has_more {
@@ -237,8 +228,37 @@ impl OfflineNodeFiles {
     ) -> io::Result<()> {
         let digest = StateDigest::of(&self.state.read());
         let meta = AppliedMeta { digest, ..AppliedMeta::default() };
-        self.finish(ForceNewClusterParams { action, index: last_index + 1, lineage }, term, meta)
-            .await
+        let forced = ForceNewClusterParams { action, index: last_index + 1, lineage, origin: None };
+        self.finish(forced, term, meta).await
+    }
+
+    /// Returns the origin of a cluster that continues after the entry `last`.
+    fn origin(&self, recovery: Recovery, meta: &AppliedMeta, last: Option<LogId>) -> ClusterOrigin {
+        let Recovery { kind, predecessor, at_ms, is_rehearsal } = recovery;
+
+        // A state without members comes from an earlier run, whose own entry the predecessor never had.
+        let is_repeated = meta.membership.membership().nodes().next().is_none();
+        if is_repeated && let Some(earlier) = State(&self.state.read()).origin() {
+            return ClusterOrigin { is_rehearsal, ..earlier };
+        }
+
+        let term = last.map_or(0, |id| id.leader_id.term);
+        let index = last.map_or(0, |id| id.index);
+        ClusterOrigin { kind, predecessor, term, index, at_ms, is_rehearsal }
+    }
+
+    /// Returns the members by node ID, or those that an earlier run has removed.
+    fn former_members(&self, meta: &AppliedMeta) -> Vec<Member> {
+        let membership = meta.membership.membership();
+        let voters: BTreeSet<u64> = membership.voter_ids().collect();
+
+        let mut members: Vec<Member> = membership
+            .nodes()
+            .map(|(id, node)| Member { voter: voters.contains(id), ..node.clone() })
+            .collect();
+        members.sort_by_key(|member| member.node_id);
+
+        if members.is_empty() { State(&self.state.read()).former_members() } else { members }
     }
 
     /// Removes all members, and restarts the log after the index of `forced`.
@@ -249,8 +269,10 @@ impl OfflineNodeFiles {
         mut meta: AppliedMeta,
     ) -> io::Result<()> {
         let id = LogId::new(CommittedLeaderId { term }, forced.index);
+        let former_members = self.former_members(&meta);
+
         let mut records = self.state.begin();
-        forced.finish(&mut records, &mut meta.digest);
+        forced.finish(&mut records, &mut meta.digest, former_members);
         (meta.last, meta.membership) = (Some(id), Membership::default());
         records.commit(&[(APPLIED, codec::encode(&meta))]);
         self.state.sync();

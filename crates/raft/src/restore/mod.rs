@@ -2,4 +2,5 @@
 
 pub mod bulk_load;
 pub mod force_new_cluster;
+pub mod log_summary;
 pub(crate) mod rebuild_state;

@@ -1,6 +1,7 @@
 //! The messages exchanged between members. They are encoded with [`conclave_core::codec`], so each carries a format
 //! byte; [`PROTOCOL`] versions their meaning.
 
+use super::survey::MemberSurvey;
 use crate::adapter::candidacy::Candidacy;
 use crate::adapter::codec::{AppendRequestForm, VoteForm};
 use crate::adapter::types::{AppendRequest, AppendResponse, LogId, SnapshotMeta, TypeConfig, Vote};
@@ -9,12 +10,14 @@ use conclave_core::codec::{self, Encodable};
 use conclave_core::machine::entry::Proposal;
 use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::replica::{Barrier, Member, NodeReport};
+use conclave_core::restore::origin::ClusterOrigin;
 use minicbor::{Decode, Encode};
 use openraft::raft::{
     SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 use std::collections::BTreeSet;
 use std::fmt::Debug;
+use std::net::IpAddr;
 use uuid::Uuid;
 
 /// Version of the protocol between members.
@@ -50,6 +53,9 @@ pub struct PeerHeader {
     /// Member id of the callee, once it is known.
     #[n(7)]
     pub to: Option<u64>,
+    /// The address from which the request came. It is not sent; the receiving transport sets it.
+    #[cbor(skip)]
+    pub source: Option<IpAddr>,
 }
 
 impl Encodable for PeerHeader {}
@@ -128,6 +134,9 @@ pub enum PeerRequest {
     /// Requests control-plane audit records from the callee's files, starting at this sequence number.
     #[n(11)]
     Changes(#[n(0)] u64),
+    /// Requests the callee's condition for `conclave operator assess`. Members never send this to each other.
+    #[n(12)]
+    Survey,
 }
 
 impl Encodable for PeerRequest {}
@@ -183,6 +192,9 @@ pub enum PeerResponse {
     /// Response to [`PeerRequest::Changes`].
     #[n(10)]
     Changes(#[n(0)] Vec<AuditRecord>),
+    /// Response to [`PeerRequest::Survey`].
+    #[n(11)]
+    Survey(#[n(0)] Box<MemberSurvey>),
 }
 
 impl Encodable for PeerResponse {}
@@ -216,6 +228,26 @@ pub struct PeerIntroduction {
     /// Set while the sender is reported as rolled back: the new member id under which an Operator can let it rejoin.
     #[n(3)]
     pub rejoin_id: Option<u64>,
+    /// The history of the sender's cluster; `None` from release 0.2.0.
+    #[n(4)]
+    pub history: Option<Box<HistorySummary>>,
+}
+
+/// What an operator needs to tell two clusters of one name apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct HistorySummary {
+    /// The cluster's origin, if it is recorded.
+    #[n(0)]
+    pub origin: Option<ClusterOrigin>,
+    /// Whether a recovery or a migration created the cluster, even one that recorded no origin.
+    #[n(1)]
+    pub is_recovered: bool,
+    /// The cluster time after which no key has changed and no principal has changed anything.
+    #[n(2)]
+    pub unchanged_since_ms: u64,
+    /// Whether that is the time of a change. Otherwise the search for one ended there.
+    #[n(3)]
+    pub is_change_found: bool,
 }
 
 /// The secret of a join token.
@@ -249,6 +281,9 @@ pub struct HelloResponse {
     /// The members according to the responder's latest log entry, or `None` if it has not started Raft yet.
     #[n(5)]
     pub members: Option<Vec<Member>>,
+    /// The history of the responder's cluster; `None` from release 0.2.0.
+    #[n(6)]
+    pub history: Option<HistorySummary>,
 }
 
 impl HelloResponse {
@@ -302,6 +337,11 @@ impl RaftProgress {
             Some(vote) => Self { term: vote.leader_id.term, committed: vote.committed, last_log },
             None => Self { term: 0, committed: false, last_log },
         }
+    }
+
+    /// The term and index of the last entry.
+    pub(crate) fn last_log(self) -> Option<(u64, u64)> {
+        self.last_log
     }
 
     /// Drops the log position and keeps the vote. A starting member may hold entries that a leader will truncate; only

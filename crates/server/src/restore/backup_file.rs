@@ -12,11 +12,12 @@ use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Ta
 use conclave_core::state::validate::is_well_formed;
 use conclave_formats::text::{ALTERATION_SAMPLE, InputError, alteration, is_stream};
 use conclave_formats::values::counted;
-use conclave_raft::restore::force_new_cluster::is_entry;
+use conclave_raft::restore::force_new_cluster::{applied_term, entry_term, is_entry};
 use conclave_storage::{SnapshotItem, SnapshotReader};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,6 +34,12 @@ pub(super) struct OpenedBackup {
     pub(super) points: BackupIncrementReader,
     /// The total number of log entries in the backup's increments.
     pub(super) entries: u64,
+    /// The time at which the snapshot was written.
+    pub(super) begun_ms: u64,
+    /// Where the snapshot is in the file.
+    snapshot_bytes: Range<u64>,
+    /// The term of the last entry in the increments.
+    last_term: Option<u64>,
     /// The number of bytes that an interrupted write left after the last signed increment.
     dropped_bytes: u64,
     /// What has happened to the file, if its first bytes show it. This explains an error, and never causes one.
@@ -191,15 +198,54 @@ impl OpenedBackup {
         let (snapshot, unchecked) = (reader()?, reader()?);
         let points = BackupIncrementReader { file, at, key: header.command_key, before };
         let (mut all, mut entries) = (points.clone(), 0);
+        let begun_ms = header.at_ms;
+        let mut last_term = None;
         while let Some(point) = all.next().map_err(|error| error.of(&name))? {
             if header.index.checked_add(1) != Some(point.first) {
                 return Err(damaged(&name, &BackupFormatError::PointDamaged));
             }
             (header.at_ms, header.index) = (point.at_ms, point.last());
+            last_term = point.entries.last().map_or(last_term, |entry| entry_term(entry));
             entries += point.entries.len() as u64;
         }
         let dropped_bytes = all.dropped().map_err(|error| unusable(&name, &error))?;
-        Ok(Self { header, snapshot, unchecked, points, entries, dropped_bytes, alteration: None })
+        Ok(Self {
+            header,
+            snapshot,
+            unchecked,
+            points,
+            entries,
+            begun_ms,
+            snapshot_bytes: from..at,
+            last_term,
+            dropped_bytes,
+            alteration: None,
+        })
+    }
+
+    /// Returns the term of the backup's last entry, and the table `Meta`, with which its snapshot begins.
+    pub(super) fn term_and_meta(&self, name: &str) -> Result<(Option<u64>, MemoryRecords), Error> {
+        let snapshot =
+            SnapshotReader::inside(name, self.points.file.clone(), self.snapshot_bytes.clone());
+        let mut term = None;
+        let mut meta = MemoryRecords::default();
+
+        for item in snapshot.map_err(|error| damaged(&name, &error))? {
+            match item.map_err(|error| damaged(&name, &error))? {
+                SnapshotItem::Applied { name, value } => {
+                    term = term.or(applied_term(&name, &value))
+                }
+                SnapshotItem::Extra { .. } => {}
+                SnapshotItem::Record { table: Table::Meta, key, value } => {
+                    if !is_well_formed(Table::Meta, &key, &value) {
+                        return Err(damaged(&name, &"a record in the table `meta` cannot be read"));
+                    }
+                    meta.put(Table::Meta, &key, value);
+                }
+                SnapshotItem::Record { .. } => break,
+            }
+        }
+        Ok((if self.entries > 0 { self.last_term } else { term }, meta))
     }
 
     /// Returns a note for the operator if an incomplete write was dropped from the end of the file.

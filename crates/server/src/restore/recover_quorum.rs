@@ -1,109 +1,303 @@
 //! `recover-quorum`: starts a new cluster from the data directory of a surviving node.
 
+use super::evidence::{Directory, Gathered, LedgerTrust};
+use super::offsite::BucketReader;
 use super::summary::RestoreSummary;
 use super::{
-    lineage, lock_existing, mark_ready, open_existing, promotion, read_ledgers, time, unusable,
+    claim, findings, lineage, mark_ready, open_existing, rehearsal, stop_node, time, unusable,
     write_mark,
 };
-use conclave_cli::offline::OfflineResult;
-use conclave_cli::offline::QuorumRecovery;
+use conclave_cli::offline::{OfflineResult, QuorumRecovery, UnverifiedLedger};
 use conclave_client::{Error, Reason};
-use conclave_core::machine::command_name::CommandName;
 use conclave_core::ports::platform::Clock;
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
-use conclave_core::state::State;
+use conclave_core::restore::origin::RecoveryKind;
 use conclave_node::data_dir;
-use conclave_node::data_dir::DataDirIdentity;
-use conclave_node::data_dir::new_cluster_marker::{
-    PROMOTING, READY, RESTORE_MARKER_FILE, RETIRED, UNFINISHED,
-};
+use conclave_node::data_dir::new_cluster_marker::{PROMOTING, RETIRED, UNFINISHED};
 use conclave_node::process::clock_and_entropy::{SystemClock, SystemEntropy};
-use conclave_storage::{FsDisk, read_small_file};
-use serde_json::{Value, json};
+use conclave_raft::restore::force_new_cluster::Recovery;
+use conclave_recovery::{Method, Request, Seen, Verdict, verdict};
+use conclave_storage::FsDisk;
+use serde_json::json;
 use std::io;
 use std::sync::Arc;
 
-/// What a recovery will work with.
-struct Survey {
-    identity: DataDirIdentity,
-    /// The term and the index of the newest entry.
-    end: (u64, u64),
-    /// The time of the newest entry, in milliseconds since the Unix epoch.
-    newest_ms: u64,
-    ledgers: LedgerSet,
-    gap: LedgerGapPolicy,
-    /// Whether an interrupted run has checked the records and made the claim. It may have removed the membership since.
-    is_resumed: bool,
-    notes: Vec<String>,
+/// Judges the directory and asks for confirmation. Only then does it stop the node, make the claim and change the files.
+pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
+    let path = &asked.node.data_dir;
+    super::check_owner(path)?;
+    let stop = stop_node::announcement(path, asked.may_stop)?;
+    let directory = Directory::read(path).await?;
+    let is_rehearsal =
+        rehearsal::applies(&directory, asked.options.is_rehearsal, !stop.is_empty())?;
+
+    let mut survey = Survey {
+        asked,
+        directory,
+        is_rehearsal,
+        gathered: Gathered::default(),
+        bucket: None,
+        has_other_ledger: false,
+    };
+    survey.gather().await?;
+    let verdict = survey.judge()?;
+    asked.options.confirmation.ask(&(survey.question(&verdict) + stop)).await?;
+
+    // The log and the bucket may have changed while the question was open.
+    let (disk, _lock) = stop_node::lock_stopped(path, !stop.is_empty()).await?;
+    survey.directory = Directory::read(path).await?;
+    if survey.bucket.is_some() {
+        survey.list_bucket().await?;
+    }
+    let verdict = survey.judge()?;
+
+    if let Some(bucket) = survey.bucket.as_ref().filter(|_| survey.needs_claim()) {
+        claim::make(bucket, &survey.directory, asked.as_node).await?;
+    }
+    survey.carry_out(&disk, &verdict).await
 }
 
-impl Survey {
-    async fn of(disk: &Arc<FsDisk>, asked: &QuorumRecovery) -> Result<Self, Error> {
-        let failed = |error: io::Error| unusable(&asked.data_dir.display(), &error);
-        let refused =
-            |message: String, next: &str| Err(Error::new(Reason::InvalidArgument, message, next));
-        let (identity, files) =
-            (data_dir::read_identity(&**disk).map_err(failed)?, open_existing(disk)?);
-        let (term, index, newest_ms) = files.newest().await.map_err(failed)?;
-        let (node, members) =
-            (asked.as_node.unwrap_or(identity.node_id), State(&files.read()).members());
-        if members.layout().is_witness(node)
-            || asked.as_node.is_some() && members.removed.contains(&node)
-        {
-            let next = "recover another node; or retire this one, copy its directory to a host that may hold keys, and pass --as-node with that host's node ID";
-            return refused(
-                format!("node {node} is a witness or was removed, so it can never be unsealed"),
-                next,
-            );
+/// What a recovery works with.
+struct Survey<'a> {
+    asked: &'a QuorumRecovery,
+    directory: Directory,
+    is_rehearsal: bool,
+    gathered: Gathered,
+    bucket: Option<BucketReader>,
+    /// Whether a ledger comes from another node, and can therefore know what this log has missed.
+    has_other_ledger: bool,
+}
+
+impl Survey<'_> {
+    async fn gather(&mut self) -> Result<(), Error> {
+        self.check_node()?;
+        self.gathered.add_directory(&self.directory);
+
+        let voters = self.directory.log.voter_sets.concat();
+        for path in &self.asked.retired {
+            self.gathered.add_record(path, &voters)?;
         }
-        let (ledgers, mut notes) =
-            read_ledgers(&asked.ledgers, identity.cluster_id.unwrap_or_default())?;
-        let (mark, voter_sets) = (
-            read_small_file(&**disk, RESTORE_MARKER_FILE).map_err(failed)?,
-            files.voter_sets().await.map_err(failed)?,
-        );
-        let is_resumed = mark.as_deref() == Some(PROMOTING);
-        let gap = if is_resumed {
-            LedgerGapPolicy::NoGap
-        } else if asked.retired.is_empty() {
-            let others = promotion::node_list(
-                voter_sets.iter().flatten().filter(|it| it.member != identity.member_id),
-            );
-            notes.extend((!others.is_empty()).then(|| {
-                risks(index, &others, ledgers.reach(newest_ms).then(|| ledgers.until_ms()))
-            }));
-            if ledgers.reach(newest_ms) {
-                LedgerGapPolicy::Unchanged
-            } else {
-                LedgerGapPolicy::DisableKeys
-            }
-        } else if matches!(mark.as_deref(), Some(READY | UNFINISHED)) || voter_sets.is_empty() {
-            return refused(
-                format!("a recovery has already run in {}", asked.data_dir.display()),
-                "start the node; if it refuses, run the command without --retired",
-            );
-        } else if asked.as_node.is_some() && mark.as_deref() != Some(RETIRED) {
-            return refused(
-                "the original of this directory could still vote".to_owned(),
-                "run conclave operator retire on the original, and copy it again",
-            );
-        } else {
-            super::retirement::refuse_damaged(&asked.data_dir)?;
-            promotion::check_records(&asked.retired, &identity, (term, index), &voter_sets)?;
-            LedgerGapPolicy::NoGap
-        };
-        Ok(Self { identity, end: (term, index), newest_ms, ledgers, gap, is_resumed, notes })
+        for path in &self.asked.options.ledgers {
+            self.has_other_ledger |=
+                self.gathered.add_ledger(path, Some(&self.directory))?.is_some();
+        }
+        if let Some(folder) = &self.directory.backup_folder {
+            self.gathered.add_backup_folder(folder);
+        }
+
+        self.list_bucket().await?;
+        self.read_bucket().await
     }
 
-    fn json(&self) -> Value {
-        json!({
-            "node": self.identity.node_id,
-            "term": self.end.0,
-            "log_index": self.end.1,
-            "newest_at": time(self.newest_ms),
-            "promoted": self.gap == LedgerGapPolicy::NoGap,
-        })
+    async fn list_bucket(&mut self) -> Result<(), Error> {
+        let Some(access) = &self.asked.node.bucket else { return Ok(()) };
+        let reader = self.gathered.add_bucket(access, self.asked.options.identity.as_deref()).await;
+
+        self.bucket = match self.needs_claim() {
+            true => Some(claim::check_bucket(reader, self.directory.position().0)?),
+            false => reader.ok(),
+        };
+        Ok(())
+    }
+
+    async fn read_bucket(&mut self) -> Result<(), Error> {
+        let options = &self.asked.options;
+        let Some(reader) = self.bucket.as_ref().filter(|_| options.identity.is_some()) else {
+            return Ok(());
+        };
+        let (cluster, end) = self.directory.position();
+        let key =
+            self.directory.seal.as_ref().and_then(|seal| Some(seal.command_key.as_ref()?.public));
+        let trust = LedgerTrust {
+            command_key: Some(key.unwrap_or_default()),
+            unverified: options.unverified_ledger,
+        };
+        self.gathered.add_contents_trusting(reader, cluster, trust).await?;
+
+        // This node may have uploaded the ledger itself.
+        let Some(index) = self.ledgers().and_then(LedgerSet::index) else { return Ok(()) };
+        let own = self.directory.identity.node_id;
+        let mut others = reader
+            .listed()
+            .iter()
+            .filter(|backup| backup.id.cluster == cluster && backup.id.node != own);
+        self.has_other_ledger |= index > end.index || others.any(|backup| backup.index() >= index);
+        Ok(())
+    }
+
+    fn check_node(&self) -> Result<(), Error> {
+        let Directory { identity, members, mark, .. } = &self.directory;
+        let is_moved = self.asked.as_node.is_some();
+        let node = self.asked.as_node.unwrap_or(identity.node_id);
+        if members.layout().is_witness(node) || is_moved && members.removed.contains(&node) {
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                format!("node {node} is a witness or was removed, so it can never be unsealed"),
+                "recover another node; or retire this one, copy its directory to a host that may hold keys, and pass --as-node with that host's node ID",
+            ));
+        }
+
+        let can_vote = self.directory.seen() == Seen::Directory && mark.as_deref() != Some(RETIRED);
+        if is_moved && can_vote && !self.asked.retired.is_empty() && !self.is_rehearsal {
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                "the original of this directory could still vote",
+                "run conclave operator retire on the original, and copy it again",
+            ));
+        }
+        Ok(())
+    }
+
+    fn judge(&mut self) -> Result<Verdict, Error> {
+        let options = &self.asked.options;
+        let is_promotion =
+            !self.asked.retired.is_empty() || self.directory.seen() == Seen::Promoting;
+        let request = Request {
+            source: self.gathered.add_directory(&self.directory),
+            method: if is_promotion { Method::Promote } else { Method::RecoverQuorum },
+            as_node: self.asked.as_node,
+            is_rehearsal: self.is_rehearsal,
+            accepts_data_loss: options.accepts_data_loss,
+            accepts_split_brain: self.asked.accepts_split_brain,
+            disables_keys: options.unverified_ledger == Some(UnverifiedLedger::DisableKeys),
+        };
+
+        let verdict = verdict(&self.gathered.evidence, &request);
+        findings::check(&self.gathered, &verdict).map(|()| verdict)
+    }
+
+    /// An earlier run makes its claim before it marks the directory, and may have changed the member ID since.
+    fn needs_claim(&self) -> bool {
+        let has_claimed = match self.directory.seen() {
+            Seen::Promoting => true,
+            Seen::Recovered => {
+                self.gathered.evidence.claim_on(self.directory.position().0).is_some()
+            }
+            _ => false,
+        };
+        !has_claimed && !self.is_rehearsal && !self.asked.accepts_split_brain
+    }
+
+    fn ledgers(&self) -> Option<&LedgerSet> {
+        self.gathered.ledgers.get(&self.directory.position().0)
+    }
+
+    fn gap(&self, verdict: &Verdict) -> LedgerGapPolicy {
+        let is_covered = self.has_other_ledger
+            && self.ledgers().is_some_and(|ledgers| ledgers.reach(self.directory.log.at_ms));
+        let revives = !self.is_rehearsal && verdict.misses_revocations(&self.gathered.evidence);
+        let disables_keys =
+            self.asked.options.unverified_ledger == Some(UnverifiedLedger::DisableKeys);
+
+        match verdict.method {
+            _ if disables_keys || revives => LedgerGapPolicy::DisableKeys,
+            Method::Promote if verdict.losses.is_empty() => LedgerGapPolicy::NoGap,
+            // Another history may have used the next version numbers.
+            Method::Promote => LedgerGapPolicy::Unchanged,
+            _ if is_covered => LedgerGapPolicy::Unchanged,
+            _ => LedgerGapPolicy::DisableKeys,
+        }
+    }
+
+    fn notes(&self, verdict: &Verdict) -> Vec<String> {
+        let Directory { identity, log, .. } = &self.directory;
+        let mut notes = findings::warnings(&self.gathered, verdict);
+        if log.is_rolled_back {
+            notes.push("a peer has reported this data directory as rolled back".to_owned());
+        }
+
+        let others =
+            log.voter_sets.iter().flatten().filter(|voter| voter.member != identity.member_id);
+        let others = findings::node_list(others.map(|voter| voter.node_id));
+        if verdict.method != Method::Promote && !others.is_empty() && !self.is_rehearsal {
+            let covering =
+                self.ledgers().filter(|_| self.gap(verdict) == LedgerGapPolicy::Unchanged);
+            notes.push(risks(log.index, &others, covering.map(LedgerSet::until_ms)));
+        }
+        notes
+    }
+
+    fn question(&self, verdict: &Verdict) -> String {
+        const LOST: &str = "Later changes on the other nodes will be lost, and their data directories will become unusable.";
+        let effect = match self.gap(verdict) {
+            _ if self.is_rehearsal => "This directory will become a rehearsal, which contacts no other node and no bucket.".to_owned(),
+            LedgerGapPolicy::DisableKeys => format!(
+                "{LOST} All keys will be Disabled, because any key's latest change may be lost. If you have a current \
+                 ledger of another node, answer no and add --ledger FILE, or --identity FILE for the bucket's ledger."
+            ),
+            _ if verdict.method == Method::Promote => "Enough voters are retired, and none has a newer log. This node will be the only member of a new cluster.".to_owned(),
+            _ => format!(
+                "{LOST} Revocations and protections recorded in the ledgers until {} will be kept. Other \
+                 keys will stay Enabled, even if the other nodes disabled them later.",
+                time(self.ledgers().map_or(0, LedgerSet::until_ms))
+            ),
+        };
+
+        let Directory { identity, log, .. } = &self.directory;
+        let warnings: String =
+            self.notes(verdict).iter().map(|note| format!("warning: {note}\n")).collect();
+        format!(
+            "{warnings}Node {} has the log up to index {} of term {}, written {}. {effect}",
+            identity.node_id,
+            log.index,
+            log.term,
+            time(log.at_ms)
+        )
+    }
+
+    async fn carry_out(&self, disk: &Arc<FsDisk>, verdict: &Verdict) -> OfflineResult {
+        let Directory { path, identity, log, .. } = &self.directory;
+        let failed = |error: io::Error| unusable(&path.display(), &error);
+        let mut notes = self.notes(verdict);
+        if self.is_rehearsal {
+            rehearsal::mark(disk)?;
+            notes.push(rehearsal::keep_original(disk)?);
+        }
+
+        let is_promotion = verdict.method == Method::Promote;
+        let recovery = Recovery {
+            kind: if is_promotion { RecoveryKind::Promotion } else { RecoveryKind::QuorumRecovery },
+            predecessor: self.directory.position().0,
+            at_ms: SystemClock.wall_ms(),
+            is_rehearsal: self.is_rehearsal,
+        };
+        let none = LedgerSet::default();
+        let ledgers = self.ledgers().filter(|_| !is_promotion).unwrap_or(&none);
+        let gap = self.gap(verdict);
+
+        write_mark(disk, if is_promotion { PROMOTING } else { UNFINISHED })?;
+        let files = open_existing(disk)?;
+        files.replay().await.map_err(failed)?;
+        let begun = files.begin(recovery, lineage(), ledgers, gap).await.map_err(failed)?;
+        data_dir::leave_the_cluster(&**disk, &SystemEntropy, self.asked.as_node).map_err(failed)?;
+        mark_ready(disk)?;
+
+        let summary = RestoreSummary {
+            report: &begun.report,
+            state_ms: log.at_ms,
+            now_ms: recovery.at_ms,
+            gap,
+            is_lossless: verdict.is_lossless(),
+            is_rehearsal: self.is_rehearsal,
+            notes,
+        };
+        let mut json = json!({
+            "node": identity.node_id,
+            "term": log.term,
+            "log_index": log.index,
+            "newest_at": time(log.at_ms),
+            "promoted": is_promotion,
+        });
+        summary.add_to(&mut json);
+        let text = format!(
+            "Recovered the log up to index {}, written {}.\n{}next: start the node, unseal it, then {}.\n",
+            log.index,
+            time(log.at_ms),
+            summary.text(),
+            summary.last_step()
+        );
+        Ok((json, text))
     }
 }
 
@@ -116,64 +310,4 @@ fn risks(index: u64, other_voters: &str, ledger_until_ms: Option<u64>) -> String
          after {since} can work again. The other voters ({other_voters}) revive the old cluster if a majority starts, so \
          run conclave operator retire on each that returns"
     )
-}
-
-/// Checks the directory, the ledgers and the records without changing anything, and says what `recover-quorum` would do.
-pub(crate) async fn survey(asked: &QuorumRecovery) -> OfflineResult {
-    let (disk, _lock) = lock_existing(&asked.data_dir)?;
-    let survey = Survey::of(&disk, asked).await?;
-    const LOST: &str = "Later changes on the other nodes will be lost, and their data directories will become unusable.";
-    let effect = match survey.gap {
-        LedgerGapPolicy::NoGap => "The retirement records prove that it has every acknowledged change. It will be the only member of a new cluster.".to_owned(),
-        LedgerGapPolicy::DisableKeys => format!(
-            "{LOST} All keys will be Disabled, because any key's latest change may be lost. If you \
-             have a current ledger of another node, answer no and add --ledger FILE."
-        ),
-        LedgerGapPolicy::Unchanged => format!(
-            "{LOST} Revocations and protections recorded in the ledgers until {} will be kept. Other \
-             keys will stay Enabled, even if the other nodes disabled them later. This node's own \
-             ledger is no newer than its log.",
-            time(survey.ledgers.until_ms())
-        ),
-    };
-    let (node, (term, index), written) =
-        (survey.identity.node_id, survey.end, time(survey.newest_ms));
-    let warnings: String = survey.notes.iter().map(|note| format!("warning: {note}\n")).collect();
-    Ok((
-        survey.json(),
-        format!(
-            "{warnings}Node {node} has the log up to index {index} of term {term}, written {written}. {effect}"
-        ),
-    ))
-}
-
-pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
-    let (disk, _lock) = lock_existing(&asked.data_dir)?;
-    let survey = Survey::of(&disk, asked).await?;
-    let mut json = survey.json();
-    let Survey { identity, newest_ms, ledgers, gap, is_resumed, notes, .. } = survey;
-    if let Some(bucket) = asked.bucket.as_ref().filter(|_| !is_resumed) {
-        promotion::claim(bucket, &identity, asked.as_node).await?;
-    }
-    let failed = |error: io::Error| unusable(&asked.data_dir.display(), &error);
-    write_mark(&disk, if gap == LedgerGapPolicy::NoGap { PROMOTING } else { UNFINISHED })?;
-    let files = open_existing(&disk)?;
-    files.replay().await.map_err(failed)?;
-    let begun = files
-        .begin(CommandName::RecoverQuorum.as_str(), lineage(), &ledgers, gap)
-        .await
-        .map_err(failed)?;
-    data_dir::leave_the_cluster(&*disk, &SystemEntropy, asked.as_node).map_err(failed)?;
-    mark_ready(&disk)?;
-    let (report, now_ms) = (&begun.report, SystemClock.wall_ms());
-    let summary = RestoreSummary { report, state_ms: newest_ms, now_ms, gap, notes };
-    summary.add_to(&mut json);
-    let text = format!(
-        "Recovered the log up to index {}, written {}.\n{}\
-         next: start the node, unseal it, then join the other nodes to it.\n",
-        json["log_index"],
-        time(newest_ms),
-        summary.text()
-    );
-    Ok((json, text))
 }

@@ -6,11 +6,16 @@ use conclave_core::restore::command_rules::ReappliedChange;
 use conclave_core::restore::{LedgerGapPolicy, RestoreReport};
 use serde_json::{Map, Value, json};
 
-use super::time;
+use super::{findings, time};
 use conclave_formats::values::counted;
 
 /// The maximum number of key ids in the text output. The JSON output lists all of them.
 const MAX_IDS_SHOWN: usize = 10;
+
+/// The nodes that issued them are no longer members.
+const LOGINS_HAVE_ENDED: &str = "All logins have ended: Vault logins, child tokens, console sessions and temporary AWS credentials. \
+     Restart Vault agents, which can need ten minutes to notice, and AWS clients, which keep such credentials until they \
+     expire. Stored tokens, certificates, JWTs and access keys still work.";
 
 /// The result of a restore. Times are in milliseconds since the Unix epoch.
 pub(super) struct RestoreSummary<'a> {
@@ -20,6 +25,9 @@ pub(super) struct RestoreSummary<'a> {
     /// This host's current wall-clock time.
     pub(super) now_ms: u64,
     pub(super) gap: LedgerGapPolicy,
+    /// Whether the evidence proves that no acknowledged change was lost.
+    pub(super) is_lossless: bool,
+    pub(super) is_rehearsal: bool,
     /// Notes about the files that were read.
     pub(super) notes: Vec<String>,
 }
@@ -44,6 +52,8 @@ impl RestoreSummary<'_> {
             ("reapplied", ReappliedChange::ALL.iter().map(count).collect::<Map<_, _>>().into()),
             ("held", json!({"keys": report.held_keys, "instances": report.held_instances})),
             ("void_requests", json!(report.void_requests)),
+            ("lossless", json!(self.is_lossless)),
+            ("rehearsal", json!(self.is_rehearsal)),
             ("warnings", json!(self.warnings())),
         ];
         for (name, value) in fields {
@@ -57,7 +67,7 @@ impl RestoreSummary<'_> {
             self.report;
         // The list can be long, so it comes before the summary.
         let mut lines = self.affected();
-        lines.extend((self.gap != LedgerGapPolicy::NoGap).then(|| self.missing()));
+        lines.extend((!self.is_lossless).then(|| self.missing()));
         if !self.report.reapplied.is_empty() {
             lines.push("Later changes reapplied from the revocation ledger:".to_owned());
             let reapplied = self.report.reapplied.iter();
@@ -75,8 +85,17 @@ impl RestoreSummary<'_> {
             ));
         }
         lines.extend(self.knowledge());
+        lines.push(LOGINS_HAVE_ENDED.to_owned());
         lines.extend(self.warnings().iter().map(|warning| format!("Warning: {warning}.")));
         lines.iter().fold(String::new(), |text, line| text + line + "\n")
+    }
+
+    /// What the operator does once the node is unsealed.
+    pub(super) fn last_step(&self) -> &'static str {
+        match self.is_rehearsal {
+            true => "test your keys; this is a rehearsal, which contacts nobody",
+            false => "join the other nodes to it",
+        }
     }
 
     /// Lists the affected objects under their problems.
@@ -118,8 +137,8 @@ impl RestoreSummary<'_> {
     }
 
     fn knowledge(&self) -> Vec<String> {
-        if self.gap == LedgerGapPolicy::NoGap {
-            return vec!["No acknowledged change was lost.".to_owned()];
+        if self.is_lossless && self.gap == LedgerGapPolicy::NoGap {
+            return vec![findings::LOSSLESS.to_owned()];
         }
 
         let (all, keys) = (time(self.all_until_ms()), time(self.keys_until_ms()));

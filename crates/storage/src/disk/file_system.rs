@@ -19,7 +19,7 @@ use crate::limits::disk_headroom;
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Mode of every file.
-const FILE_MODE: u32 = 0o600;
+pub(super) const FILE_MODE: u32 = 0o600;
 
 /// Mode of every directory.
 const DIRECTORY_MODE: u32 = 0o700;
@@ -57,6 +57,27 @@ impl FsDisk {
     /// Returns the path of the data directory.
     pub fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// Durably copies a file, or a directory with all that it holds, to the new name `to`.
+    ///
+    /// # Errors
+    /// Any I/O error. A part of the copy may then remain.
+    pub fn copy(&self, from: &str, to: &str) -> io::Result<()> {
+        if !self.path(from).is_dir() {
+            fs::copy(self.path(from), self.path(to))?;
+            Disk::open(self, to, OpenMode::Existing)?.sync_data()?;
+            return sync_parent(&self.path(to));
+        }
+
+        self.make_directory(to)?;
+        for entry in fs::read_dir(self.path(from))? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if name != LOST_AND_FOUND {
+                self.copy(&format!("{from}/{name}"), &format!("{to}/{name}"))?;
+            }
+        }
+        Ok(())
     }
 
     fn path(&self, name: &str) -> PathBuf {

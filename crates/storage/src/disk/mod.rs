@@ -4,8 +4,10 @@
 pub(crate) mod append_only_file;
 pub(crate) mod file_system;
 pub(crate) mod lock;
+pub(crate) mod read_only;
 pub(crate) mod small_file;
 pub(crate) mod sync_paced_file;
+pub(crate) mod unnamed;
 
 use std::cell::Cell;
 use std::future::Future;

@@ -62,6 +62,9 @@ spec:
             {{- with $restore.acceptLedgerAsOf }}
             - {{ printf "--accept-ledger-as-of=%s" . | quote }}
             {{- end }}
+            {{- range $restore.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/conclave}

@@ -113,6 +113,11 @@ impl LedgerSet {
             .unwrap_or(0)
     }
 
+    /// The log index at which the newest ledger ends. Format 1 does not record it.
+    pub fn index(&self) -> Option<u64> {
+        self.newest.as_ref().map(|ledger| ledger.position.index)
+    }
+
     /// Whether a ledger reaches to within 30 s of `state_ms`. A crash can lose its latest time marks.
     pub fn reach(&self, state_ms: u64) -> bool {
         const LAG_MS: u64 = 30_000;

@@ -5,7 +5,7 @@
 use super::JoinError;
 use crate::adapter::types::io_error;
 use crate::membership::PeerTracker;
-use crate::replication::log_store::DISPUTES;
+use crate::replication::log_store::{DISPUTES, REPORTED_ROLLBACK};
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::codec::{self, Encodable};
 use conclave_core::health::alarms::{Alarm, AlarmKind};
@@ -16,6 +16,10 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io;
+
+/// A log with a command from this long after a report has caught up, even if the clocks differ. Without this limit, a false
+/// report of a huge index would count forever.
+const REPORT_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
 pub(crate) struct RollbackDisputes {
@@ -35,11 +39,42 @@ struct RollbackDisputeRecord {
 
 impl Encodable for RollbackDisputeRecord {}
 
+/// What remains of the latest dispute after it has ended.
+#[derive(Default, Encode, Decode)]
+struct ReportedRollback {
+    /// The term and index that the log must reach.
+    #[n(0)]
+    required_end: (u64, u64),
+    /// The wall clock at the report.
+    #[n(1)]
+    at_ms: u64,
+}
+
+impl Encodable for ReportedRollback {}
+
 impl RollbackDisputes {
     pub(crate) fn open(log: LogFile) -> io::Result<Self> {
         let record = log.meta(DISPUTES).map(|bytes| codec::decode(&bytes)).transpose();
         let record = Mutex::new(record.map_err(io_error)?.unwrap_or_default());
         Ok(Self { log, record })
+    }
+
+    /// Returns whether a peer has reported a rollback, and the log has not caught up since. A dispute also ends when that
+    /// peer is refused or is rolled back itself, and neither brings back a lost entry. `end` is the term and index of the
+    /// last entry, and `newest_ms` the time of the last command.
+    pub(crate) fn may_have_lost_entries(
+        &self,
+        end: (u64, u64),
+        newest_ms: u64,
+    ) -> io::Result<bool> {
+        let ReportedRollback { required_end, at_ms } = self.reported()?;
+        let is_behind = end < required_end && newest_ms < at_ms.saturating_add(REPORT_LIFETIME_MS);
+        Ok(self.rejoin_id().is_some() || is_behind)
+    }
+
+    fn reported(&self) -> io::Result<ReportedRollback> {
+        let stored = self.log.meta(REPORTED_ROLLBACK).map(|bytes| codec::decode(&bytes));
+        Ok(stored.transpose().map_err(io_error)?.unwrap_or_default())
     }
 
     /// While a rollback dispute is open, returns the new member id under which this node would rejoin.
@@ -79,7 +114,10 @@ impl PeerTracker {
             self.local.deps.fatal.raise_lost(DataLossKind::Place(rejoin_id), why);
         }
         if now != before {
-            let record = vec![(DISPUTES, Some(codec::encode(&now)))];
+            let record = vec![
+                (DISPUTES, Some(codec::encode(&now))),
+                (REPORTED_ROLLBACK, Some(codec::encode(&self.reported_rollback(own, answers)?))),
+            ];
             self.disputes.log.write_meta(record).await.map_err(io_error)?;
             *self.disputes.record.lock() = now.clone();
         }
@@ -88,6 +126,21 @@ impl PeerTracker {
             self.update_alarm(&now);
         }
         Ok(!now.by.is_empty())
+    }
+
+    /// Only a leader has seen the log's end. If no peer has, at least one more entry must arrive.
+    fn reported_rollback(
+        &self,
+        own: &PeerIntroduction,
+        answers: &[(u32, HelloResponse)],
+    ) -> io::Result<ReportedRollback> {
+        let (term, index) = own.knowledge.last_log().unwrap_or_default();
+        let least = self.disputes.reported()?.required_end.max((term, index + 1));
+        let seen = answers.iter().filter_map(|(_, answer)| answer.seen?.knowledge.last_log());
+        Ok(ReportedRollback {
+            required_end: seen.fold(least, Ord::max),
+            at_ms: self.local.deps.clock.wall_ms(),
+        })
     }
 
     pub(super) fn reports_rollback(&self, own: &PeerIntroduction, answer: &HelloResponse) -> bool {

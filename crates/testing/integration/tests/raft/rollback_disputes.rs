@@ -7,7 +7,9 @@ use crate::raft::test_cluster::{
 use crate::raft::{wait_for_fatal, wait_until};
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::ports::replica::{Member, Replica};
-use conclave_testkit::SimDisk;
+use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk, TaskSpawner};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -56,6 +58,36 @@ async fn a_member_that_is_contradicted_later_starts_again_and_waits() {
     assert!(why.contains("will restart and wait"), "{why}");
     let third = world.start(3, world.kill(3, third, 2), cluster).await;
     assert!(kept_out(&third).await.is_some_and(|why| why.contains("node 1")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reported_rollback_is_remembered_until_the_log_has_caught_up() {
+    let is_rolled_back = async |disk: &SimDisk| {
+        let clock = Arc::new(ManualClock::default());
+        let fatal = FatalErrorRecorder::default().hook();
+        let files =
+            OfflineNodeFiles::open(Arc::new(disk.copy()), clock, Arc::new(TaskSpawner), fatal);
+        files.unwrap().summary().await.unwrap().is_rolled_back
+    };
+    let (world, _members, disk, cluster) = slandered().await;
+    assert!(!is_rolled_back(&disk).await);
+
+    world.slander(Some(1));
+    let third = world.start(3, disk, cluster).await;
+    kept_out(&third).await.expect("it waits");
+    assert!(is_rolled_back(&third.disk).await);
+
+    world.deafen(3, true);
+    world.slander(None);
+    while is_kept_out(&third).await.is_some() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(is_rolled_back(&third.disk).await);
+
+    world.deafen(3, false);
+    propose(&third.node, 2).await.unwrap();
+    barrier(&third.node).await;
+    assert!(!is_rolled_back(&third.disk).await);
 }
 
 /// Otherwise one compromised member could stop all the others, one at a time.
