@@ -144,6 +144,20 @@ crate::named_enum::named_enum! {
     StaleObjectIndex => "stale_object_index",
     /// Only the first check of a `WatchKeys` stream waits for a read barrier.
     WatchSkipsBarrier => "watch_skips_barrier",
+    /// A leader outside the preferred site never transfers its leadership there.
+    IgnoresPreferredSite => "ignores_preferred_site",
+    /// The forecast for the loss of a site counts on voters that are down.
+    ForecastCountsDownVoters => "forecast_counts_down_voters",
+    /// Nodes ignore the witnesses in the replicated state, and so give them the wrapping keys.
+    WitnessGetsKeys => "witness_gets_keys",
+    /// An increment whose upload has failed counts as uploaded.
+    SkipsFailedIncrement => "skips_failed_increment",
+    /// An increment whose upload has failed is built again, although the bucket may have stored it.
+    RebuildsFailedIncrement => "rebuilds_failed_increment",
+    /// Clearing a promotion claim also clears any later claim.
+    ClearsAnyClaim => "clears_any_claim",
+    /// A node with a join token founds a cluster with the other initial members.
+    JoinerFoundsCluster => "joiner_founds_cluster",
 }
 
 impl Mutant {

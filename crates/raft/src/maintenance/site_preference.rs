@@ -2,6 +2,7 @@
 
 use crate::local::LocalMember;
 use crate::status::clock_poll::ClockPollResult;
+use conclave_core::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,7 +26,10 @@ impl SitePreference {
         let (before, desired) = (std::mem::take(&mut self.0), local.desired_members());
         let preferred = desired.layout().preferred.as_deref()?;
         let is_preferred = |node_id| desired.layout().site_of(node_id) == Some(preferred);
-        if !local.is_leader() || is_preferred(local.config.member.node_id) {
+        if !local.is_leader()
+            || is_preferred(local.config.member.node_id)
+            || Mutant::IgnoresPreferredSite.active()
+        {
             return None;
         }
         let (voters, unfit, applied) = (local.voters(), poll.unfit(), local.applied()?);

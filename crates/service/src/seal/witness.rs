@@ -6,13 +6,14 @@ use crate::peer::messages::SealPeerRequest;
 use crate::request::node_context::NodeContext;
 use conclave_core::ids::MemberId;
 use conclave_core::membership::Member;
+use conclave_core::mutants::Mutant;
 use conclave_formats::Reason;
 
 impl NodeContext {
     /// Whether a node is a witness. Before the cluster is initialized, the configuration says so.
     pub fn is_witness(&self, node_id: u32) -> bool {
         let view = self.view.load();
-        view.members().layout().is_witness(node_id)
+        view.members().layout().is_witness(node_id) && !Mutant::WitnessGetsKeys.active()
             || view.seal().is_none() && self.config.initial_sites.is_witness(node_id)
     }
 

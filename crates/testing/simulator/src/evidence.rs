@@ -7,6 +7,7 @@ use conclave_core::ids::KeyId;
 use conclave_core::keys::operation::Operation;
 use conclave_core::state::record_store::MemoryRecords;
 
+use super::bucket_history::BucketHistory;
 use super::feature_history::FeatureHistories;
 use super::plan::SimulationPlan;
 use super::recorder::{AcknowledgedCall, DualControlDeletionCase};
@@ -72,6 +73,38 @@ pub struct RunEvidence {
     pub erasure: ErasureScans,
     /// The histories of narrowed bindings, grants, logins, objects and `WatchKeys`.
     pub features: FeatureHistories,
+    /// The witnesses that were unsealed at some time.
+    pub unsealed_witnesses: BTreeSet<u32>,
+    /// The changes and faults of the bucket.
+    pub bucket: BucketHistory,
+    /// The restore at the end of a plan with a bucket, or why it failed.
+    pub restored_from_bucket: Option<Result<RestoreCheckResults, String>>,
+    /// The results of the probes of sites, join tokens and claims.
+    pub sites: SiteProbeResults,
+}
+
+/// What an operator has found on the healed cluster.
+#[derive(Debug, Default)]
+pub struct SiteProbeResults {
+    /// One outage of each site.
+    pub outages: Vec<SiteOutage>,
+    /// Why leadership has not returned to the preferred site.
+    pub misplaced_leader: Option<String>,
+    /// What went wrong when a destroyed site came back with join tokens.
+    pub failed_rejoin: Option<String>,
+    /// What went wrong while the cluster was claimed.
+    pub mishandled_claim: Option<String>,
+}
+
+/// A period in which one site was cut off.
+#[derive(Debug, Default)]
+pub struct SiteOutage {
+    /// The name of the site.
+    pub site: String,
+    /// What the status had said about its loss.
+    pub forecast: String,
+    /// Whether the other sites have committed a change.
+    pub has_served: bool,
 }
 
 /// The results of scanning the nodes' disks for key material that their receipts cover.
@@ -90,7 +123,7 @@ pub struct ErasureScans {
 pub struct RestoreCheckResults {
     /// The index of the last log entry in the backup.
     pub backup_index: u64,
-    /// The node that supplied the newest revocation log for the restore.
+    /// The node that supplied the newest revocation log for the restore. For the bucket, any running node.
     pub ledger_of: u32,
     /// The decryption attempts on the restored cluster.
     pub decryptions: Vec<DecryptProbeResults>,

@@ -11,6 +11,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+pub mod bucket_history;
 pub mod cluster;
 pub mod evidence;
 pub mod feature_history;
@@ -25,6 +26,7 @@ pub mod recorder;
 pub mod report;
 pub mod run;
 pub mod shrink;
+mod site_probes;
 pub mod workload;
 #[cfg(test)]
 mod years;

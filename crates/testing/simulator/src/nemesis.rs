@@ -56,6 +56,10 @@ impl Nemesis {
     pub async fn run(self, client: WorkloadClient) {
         let start = Instant::now();
         let plan = self.cluster.plan().clone();
+        if let Some(offsite) = &plan.offsite {
+            self.cluster.bucket().set_faults(&offsite.faults);
+        }
+
         let mut faults = JoinSet::new();
         for (number, timed) in (1u64..).zip(plan.faults) {
             sleep_until(start + Duration::from_millis(timed.at_ms)).await;
@@ -65,6 +69,7 @@ impl Nemesis {
         }
         sleep_until(start + Duration::from_millis(plan.safety_ms)).await;
         self.striking.end();
+        self.cluster.bucket().set_faults(&[]);
         while faults.join_next().await.is_some() {}
         self.heal().await;
     }

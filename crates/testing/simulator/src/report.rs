@@ -35,6 +35,12 @@ pub struct SimulationReport {
     pub lives: usize,
     /// What the maintenance achieved; `None` if the plan has none.
     pub maintenance: Option<MaintenanceCounts>,
+    /// The number of sites that were cut off after healing.
+    pub site_outages: usize,
+    /// The number of writes and deletions in the bucket.
+    pub bucket_changes: usize,
+    /// The number of requests to the bucket that a fault has hit.
+    pub bucket_failures: usize,
     /// The invariant violations that were found.
     pub violations: Vec<Violation>,
     /// The time by which the violation had occurred, if any, in milliseconds since the start of the faults.
@@ -59,6 +65,9 @@ impl SimulationReport {
             lives: evidence.lives.len(),
             maintenance: (evidence.plan.maintenance != MaintenancePlan::default())
                 .then(|| MaintenanceCounts::of(evidence)),
+            site_outages: evidence.sites.outages.len(),
+            bucket_changes: evidence.bucket.changes.len(),
+            bucket_failures: evidence.bucket.failed.len(),
             violated_by_ms: (!violations.is_empty()).then(|| violated_by_ms(evidence)),
             violations,
             lines: trace.lines(),
@@ -94,6 +103,17 @@ impl fmt::Display for SimulationReport {
         if let Some(counts) = &self.maintenance {
             write!(f, ", {counts}")?;
         }
+        if self.site_outages > 0 {
+            write!(f, ", {} sites cut off", self.site_outages)?;
+        }
+        if self.bucket_changes > 0 {
+            write!(
+                f,
+                ", {} changes and {} failures of the bucket",
+                self.bucket_changes, self.bucket_failures
+            )?;
+        }
+
         for violation in &self.violations {
             write!(f, "\n  VIOLATION {violation}")?;
         }

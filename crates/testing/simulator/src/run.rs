@@ -22,6 +22,7 @@ use super::recorder::HistoryRecorder;
 use super::report::SimulationReport;
 use super::workload::{Workload, WorkloadClient};
 use crate::cluster::panics;
+use crate::site_probes::SiteProbes;
 use crate::workload::calls::DrawnCalls;
 use crate::workload::custodians::Custodians;
 use crate::workload::features::FeatureClients;
@@ -115,8 +116,12 @@ impl SimulationRun {
         custodians.unseal_all().await;
         let workload =
             Workload::prepare(&self.cluster, &self.recorder, &secrets.admin, next(&mut dice)).await;
-        workload.client(OPERATOR_CLIENT, next(&mut dice)).add_learners().await;
+        let mut operator = workload.client(OPERATOR_CLIENT, next(&mut dice));
+        operator.add_learners().await;
+        operator.prefer_site().await;
         custodians.unseal_all().await;
+
+        let site_probes = SiteProbes::new(workload.operator(), custodians.clone());
         let going = RunningFlag::new();
         let feature_clients = FeatureClients::start(&workload, &going).await;
         let mut maintainers =
@@ -131,7 +136,7 @@ impl SimulationRun {
         let mut background = JoinSet::new();
         let duty = RunningFlag::new();
         let custodians = tokio::spawn(custodians.run(duty.clone()));
-        background.spawn(compare_digests_periodically(self.cluster.clone()));
+        background.spawn(inspect_nodes_periodically(self.cluster.clone()));
         let mut clients = self.clients(&workload, &going, &mut dice);
         drawn_calls.spawn_clients(&mut clients, &going);
         let operator = workload.client(OPERATOR_CLIENT, next(&mut dice));
@@ -158,7 +163,14 @@ impl SimulationRun {
         let ends = self.ends().await;
         let mut evidence = self.evidence(ready, healed, calls_under_faults, probes, ends);
         evidence.features = features;
-        maintainers.check(&mut evidence).await;
+        maintainers.check(&mut evidence, &site_probes).await;
+
+        let failure = site_probes.run(&mut evidence.sites).await.err();
+        evidence
+            .probes
+            .push(LivenessProbeResult { what: "the sites can be probed".to_owned(), failure });
+        evidence.unsealed_witnesses = self.cluster.unsealed_witnesses();
+        evidence.bucket = self.cluster.bucket().history.clone();
         (evidence.lives, evidence.ended) = (self.cluster.lives(), self.trace.stamp());
         evidence
     }
@@ -207,7 +219,7 @@ impl SimulationRun {
         }
     }
 
-    /// Runs the liveness probes: every pending call must finish, and every running node must serve requests.
+    /// Runs the liveness probes: every pending call must finish, and every running key holder must serve requests.
     async fn probe_liveness(
         &self,
         workload: &Workload,
@@ -222,7 +234,7 @@ impl SimulationRun {
             what: "every call comes to an end".to_owned(),
             failure: ended.err().map(|_| "some are still waiting".to_owned()),
         });
-        for node in self.cluster.nodes() {
+        for node in self.cluster.key_holders() {
             if self.plan.stay_down.contains(&node) {
                 continue;
             }
@@ -326,14 +338,19 @@ impl SimulationRun {
             restored: None,
             erasure: Default::default(),
             features: Default::default(),
+            unsealed_witnesses: BTreeSet::new(),
+            bucket: Default::default(),
+            restored_from_bucket: None,
+            sites: Default::default(),
         }
     }
 }
 
-async fn compare_digests_periodically(cluster: SimCluster) {
+async fn inspect_nodes_periodically(cluster: SimCluster) {
     loop {
         sleep(DIGEST_INTERVAL).await;
         cluster.compare_digests().await;
+        cluster.note_unsealed_witnesses();
     }
 }
 

@@ -1,6 +1,6 @@
 //! Shrinks a failing plan to a smaller one that still fails: first fewer faults, then a simpler cluster.
 
-use super::plan::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan};
+use super::plan::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan, SitePlan};
 
 /// How long a shortened run continues past the violation. With fewer faults, the same failure may occur slightly later.
 const SLACK_MS: u64 = 1_000;
@@ -122,10 +122,29 @@ impl<F: FnMut(&SimulationPlan) -> Option<u64>> PlanShrinker<F> {
             self.run(candidate);
         }
         self.run(SimulationPlan { stay_down: Vec::new(), ..self.best.clone() });
-        self.run(without_learners(&self.best));
-        self.run(with_three_voters(&self.best));
+        self.run(SimulationPlan { sites: SitePlan::default(), ..self.best.clone() });
+        self.simplify_bucket();
+
+        // Sites and uploaders depend on the numbers of the nodes.
+        if self.best.sites.is_empty() && self.best.offsite.is_none() {
+            self.run(without_learners(&self.best));
+            self.run(with_three_voters(&self.best));
+        }
         self.fewer(self.best.clients, |plan, clients| plan.clients = clients);
         self.fewer(self.best.keys, |plan, keys| plan.keys = keys);
+    }
+
+    /// Tries removing the bucket, and otherwise each of its faults.
+    fn simplify_bucket(&mut self) {
+        self.run(SimulationPlan { offsite: None, ..self.best.clone() });
+
+        for fault in self.best.offsite.clone().into_iter().flat_map(|offsite| offsite.faults) {
+            let mut candidate = self.best.clone();
+            if let Some(offsite) = &mut candidate.offsite {
+                offsite.faults.retain(|other| *other != fault);
+            }
+            self.run(candidate);
+        }
     }
 
     fn fewer(&mut self, now: u32, set: fn(&mut SimulationPlan, u32)) {
@@ -262,7 +281,10 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_what_the_failure_needs() {
-        let of_5 = (0..).map(SimulationPlan::from_seed).find(|plan| plan.voters == 5).unwrap();
+        let of_5 = (0..)
+            .map(SimulationPlan::from_seed)
+            .find(|plan| plan.voters == 5 && plan.sites.is_empty())
+            .unwrap();
         let plan =
             SimulationPlan { learners: 1, stay_down: vec![2, 5, 6], clients: 9, keys: 5, ..of_5 };
         let needed = |small: &SimulationPlan| {

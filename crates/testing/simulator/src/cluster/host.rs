@@ -12,6 +12,7 @@ use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{InitialMember, RaftNode};
 use conclave_service::config::BlockedNodeIds;
 use conclave_service::node::Services;
+use conclave_service::offsite::OffsiteUploader;
 use conclave_service::ports::NotificationTransportHandle;
 use conclave_testkit::SeededEntropy;
 use tonic::service::Routes;
@@ -38,6 +39,10 @@ pub(super) struct SimHost {
     pub(super) is_restored: bool,
     /// The secret of the node's join token, if the node is not an initial member.
     pub(super) join_secret: Option<JoinSecret>,
+    /// The cluster that the join token names.
+    pub(super) join_cluster: Option<Uuid>,
+    /// The nodes in this node's configuration, if they are not the plan's voters.
+    pub(super) initial_members: Option<Vec<u32>>,
     /// Whether the node has lost its state file since it became a member.
     pub(super) lost_state: bool,
     pub(super) disk: SimDisk,
@@ -74,6 +79,8 @@ pub struct NodeIncarnation {
     pub services: Services,
     /// The alarms and deadlines that the node reports about itself.
     pub alarms: Arc<Alarms>,
+    /// The uploader, if the node has a bucket.
+    pub(crate) uploader: Option<Arc<OffsiteUploader>>,
     pub(super) journal: Arc<CountingAuditJournal>,
     /// The node's control-plane audit log files.
     pub(crate) changes: Arc<ControlAuditFiles>,
@@ -94,6 +101,8 @@ impl SimHost {
             joins: false,
             is_restored: false,
             join_secret: None,
+            join_cluster: None,
+            initial_members: None,
             lost_state: false,
             disk: SimDisk::default(),
             clock: SimClock::new(dice.below(1_000_000)),

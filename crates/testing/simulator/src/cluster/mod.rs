@@ -1,7 +1,9 @@
 //! The simulated cluster: starts, crashes, stops and calls its nodes.
 
 mod audit_journal;
+pub(crate) mod bucket;
 pub(crate) mod byzantine;
+mod claims;
 pub(crate) mod host;
 mod notifications;
 pub mod panics;
@@ -20,9 +22,10 @@ use std::time::Duration;
 
 use conclave_core::machine::entry::reached_by_majority;
 use conclave_core::ports::platform::Clock as _;
-use conclave_core::ports::replica::Replica;
+use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
+use conclave_formats::token::join::JoinToken;
 use conclave_raft::RaftNode;
 use conclave_raft::transport::messages::JoinSecret;
 use conclave_service::ports::NotificationTransportHandle;
@@ -31,10 +34,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 use tonic::service::Routes;
 use tonic_types::StatusExt;
+use uuid::Uuid;
 
 use super::evidence::{CallCounts, IncarnationRecord, NodeStopReason, UseCounts};
 use super::net::{RunningFlag, SimNet};
 use super::plan::SimulationPlan;
+use bucket::SimBucket;
 use byzantine::hand_over_foreign_keys;
 use conclave_testkit::trace::{Trace, TraceEventKind};
 use conclave_testkit::{SeededRng, SimDisk};
@@ -64,6 +69,8 @@ struct SimClusterState {
     plan: SimulationPlan,
     trace: Trace,
     net: SimNet,
+    bucket: Mutex<SimBucket>,
+    unsealed_witnesses: Mutex<BTreeSet<u32>>,
     seats: Mutex<BTreeMap<u32, SimHost>>,
     lives: Mutex<Vec<IncarnationRecord>>,
     /// The Raft-to-services links of every node incarnation so far, kept so that `dismantle` can break them.
@@ -121,6 +128,8 @@ impl SimCluster {
             plan: plan.clone(),
             trace,
             net,
+            bucket: Mutex::default(),
+            unsealed_witnesses: Mutex::default(),
             seats: Mutex::new(seats),
             lives: Mutex::default(),
             aboves: Mutex::default(),
@@ -155,6 +164,45 @@ impl SimCluster {
     /// The voting nodes.
     pub fn voters(&self) -> Vec<u32> {
         (1..=self.0.plan.voters).collect()
+    }
+
+    /// All nodes but the witnesses, up or down.
+    pub fn key_holders(&self) -> Vec<u32> {
+        self.nodes().into_iter().filter(|node| !self.is_witness(*node)).collect()
+    }
+
+    /// Whether the plan makes a node a witness.
+    pub fn is_witness(&self, node: u32) -> bool {
+        self.0.plan.sites.witnesses.contains(&node)
+    }
+
+    /// Records the witnesses that are unsealed now.
+    pub(crate) fn note_unsealed_witnesses(&self) {
+        let unsealed = self
+            .up()
+            .into_iter()
+            .filter(|life| self.is_witness(life.node) && !life.services.is_sealed());
+        self.0.unsealed_witnesses.lock().unwrap().extend(unsealed.map(|life| life.node));
+    }
+
+    /// Returns the witnesses that have been found unsealed.
+    pub(crate) fn unsealed_witnesses(&self) -> BTreeSet<u32> {
+        self.0.unsealed_witnesses.lock().unwrap().clone()
+    }
+
+    /// Returns a node that considers itself the leader.
+    pub(crate) async fn leader(&self) -> Option<u32> {
+        for life in self.up() {
+            if life.raft.report(None, Duration::ZERO).await.role == NodeRole::Leader {
+                return Some(life.node);
+            }
+        }
+        None
+    }
+
+    /// Returns the ID of the cluster that a node's data belongs to.
+    pub(crate) fn cluster_id(&self, node: u32) -> Option<Uuid> {
+        self.seat(node, |seat| seat.cluster_id)
     }
 
     /// Returns the node's running incarnation, or `None` if the node is down.
@@ -221,12 +269,30 @@ impl SimCluster {
         }
     }
 
-    /// Starts a new node with the secret of its join token, and waits until the node has caught up with the leader.
-    pub async fn join(&self, node: u32, secret: JoinSecret) {
-        self.seat(node, |seat| seat.join_secret = Some(secret));
+    /// Starts a new node with its join token, and waits until the node has caught up with the leader.
+    pub async fn join(&self, node: u32, token: &str) {
+        self.give_join_token(node, token);
         self.start(node).await;
         let life = self.life(node).expect("nothing hinders it");
         life.raft.read_barrier(PROGRESS_TIMEOUT).await.expect("a learner catches up");
+    }
+
+    /// Gives a join token to a node with an empty disk. Nothing else tells the node that a cluster exists.
+    pub(crate) fn give_join_token(&self, node: u32, token: &str) {
+        let JoinToken { token, directions } =
+            JoinToken::find(&token.into()).expect("the cluster has issued it");
+
+        self.seat(node, |seat| {
+            seat.join_secret = Some(JoinSecret(*token.secret()));
+            seat.join_cluster = directions.map(|directions| directions.cluster_id);
+            seat.joins = false;
+            seat.lost_state = false;
+        });
+    }
+
+    /// Sets the nodes that `node` knows at its next start, including itself.
+    pub(crate) fn set_initial_members(&self, node: u32, members: Vec<u32>) {
+        self.seat(node, |seat| seat.initial_members = Some(members));
     }
 
     /// Returns the contents of a node's revocation log, including lines that are not synced yet.
@@ -237,6 +303,7 @@ impl SimCluster {
     /// Installs a disk that holds a restored backup in a node that has never run.
     pub fn use_restored_disk(&self, node: u32, disk: SimDisk) {
         self.seat(node, |seat| (seat.disk, seat.is_restored) = (disk, true));
+        self.bucket().history.is_of_recovered_cluster = true;
     }
 
     fn fatal_hook(&self, node: u32, alive: RunningFlag) -> FatalHook {

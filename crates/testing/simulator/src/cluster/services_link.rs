@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex};
 
 use conclave_core::machine::entry::Proposal;
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::ErasurePassReport;
 use conclave_core::ports::replica::{ApplyObserver, MemberIncarnation, PeerSealHandler};
@@ -72,6 +73,18 @@ impl PeerSealHandler for ServicesLink {
 
     fn erasure_pass(&self) -> Option<ErasurePassReport> {
         self.services()?.seal.erasure_pass()
+    }
+
+    fn offsite_index(&self) -> Option<u64> {
+        self.services()?.seal.offsite_index()
+    }
+
+    fn offsite_recipient(&self) -> Option<String> {
+        self.services()?.seal.offsite_recipient()
+    }
+
+    fn offsite_claim(&self) -> Option<ClaimId> {
+        self.services()?.seal.offsite_claim()
     }
 
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {

@@ -1,6 +1,7 @@
 //! Assembles and starts a simulated node, with its background tasks.
 
 use super::audit_journal::CountingAuditJournal;
+use super::bucket::{self, BucketClient};
 use super::byzantine::ByzantinePeerHandler;
 use super::host::{NodeIncarnation, SimHost, initial_member, peer_address};
 use super::revocation_log::SimRevocationObserver;
@@ -8,15 +9,18 @@ use super::services_link::ServicesLink;
 use super::{CLUSTER, ELECTION, HEARTBEAT, SimCluster, retire};
 use crate::evidence::IncarnationRecord;
 use crate::net::RunningFlag;
-use crate::plan::SimulationPlan;
+use crate::plan::{SimulationPlan, SitePlan};
+use conclave_core::health::alarms::Alarms;
+use conclave_core::membership::sites::SiteLayout;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::ErasureProgress;
 use conclave_core::ports::replica::ApplyObserver;
 use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
-use conclave_service::node::supervisor::supervise;
+use conclave_service::node::supervisor::{Job, supervise};
 use conclave_service::node::{NodeComponents, Services};
+use conclave_service::offsite::{OffsiteUploader, UploadSettings, claim_monitor};
 use conclave_storage::{AuditLogFiles, JournalConfig, OpenError, WorkerAuditJournal};
 use conclave_testkit::SeededEntropy;
 use conclave_testkit::trace::TraceEventKind;
@@ -36,6 +40,9 @@ const ERASURE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Size limit of the data-plane audit log, small enough that segments fill up and are deleted during a run.
 const KEEP_BYTES: u64 = 64 * 1024;
+
+/// The log entries that the first uploader keeps: enough for the changes during its pause after a failure.
+const UPLOADER_LOG_KEPT: u64 = 1_000;
 
 impl SimCluster {
     /// Starts a node unless it is already running or starting. If startup fails, the node stays down and its
@@ -66,6 +73,7 @@ impl SimCluster {
         let (lives, replica) = (alive.clone(), raft.clone());
         let life = NodeIncarnation {
             node,
+            uploader: self.uploader(node, &alive, &services, &alarms),
             alive: lives,
             raft: replica,
             services,
@@ -82,6 +90,29 @@ impl SimCluster {
         raft.run(self.0.net.transport(node, alive));
     }
 
+    fn uploader(
+        &self,
+        node: u32,
+        alive: &RunningFlag,
+        services: &Services,
+        alarms: &Arc<Alarms>,
+    ) -> Option<Arc<OffsiteUploader>> {
+        let plan = self.0.plan.offsite.as_ref().filter(|plan| plan.uploaders.contains(&node))?;
+        let settings = UploadSettings {
+            url: bucket::URL.to_owned(),
+            recipient: "age1simulated".to_owned(),
+            every_ms: plan.every_ms,
+            keep_ms: plan.every_ms / 2,
+        };
+
+        let host = self.upload_host(node, alive);
+        Some(Arc::new(OffsiteUploader::new(settings, host, services.clone(), alarms.clone())))
+    }
+
+    fn upload_host(&self, node: u32, alive: &RunningFlag) -> Arc<BucketClient> {
+        Arc::new(BucketClient { cluster: self.clone(), node: Some((node, alive.clone())) })
+    }
+
     /// Runs a node's background jobs until the node stops. A job that ends is a fatal error, as in a real node.
     fn spawn_jobs(&self, life: &NodeIncarnation) {
         let services = life.services.clone();
@@ -89,10 +120,23 @@ impl SimCluster {
         let alarms = life.alarms.clone();
         let fatal = self.fatal_hook(life.node, alive.clone());
         let erases = self.0.plan.maintenance.erasure.is_some();
+        let host = self.upload_host(life.node, &alive);
+        let backups = OffsiteBackups {
+            uploader: life.uploader.clone(),
+            replaces: self.0.plan.offsite.as_ref().is_some_and(|plan| plan.replaces),
+        };
 
         tokio::spawn(async move {
-            let other_files = erases.then_some::<&dyn OtherFiles>(&NoOtherFiles);
-            let jobs = services.jobs(other_files, &alarms, Ok).expect("no thread is started");
+            let other_files = erases.then_some::<&dyn OtherFiles>(&backups);
+            let mut jobs = services.jobs(other_files, &alarms, Ok).expect("no thread is started");
+            if let Some(uploader) = &backups.uploader {
+                jobs.push(Job::new("offsite-backup", uploader.run()));
+                jobs.push(Job::new(
+                    "claim-monitor",
+                    claim_monitor::watch(&services, host, &alarms),
+                ));
+            }
+
             tokio::select! {
                 biased;
                 () = alive.ended() => {}
@@ -122,21 +166,25 @@ impl SimCluster {
         seat.alive = Some(alive.clone());
         let mut dice = SeededRng::new(inner.plan.seed ^ u64::from(node) << 32 ^ seat.lives);
         let is_voter = node <= inner.plan.voters;
-        let mut initial: Vec<_> = self.voters().into_iter().map(initial_member).collect();
-        initial.extend((!is_voter).then(|| initial_member(node)));
+        let mut initial = seat.initial_members.clone().unwrap_or_else(|| self.voters());
+        initial.extend((!initial.contains(&node)).then_some(node));
+        let is_first_uploader =
+            inner.plan.offsite.iter().any(|plan| plan.uploaders.starts_with(&[node]));
+
         let config = RaftConfig {
             cluster_name: CLUSTER.to_owned(),
             cluster_id: seat.cluster_id,
             new_cluster_id: Uuid::from_u64_pair(dice.roll(), dice.roll()),
             member: seat.as_member(is_voter),
-            initial_members: initial,
+            initial_members: initial.into_iter().map(initial_member).collect(),
             joins: seat.joins,
             is_forced_new: std::mem::take(&mut seat.is_restored),
             lost_state: seat.lost_state,
             join_secret: seat.join_secret.clone(),
+            join_cluster: seat.join_cluster,
             heartbeat: HEARTBEAT,
             election: ELECTION,
-            log_kept: inner.plan.log_kept,
+            log_kept: if is_first_uploader { UPLOADER_LOG_KEPT } else { inner.plan.log_kept },
             log: SMALL_LOG,
             seed: dice.roll(),
             version: "simulated".to_owned(),
@@ -220,15 +268,23 @@ fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJou
     journal
 }
 
-/// A simulated node keeps no backups or quarantined files.
-struct NoOtherFiles;
+/// The only copies that a simulated node has to erase. It keeps no local backups or quarantined files.
+struct OffsiteBackups {
+    uploader: Option<Arc<OffsiteUploader>>,
+    replaces: bool,
+}
 
-impl OtherFiles for NoOtherFiles {
+impl OtherFiles for OffsiteBackups {
     fn erase(
         &self,
         _: Arc<dyn ErasureProgress>,
     ) -> BoxFuture<'_, std::io::Result<OtherFilesReport>> {
-        Box::pin(async { Ok(OtherFilesReport::default()) })
+        Box::pin(async {
+            match &self.uploader {
+                Some(uploader) => Ok(uploader.erase(self.replaces).await),
+                None => Ok(OtherFilesReport::default()),
+            }
+        })
     }
 }
 
@@ -240,6 +296,22 @@ fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
         notices: seat.notices.clone(),
         erasure_interval: ERASURE_INTERVAL,
         single_threaded: true,
+        initial_sites: initial_sites(seat.node, &plan.sites),
         ..ApiConfig::new(CLUSTER, seat.node)
+    }
+}
+
+/// Returns the layout in a node's configuration. A witness has none, like one that was invited later.
+fn initial_sites(node: u32, plan: &SitePlan) -> SiteLayout {
+    if plan.witnesses.contains(&node) {
+        return SiteLayout::default();
+    }
+
+    let sites =
+        plan.nodes.iter().flat_map(|(site, nodes)| nodes.iter().map(|node| (*node, site.clone())));
+    SiteLayout {
+        sites: sites.collect(),
+        witnesses: plan.witnesses.clone(),
+        ..SiteLayout::default()
     }
 }

@@ -7,6 +7,7 @@
 pub mod acknowledged_writes;
 pub mod audit_before_response;
 pub mod audit_chain;
+pub mod claims;
 pub mod cluster_time;
 pub mod deletion;
 pub mod digests_equal;
@@ -15,6 +16,7 @@ pub mod enough_concurrency;
 pub mod erasure;
 pub mod features;
 pub mod idempotency;
+pub mod join_tokens;
 pub mod key_change_order;
 pub mod liveness;
 mod member_state;
@@ -25,10 +27,13 @@ pub mod one_leader;
 pub mod renewal;
 pub mod restore;
 pub mod sealed_nodes;
+pub mod sites;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
+pub mod uploads;
 pub mod usage_limit;
 pub mod versions_contiguous;
+pub mod witnesses;
 
 use std::collections::BTreeMap;
 
@@ -41,7 +46,7 @@ use conclave_checker::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 25] = [
+pub const ALL: [(&str, InvariantCheck); 30] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -67,6 +72,11 @@ pub const ALL: [(&str, InvariantCheck); 25] = [
     (features::logins::NAME, features::logins::check),
     (features::objects::NAME, features::objects::check),
     (features::watch_keys::NAME, features::watch_keys::check),
+    (sites::NAME, sites::check),
+    (witnesses::NAME, witnesses::check),
+    (join_tokens::NAME, join_tokens::check),
+    (uploads::NAME, uploads::check),
+    (claims::NAME, claims::check),
 ];
 
 /// Maximum number of violations reported per invariant. Further ones are only counted.

@@ -8,6 +8,8 @@
 //! * A version that was not usable does not decrypt until it is enabled.
 //! * A purged or erased key never decrypts, and a revoked token is rejected.
 //!
+//! The same holds for a restore from the bucket alone, once the uploads have caught up with the healed cluster.
+//!
 //! Not detected: versions that never encrypted, revocations that no client performs (roles, principals, certificates,
 //! policies), and the effects of timers after the restore.
 
@@ -27,10 +29,17 @@ const NEW_VERSION: [&str; 4] = ["CreateKey", "RotateKey", "RotateAtLimit", "Sche
 
 /// Checks the invariant.
 pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
-    let restored = match &evidence.restored {
-        None => return Vec::new(),
-        Some(Err(error)) => return vec![Violation::new(NAME, format!("it failed: {error}"))],
-        Some(Ok(restored)) => restored,
+    let restores = evidence.restored.iter().chain(&evidence.restored_from_bucket);
+    restores.flat_map(|restored| check_restore(evidence, restored)).collect()
+}
+
+fn check_restore(
+    evidence: &RunEvidence,
+    restored: &Result<RestoreCheckResults, String>,
+) -> Vec<Violation> {
+    let restored = match restored {
+        Err(error) => return vec![Violation::new(NAME, format!("it failed: {error}"))],
+        Ok(restored) => restored,
     };
     let end = evidence.ends.iter().find(|end| end.node == restored.ledger_of);
     let keys = end.into_iter().flat_map(|end| keys(end, restored));

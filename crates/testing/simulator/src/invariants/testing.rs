@@ -345,6 +345,10 @@ impl ScriptedRun {
             restored: None,
             erasure: Default::default(),
             features: Default::default(),
+            unsealed_witnesses: Default::default(),
+            bucket: Default::default(),
+            restored_from_bucket: None,
+            sites: Default::default(),
         }
     }
 
@@ -666,6 +670,8 @@ fn plan() -> SimulationPlan {
         liveness_ms: 1_000,
         readmission: false,
         maintenance: Default::default(),
+        sites: Default::default(),
+        offsite: None,
         stay_down: Vec::new(),
         faults: Vec::new(),
     }

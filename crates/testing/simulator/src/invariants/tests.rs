@@ -3,6 +3,8 @@ use super::{
     acknowledged_writes, audit_before_response, cluster_time, dual_approval, enough_concurrency,
     idempotency, liveness, no_double_counted_use, no_fatal_errors, no_self_grant, *,
 };
+use crate::bucket_history::BucketChange;
+use crate::evidence::SiteOutage;
 use crate::recorder::DualControlDeletionCase;
 use conclave_checker::history::{
     Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction,
@@ -64,7 +66,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 25] = [
+    let breaks: [(&str, EvidenceCorruption); 30] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -142,6 +144,17 @@ fn every_invariant_is_asked() {
         (features::watch_keys::NAME, |evidence| {
             evidence.features.watches.refusal = Some("a valid change".to_owned());
         }),
+        (sites::NAME, |evidence| {
+            evidence.sites.outages.push(SiteOutage { has_served: true, ..SiteOutage::default() });
+        }),
+        (witnesses::NAME, |evidence| evidence.plan.sites.witnesses = [2].into()),
+        (join_tokens::NAME, |evidence| evidence.sites.failed_rejoin = Some("founded".to_owned())),
+        (uploads::NAME, |evidence| {
+            let folder = format!("clusters/{}/20270115T080000.000Z-node-2", uuid::Uuid::nil());
+            let name = format!("{folder}/00000001-9.ledger.age");
+            evidence.bucket.changes.push(BucketChange { name, contents: Some([0].into()) });
+        }),
+        (claims::NAME, |evidence| evidence.sites.mishandled_claim = Some("no alarm".to_owned())),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

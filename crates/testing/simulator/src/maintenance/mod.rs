@@ -3,25 +3,25 @@
 pub(crate) mod backup;
 mod erasure;
 pub(crate) mod renewal;
-mod restore;
+pub(crate) mod restore;
 
 use std::time::Duration;
 
-use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::Replica;
-use conclave_testkit::{SeededRng, SimDisk};
+use conclave_testkit::SeededRng;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::backup::BackupFile;
 use self::erasure::ErasureWatcher;
 use self::renewal::RenewalDriver;
+use self::restore::RestoreSource;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use crate::evidence::{LivenessProbeResult, RenewalCheckResults, RestoreCheckResults, RunEvidence};
 use crate::net::RunningFlag;
-use crate::plan::{MaintenancePlan, SimulationPlan};
+use crate::site_probes::SiteProbes;
 use crate::workload::custodians::Custodians;
-use crate::workload::{Workload, WorkloadClient, uuid};
+use crate::workload::{Workload, WorkloadClient};
 
 /// Number of the client that does the setup and final checks. Clients of usage-limited keys use the next numbers.
 const CLIENT: u32 = 700;
@@ -54,7 +54,7 @@ impl MaintenanceTasks {
         let mut tasks = JoinSet::new();
         if let Some(limit) = planned.usage_limit {
             let keys = client.create_limited_keys(limit).await;
-            for node in cluster.nodes() {
+            for node in cluster.key_holders() {
                 let client = workload.client(CLIENT + node, SeededRng::new(dice.roll()));
                 tasks.spawn(client.use_limited_keys(node, keys.clone(), going.clone()));
             }
@@ -95,10 +95,13 @@ impl MaintenanceTasks {
 
     /// Runs the final checks and adds their results. They restart nodes and change keys, so all other evidence must
     /// have been collected first.
-    pub(crate) async fn check(mut self, evidence: &mut RunEvidence) {
+    pub(crate) async fn check(mut self, evidence: &mut RunEvidence, probes: &SiteProbes) {
         evidence.erasure = self.erasure.scans.lock().unwrap().clone();
         if evidence.plan.maintenance.backups.is_some() {
             evidence.restored = Some(self.restore_backup().await);
+        }
+        if evidence.plan.offsite.is_some() {
+            evidence.restored_from_bucket = Some(self.restore_bucket(probes).await);
         }
         if !evidence.plan.maintenance.renewals.is_empty() {
             evidence.after_renewals = Some(self.try_all_shares().await);
@@ -112,22 +115,28 @@ impl MaintenanceTasks {
         let ledger_of = chosen.ok_or("no node is running")?.node;
         let nodes = old.plan().stay_down.iter().chain([&ledger_of]);
         let ledgers: Vec<_> = nodes.filter_map(|node| old.ledger(*node)).collect();
-        let (disk, lineage) = (SimDisk::default(), uuid(&mut self.dice).into_bytes());
-        disk.watch(old.trace().clone(), 1);
-        let end = restore::restore(&self.backup.bytes(), &ledgers, &disk, lineage).await;
-        let end = end.map_err(|error| error.to_string())?;
-        old.trace().tell(|| {
+
+        self.probe_restore(&RestoreSource { backup: self.backup.bytes(), ledgers }, ledger_of).await
+    }
+
+    /// Waits for the uploads, and restores from the bucket alone.
+    async fn restore_bucket(&mut self, probes: &SiteProbes) -> Result<RestoreCheckResults, String> {
+        probes.upload_change().await?;
+
+        let node = self.cluster.up().first().ok_or("no node is running")?.node;
+        self.probe_restore(&RestoreSource::of_bucket(&self.cluster)?, node).await
+    }
+
+    async fn probe_restore(
+        &mut self,
+        source: &RestoreSource,
+        ledger_of: u32,
+    ) -> Result<RestoreCheckResults, String> {
+        let (new, end) = restore::start(&self.cluster, source, None, &mut self.dice).await?;
+        new.trace().tell(|| {
             format!("the backup up to index {} is restored with ledger {ledger_of}", end.index)
         });
 
-        let (seed, maintenance) = (self.dice.roll(), MaintenancePlan::default());
-        let plan =
-            SimulationPlan { seed, voters: 1, learners: 0, maintenance, ..old.plan().clone() };
-        let new = SimCluster::new(&plan, old.trace().clone());
-        let now_ms = old.reached_ms().cast_signed();
-        new.adjust_clock(1, |clock| clock.jump_ms(now_ms - clock.wall_ms().cast_signed()));
-        new.use_restored_disk(1, disk.hand_over());
-        new.start(1).await;
         let restored = match serving_node(&new).await {
             Some(node) if self.custodians.try_set(&new, node, end.epoch).await => {
                 Ok(RestoreCheckResults {
@@ -178,11 +187,11 @@ impl MaintenanceTasks {
     }
 }
 
-/// Waits for a node that passes a read barrier, and so has a quorum. Returns `None` on timeout.
+/// Waits for a key holder that passes a read barrier, and so has a quorum. Returns `None` on timeout.
 async fn serving_node(cluster: &SimCluster) -> Option<u32> {
     let found = async {
         loop {
-            for life in cluster.up() {
+            for life in cluster.up().into_iter().filter(|life| !cluster.is_witness(life.node)) {
                 if life.raft.read_barrier(Duration::from_secs(1)).await.is_ok() {
                     return life.node;
                 }

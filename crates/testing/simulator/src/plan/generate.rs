@@ -1,10 +1,13 @@
 //! Generates a random plan from a seed.
 
-use super::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan};
+use super::{Fault, MaintenancePlan, OffsitePlan, ScheduledFault, SimulationPlan, SitePlan};
 use conclave_testkit::SeededRng;
 
 /// XORed into the seed, so that plan generation and the run itself use different RNG streams.
 const STREAM: u64 = 0x706C_616E_5F31_0000;
+
+/// Of the seeds with sites, one in this many has no bucket. `EndOffsiteBackups` succeeds only there.
+const EVERY_NTH_WITHOUT_BUCKET: u64 = 4;
 
 /// Generates a random fault, or several related faults that begin at the same time.
 type FaultGenerator = fn(&mut PlanGenerator) -> Vec<Fault>;
@@ -74,7 +77,11 @@ impl SimulationPlan {
     /// Generates the plan for a seed. Within one release, a seed gives the same plan in every process.
     pub fn from_seed(seed: u64) -> SimulationPlan {
         let mut dice = SeededRng::new(seed ^ STREAM);
-        let voters = if dice.below(8) == 0 { 5 } else { 3 };
+        let mut site_dice = SitePlan::dice(seed);
+        // With sites, five voters are the layout 2+2 with a witness, which deserves more runs.
+        let is_large =
+            site_dice.as_mut().map_or_else(|| dice.below(8) == 0, |dice| dice.chance(33));
+        let voters = if is_large { 5 } else { 3 };
         let learners = u32::from(voters == 3 && dice.chance(40));
         let mut draw = PlanGenerator { dice, voters, nodes: voters + learners };
         let mut plan = SimulationPlan {
@@ -88,10 +95,18 @@ impl SimulationPlan {
             liveness_ms: 15_000,
             readmission: draw.dice.chance(50),
             maintenance: MaintenancePlan::default(),
+            sites: SitePlan::default(),
+            offsite: None,
             stay_down: draw.stay_down(),
             faults: Vec::new(),
         };
         plan.maintenance = MaintenancePlan::from_seed(seed, plan.safety_ms);
+        if let Some(dice) = &mut site_dice {
+            plan.sites = SitePlan::generate(plan.nodes(), dice);
+            let has_bucket = !seed.is_multiple_of(EVERY_NTH_WITHOUT_BUCKET);
+            plan.offsite = has_bucket.then(|| OffsitePlan::generate(plan.safety_ms, dice));
+        }
+
         let once = draw.one_off_faults(&plan);
         plan.faults.clone_from(&once);
         draw.add_random_faults(&mut plan);
@@ -157,6 +172,12 @@ impl PlanGenerator {
             return None;
         }
         let (node, down_ms) = (self.node(), self.between(DOWN_MS));
+        if let Some(site) = plan.sites.site_of(node) {
+            let nodes = plan.sites.nodes[site].iter().copied().collect();
+            let fault = Fault::LoseSite { nodes, down_ms };
+            return Some(ScheduledFault { at_ms: self.between(window), fault });
+        }
+
         let fault = match self.dice.below(3) {
             0 => return None,
             1 => Fault::LoseState { node, down_ms },
@@ -419,7 +440,10 @@ mod tests {
     #[test]
     fn the_shapes_come_as_often_as_wanted() {
         type Case = (&'static str, fn(&SimulationPlan) -> bool, RangeInclusive<usize>);
-        let cases: [Case; 9] = [
+        let cases: [Case; 12] = [
+            ("sites", |plan| !plan.sites.is_empty(), 111..=111),
+            ("a bucket", |plan| plan.offsite.is_some(), 83..=83),
+            ("2+2 and a witness", |plan| plan.voters == 5 && !plan.sites.is_empty(), 25..=50),
             ("maintenance", |plan| plan.maintenance != MaintenancePlan::default(), 200..=200),
             ("5 voters", |plan| plan.voters == 5, 90..=160),
             ("a learner", |plan| plan.learners == 1, 310..=400),

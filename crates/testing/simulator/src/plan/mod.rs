@@ -2,7 +2,9 @@
 
 mod generate;
 mod maintenance;
+mod offsite;
 mod outage_estimate;
+mod sites;
 mod validate;
 
 use serde::{Deserialize, Serialize};
@@ -10,6 +12,8 @@ use serde::{Deserialize, Serialize};
 pub use maintenance::{
     MaintenancePlan, PassInterruption, PlannedBackups, PlannedRenewal, RenewalKind,
 };
+pub use offsite::{BucketFault, OffsitePlan, RequestFailure, UploadStep};
+pub use sites::SitePlan;
 pub use validate::{InvalidFaultError, MAX_NODES, PlanError};
 
 /// The description of a simulation run. Together with the code, it fully determines the run.
@@ -37,6 +41,12 @@ pub struct SimulationPlan {
     /// Usage limits, renewals and backups.
     #[serde(default)]
     pub maintenance: MaintenancePlan,
+    /// The sites and witnesses.
+    #[serde(default)]
+    pub sites: SitePlan,
+    /// The off-site backups, if the cluster has a bucket.
+    #[serde(default)]
+    pub offsite: Option<OffsitePlan>,
     /// Nodes that stay down in the liveness phase: any learners, and at most a minority of the voters.
     pub stay_down: Vec<u32>,
     /// The faults to inject, in time order.

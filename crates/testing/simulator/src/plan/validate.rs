@@ -23,6 +23,8 @@ pub enum PlanError {
     UnknownStaysDown(u32),
     /// `stay_down` leaves no majority of the voters, so the cluster cannot recover.
     MajorityStaysDown,
+    /// `sites` or `offsite` breaks this rule.
+    Layout(&'static str),
     /// One of the plan's faults is invalid.
     Fault {
         /// Position of the fault in the list, starting at 1.
@@ -60,6 +62,11 @@ impl SimulationPlan {
     pub fn validate(&self) -> Result<(), PlanError> {
         self.validate_shape()?;
         self.validate_stay_down()?;
+        self.sites
+            .validate(self.nodes())
+            .and(self.validate_offsite())
+            .map_err(PlanError::Layout)?;
+
         let mut earlier_ms = 0;
         for (number, timed) in (1..).zip(&self.faults) {
             let at_ms = timed.at_ms;
@@ -103,6 +110,25 @@ impl SimulationPlan {
         let voters_left = (1..=self.voters).filter(|voter| !down.contains(voter)).count();
         if voters_left < self.majority() as usize {
             return Err(PlanError::MajorityStaysDown);
+        }
+        Ok(())
+    }
+
+    fn validate_offsite(&self) -> Result<(), &'static str> {
+        let Some(offsite) = &self.offsite else { return Ok(()) };
+
+        if offsite.every_ms == 0 || offsite.part_bytes == 0 {
+            return Err("offsite.every_ms and offsite.part_bytes must be positive");
+        }
+        if offsite
+            .uploaders
+            .iter()
+            .any(|node| !self.has(*node) || self.sites.witnesses.contains(node))
+        {
+            return Err("offsite.uploaders may list only nodes of the plan that are not witnesses");
+        }
+        if offsite.uploaders.iter().all(|node| self.stay_down.contains(node)) {
+            return Err("offsite.uploaders must list a node that does not stay down");
         }
         Ok(())
     }
@@ -170,6 +196,7 @@ impl fmt::Display for PlanError {
             PlanError::MajorityStaysDown => {
                 write!(f, "stay_down leaves no majority of the voters; leave more of them up")
             }
+            PlanError::Layout(rule) => f.write_str(rule),
             PlanError::Fault { number, at_ms, error } => {
                 write!(f, "fault {number}, at {at_ms} ms: {error}")
             }
@@ -215,6 +242,8 @@ mod tests {
             liveness_ms: 15_000,
             readmission: false,
             maintenance: Default::default(),
+            sites: Default::default(),
+            offsite: None,
             stay_down: vec![4, 2],
             faults: vec![
                 ScheduledFault {
@@ -264,6 +293,28 @@ mod tests {
         ];
         for (change, message) in cases {
             assert_eq!(refused(change), message);
+        }
+    }
+
+    #[test]
+    fn an_impossible_layout_is_rejected_with_the_reason() {
+        type Case = (fn(&mut SimulationPlan), &'static str);
+        let cases: [Case; 6] = [
+            (|plan| plan.learners += 1, "each node of the plan once"),
+            (|plan| plan.sites.witnesses = [1].into(), "cannot be node 1"),
+            (|plan| plan.sites.preferred = Some("d".to_owned()), "sites.preferred"),
+            (|plan| plan.sites.witnesses = [2].into(), "that are not witnesses"),
+            (|plan| plan.offsite.as_mut().unwrap().uploaders.clear(), "does not stay down"),
+            (|plan| plan.offsite.as_mut().unwrap().part_bytes = 0, "must be positive"),
+        ];
+
+        for (change, rule) in cases {
+            let message = refused(|plan| {
+                *plan = SimulationPlan::from_seed(3);
+                plan.sites.preferred = None;
+                change(plan);
+            });
+            assert!(message.contains(rule), "{message}");
         }
     }
 

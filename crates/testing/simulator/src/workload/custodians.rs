@@ -104,6 +104,12 @@ impl Custodians {
         custodians
     }
 
+    /// Points these custodians at another cluster.
+    #[cfg(test)]
+    pub(crate) fn calling(self, cluster: &SimCluster) -> Custodians {
+        Custodians { cluster: cluster.clone(), ..self }
+    }
+
     /// Stores a newly issued set of shares and returns its epoch.
     pub(crate) fn receive(&self, texts: Vec<String>) -> u32 {
         let epoch = ShareText::parse(&texts[0]).expect("the cluster has dealt it").header().epoch;
@@ -162,16 +168,18 @@ impl Custodians {
             sleep(POLL_INTERVAL).await;
             for node in self.sealed() {
                 // Delay the unseal at random, so that the run also exercises sealed nodes.
-                if duty.is() && self.dice.chance(40) {
+                // Now and then the custodians also try a witness by mistake.
+                let percent = if self.cluster.is_witness(node) { 5 } else { 40 };
+                if duty.is() && self.dice.chance(percent) {
                     self.unseal(node).await;
                 }
             }
         }
     }
 
-    /// Submits shares until no running node is sealed.
+    /// Submits shares until no running node but a witness is sealed.
     pub async fn unseal_all(&mut self) {
-        while let Some(node) = self.sealed().first() {
+        while let Some(node) = self.sealed().iter().find(|node| !self.cluster.is_witness(**node)) {
             self.unseal(*node).await;
             sleep(POLL_INTERVAL).await;
         }

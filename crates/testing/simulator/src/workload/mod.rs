@@ -197,8 +197,9 @@ impl Workload {
         };
         let mut first = workload.client(0, dice);
         for key in 0..cluster.plan().keys - 1 {
-            // The client may choose a learner that has not started yet, and give up.
-            while first.change(Action::Create(key)).await.is_none() {}
+            // The client may choose a witness, or a learner that has not started yet.
+            let sealed = Outcome::Refused("SEALED".to_owned());
+            while first.change(Action::Create(key)).await.is_none_or(|outcome| outcome == sealed) {}
         }
         workload
     }
@@ -207,6 +208,11 @@ impl Workload {
     pub fn client(&self, number: u32, dice: SeededRng) -> WorkloadClient {
         let (workload, avoided) = (self.clone(), BTreeMap::new());
         WorkloadClient { workload, number, dice, home: None, avoided }
+    }
+
+    /// Returns a client with the Operator's token.
+    pub(crate) fn operator(&self) -> SimApiClient {
+        self.operator.clone()
     }
 
     /// Returns the number of guest tokens that the workload revokes.

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_formats::token::Token;
 use conclave_proto::v1;
-use conclave_raft::transport::messages::JoinSecret;
 use tokio::time::sleep;
 
 use super::setup::expect;
@@ -38,8 +36,15 @@ impl WorkloadClient {
         for node in cluster.plan().voters + 1..=cluster.plan().nodes() {
             let request = v1::InviteMemberRequest { request_id: self.request_id(), node };
             let invited = expect(self.workload.operator.invite_member(1, request).await);
-            let token = Token::parse(&invited.token).expect("as it was made");
-            cluster.join(node, JoinSecret(*token.secret())).await;
+            cluster.join(node, &invited.token).await;
+        }
+    }
+
+    /// Names the plan's preferred site, if it has one.
+    pub async fn prefer_site(&mut self) {
+        if let Some(site) = self.workload.cluster.plan().sites.preferred.clone() {
+            let request = v1::PreferSiteRequest { request_id: self.request_id(), site };
+            expect(self.workload.operator.prefer_site(1, request).await);
         }
     }
 
@@ -49,7 +54,7 @@ impl WorkloadClient {
             request_id: self.request_id(),
             node,
             to: v1::MemberChange::Leader.into(),
-            force: false,
+            ..Default::default()
         };
         let asked = self.any_other(0);
         drop(self.workload.operator.change_member(asked, request).await);

@@ -431,6 +431,8 @@ fn plan(seed: u64) -> SimulationPlan {
         liveness_ms: 0,
         readmission: false,
         maintenance,
+        sites: Default::default(),
+        offsite: None,
         stay_down: Vec::new(),
         faults: Vec::new(),
     }

@@ -24,6 +24,8 @@ fn plan(seed: u64, after_calls: &[u64]) -> SimulationPlan {
         liveness_ms: 15_000,
         readmission: true,
         maintenance: MaintenancePlan { erasure, ..MaintenancePlan::default() },
+        sites: Default::default(),
+        offsite: None,
         stay_down: Vec::new(),
         faults: vec![ScheduledFault {
             at_ms: 2_500,

@@ -25,6 +25,8 @@ fn plan() -> SimulationPlan {
             backups: Some(PlannedBackups { from_ms: 1_000, until_ms: 2_000 }),
             erasure: None,
         },
+        sites: Default::default(),
+        offsite: None,
         stay_down: Vec::new(),
         faults: vec![
             ScheduledFault { at_ms: 2_500, fault: Fault::Split { side: vec![3], for_ms: 2_000 } },

@@ -27,6 +27,9 @@ pub(super) struct SeedRunArgs {
     /// Threads, one seed each at a time [default: one for each processor]
     #[arg(long, value_name = "N", conflicts_with = "seed", value_parser = threads())]
     pub(super) jobs: Option<usize>,
+    /// Skips the seeds of the range whose plans have no sites
+    #[arg(long, conflicts_with = "seed")]
+    pub(super) with_sites: bool,
     /// Runs spent on making the plan of the first seed that fails smaller; 0: none
     #[arg(long, value_name = "RUNS", default_value_t = 60)]
     pub(super) shrink: usize,

@@ -49,9 +49,15 @@ fn run(cli: Cli) -> Result<bool, String> {
 }
 
 fn seeds(options: SeedRunArgs) -> Result<bool, String> {
-    let SeedRunArgs { which, jobs, shrink, narrative, how } = options;
+    let SeedRunArgs { which, jobs, with_sites, shrink, narrative, how } = options;
     how.prepare()?;
     if let Some(seeds) = which.seeds {
+        let is_selected =
+            |seed: &u64| !with_sites || !SimulationPlan::from_seed(*seed).sites.is_empty();
+        let seeds = seeds.filter(is_selected);
+        if seeds.clone().next().is_none() {
+            return Err("no seed in the range has sites; give at least nine seeds".to_owned());
+        }
         return seed_range::run(seeds, seed_range::threads(jobs), shrink, &how);
     }
     let plan = SimulationPlan::from_seed(which.seed.unwrap_or_default());

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use conclave_core::mutants::{self, Mutant};
-use conclave_simulator::plan::{Fault, ScheduledFault, SimulationPlan};
+use conclave_simulator::plan::RequestFailure::{self, Delayed, Refused, ResponseLost};
+use conclave_simulator::plan::{Fault, ScheduledFault, SimulationPlan, UploadStep};
 use conclave_simulator::run;
 
 use super::args;
@@ -24,7 +25,7 @@ const PANICKED: &str = "the run panicked";
 const UNREACHABLE_MUTANTS: [(Mutant, &str); 15] = [
     (
         Mutant::ExportLockIgnored,
-        "no run exports a key; the random tests of the state machine catch it",
+        "no client tries to unlock a key, or exports one after a restore; the random tests of the state machine catch it",
     ),
     (
         Mutant::StaleFront,
@@ -33,16 +34,19 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 15] = [
     (Mutant::RemoveBetween, "no run removes many records of a table between two syncs"),
     (Mutant::TornFrame, "a write takes no time here: no crash comes in the middle of one"),
     (Mutant::ForeignFloor, "no run lasts for as long as a request is remembered"),
-    (Mutant::DeadTokensCount, "no run lasts for as long as a token is good"),
+    (Mutant::DeadTokensCount, "no principal of a run comes near the limit of tokens"),
     (Mutant::ToldAhead, "nobody looks in the milliseconds between two leaders' clocks"),
-    (Mutant::OldProofsCount, "no run lasts for as long as a request is remembered"),
+    (Mutant::OldProofsCount, "the member that lies replays no signed command"),
     (Mutant::SharesUnsigned, "the member that lies opens no ceremony"),
     (Mutant::AnyStateCounts, "the member that lies sends no states"),
     (Mutant::AnyMembershipCounts, "the member that lies makes up no membership"),
-    (Mutant::NotedBeforeTold, "nobody is told of events in a run"),
+    (
+        Mutant::NotedBeforeTold,
+        "no delivery fails in a run, and no invariant reads the notifications",
+    ),
     (Mutant::IntentUnsigned, "nobody in a run reuses the signature of a share for another intent"),
     (Mutant::RewriteMissesChanges, "states are small here, so a sync rarely falls into a rewrite"),
-    (Mutant::RecoversAtOnce, "no run has a recovery"),
+    (Mutant::RecoversAtOnce, "no recovery in a run gets a threshold of shares"),
 ];
 
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
@@ -154,8 +158,19 @@ fn can_trigger(mutant: Mutant, plan: &SimulationPlan) -> bool {
             plan.maintenance.erasure.is_some()
         }
         Mutant::PurgedComesBack => plan.maintenance.backups.is_some(),
+        Mutant::IgnoresPreferredSite | Mutant::JoinerFoundsCluster => !plan.sites.is_empty(),
+        Mutant::ForecastCountsDownVoters => !plan.sites.is_empty() && !plan.stay_down.is_empty(),
+        Mutant::WitnessGetsKeys => !plan.sites.witnesses.is_empty(),
+        Mutant::ClearsAnyClaim => plan.offsite.is_some(),
+        Mutant::SkipsFailedIncrement => fails_increment(plan, &[Refused, ResponseLost, Delayed]),
+        Mutant::RebuildsFailedIncrement => fails_increment(plan, &[ResponseLost, Delayed]),
         _ => true,
     }
+}
+
+fn fails_increment(plan: &SimulationPlan, failures: &[RequestFailure]) -> bool {
+    let mut faults = plan.offsite.iter().flat_map(|offsite| &offsite.faults);
+    faults.any(|fault| fault.step == UploadStep::PutIncrement && failures.contains(&fault.failure))
 }
 
 /// Whether a node restarts, and so requests the keys from its peers, while another node is Byzantine.

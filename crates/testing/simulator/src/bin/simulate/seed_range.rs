@@ -2,9 +2,7 @@
 
 use crate::save_failing_plan;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use conclave_simulator::plan::SimulationPlan;
@@ -25,7 +23,7 @@ pub(super) fn threads(asked: Option<usize>) -> usize {
 /// Runs all seeds and returns true if no invariant was violated and, in a long range, no call was missed. Saves the plan
 /// of every failing seed and shrinks the first.
 pub(super) fn run(
-    seeds: Range<u64>,
+    seeds: impl Iterator<Item = u64> + Send,
     jobs: usize,
     shrink: usize,
     how: &PlanRunOptions,
@@ -63,17 +61,18 @@ pub(super) fn run(
 }
 
 /// Runs the seeds on `jobs` threads. Returns the reports in seed order and the number of runs that panicked.
-fn run_all(seeds: Range<u64>, jobs: usize, how: &PlanRunOptions) -> (Vec<SimulationReport>, usize) {
-    let next = AtomicU64::new(seeds.start);
+fn run_all(
+    seeds: impl Iterator<Item = u64> + Send,
+    jobs: usize,
+    how: &PlanRunOptions,
+) -> (Vec<SimulationReport>, usize) {
+    let seeds = Mutex::new(seeds);
     let results = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
                 loop {
-                    let seed = next.fetch_add(1, Ordering::SeqCst);
-                    if seed >= seeds.end {
-                        return;
-                    }
+                    let Some(seed) = seeds.lock().unwrap().next() else { return };
                     let result = how.run(&SimulationPlan::from_seed(seed), false);
                     match &result {
                         Ok(report) => say(report),

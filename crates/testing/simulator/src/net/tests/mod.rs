@@ -121,6 +121,7 @@ fn member(node: u32) -> u64 {
 
 fn header(node: u32) -> PeerHeader {
     PeerHeader {
+        source: None,
         protocol: PROTOCOL,
         cluster_name: "test".to_owned(),
         cluster_id: None,

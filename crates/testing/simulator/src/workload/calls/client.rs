@@ -261,6 +261,10 @@ fn is_violation(call: Call, reason: &str) -> bool {
         ("INTERNAL", ReadBackup) => false,
         // Sessions and ceremonies expire when the clocks jump.
         ("NOT_FOUND", SignOut | StopRecovery | EndRenewal) => false,
+        // So does the invitation of the node that gets a site.
+        ("NOT_FOUND", SetSite) => false,
+        // Nodes find a claim only after a while, and forget it when they restart.
+        ("NOT_FOUND", ClearClaim) => false,
         // An interrupted generator may have left its ceremony running.
         ("ALREADY_EXISTS", SubmitProof | RotateWrappingKey) => false,
         ("INTERNAL" | "NOT_FOUND" | "ALREADY_EXISTS" | "REQUEST_ID_REUSED", _) => true,

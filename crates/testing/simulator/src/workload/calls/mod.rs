@@ -10,10 +10,12 @@ mod generators;
 mod table;
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use conclave_proto::v1;
 use conclave_testkit::SeededRng;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use self::client::{CallClient, GRANTEE, INSTANCE};
 use self::table::Generator;
@@ -24,6 +26,8 @@ use crate::net::RunningFlag;
 
 /// The client numbers of the clients that draw calls.
 const CLIENTS: std::ops::Range<u32> = 900..903;
+/// The pause of a client that repeats one generator.
+const REPEAT_PAUSE: Duration = Duration::from_secs(3);
 /// XORed into the seed to give these clients their own RNG stream.
 const STREAM: u64 = 0x6361_6C6C_7300_0000;
 
@@ -74,6 +78,13 @@ impl DrawnCalls {
             let client = self.client(number, going);
             tasks.spawn(self.clone().run(client, going.clone()));
         }
+
+        if !self.workload.cluster.plan().sites.is_empty() {
+            let generators = table::generators().into_iter().filter(Generator::needs_sites);
+            for (number, generator) in (CLIENTS.end..).zip(generators) {
+                tasks.spawn(repeat(generator, self.client(number, going), going.clone()));
+            }
+        }
     }
 
     fn client(&mut self, number: u32, going: &RunningFlag) -> CallClient {
@@ -84,10 +95,7 @@ impl DrawnCalls {
     async fn run(self, mut client: CallClient, going: RunningFlag) {
         while going.is() {
             let generator = self.draw(client.dice());
-            if let Err(interruption) = (generator.run)(&mut client).await {
-                let trace = self.workload.cluster.trace();
-                trace.tell(|| format!("generator {} stops: {interruption}", generator.name));
-            }
+            run_once(generator, &mut client).await;
             client.pause().await;
         }
     }
@@ -97,10 +105,27 @@ impl DrawnCalls {
         let mut remaining = self.remaining.lock().unwrap();
         if remaining.is_empty() {
             *remaining = table::generators();
+            remaining.retain(|generator| !generator.needs_sites());
         }
 
         let position = dice.below(remaining.len() as u64) as usize;
         remaining.swap_remove(position)
+    }
+}
+
+async fn repeat(generator: Generator, mut client: CallClient, going: RunningFlag) {
+    while going.is() {
+        run_once(generator, &mut client).await;
+        let _ = timeout(REPEAT_PAUSE, going.ended()).await;
+    }
+}
+
+async fn run_once(generator: Generator, client: &mut CallClient) {
+    if let Err(interruption) = (generator.run)(client).await {
+        client
+            .cluster()
+            .trace()
+            .tell(|| format!("generator {} stops: {interruption}", generator.name));
     }
 }
 

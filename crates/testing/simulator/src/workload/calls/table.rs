@@ -6,7 +6,7 @@ use conclave_core::ports::BoxFuture;
 
 use super::call::Call;
 use super::client::{CallClient, Step};
-use super::generators::{access, approvals, ceremonies, crypto, instances, keys, operator};
+use super::generators::{access, approvals, ceremonies, crypto, instances, keys, operator, sites};
 
 /// How the simulator covers a call.
 #[derive(Clone, Copy)]
@@ -24,6 +24,13 @@ pub(super) enum Row {
 pub(super) struct Generator {
     pub(super) name: &'static str,
     pub(super) run: fn(&mut CallClient) -> BoxFuture<'_, Step>,
+}
+
+impl Generator {
+    /// Whether the generator runs only in plans with sites. Those are too rare for it to wait until it is drawn.
+    pub(super) fn needs_sites(&self) -> bool {
+        self.name.starts_with("sites::")
+    }
 }
 
 macro_rules! generated {
@@ -118,6 +125,10 @@ pub(super) fn row(call: Call) -> Row {
             generated!(operator::subscription)
         }
 
+        InviteWitness | SetSite | PreferSite | RecordSiteDrill => generated!(sites::layout),
+        ClearClaim => generated!(sites::claim),
+        EndOffsiteBackups => generated!(sites::end_of_uploads),
+
         GetChallenge | VoteAutoUnseal | DisableAutoUnseal => generated!(ceremonies::auto_unseal),
         Drill | SubmitProof | StopRecovery => generated!(ceremonies::recovery),
         RotateWrappingKey | EndRenewal => generated!(ceremonies::cancelled_rotation),
@@ -137,9 +148,6 @@ pub(super) fn row(call: Call) -> Row {
         Init => Row::Exempt("it succeeds only before the first unseal, which precedes the faults"),
         CreateImportParams | GetImportParams => {
             Row::Exempt("the parameters are an RSA key in the log, and aws-lc cannot seed it")
-        }
-        InviteWitness | SetSite | PreferSite | RecordSiteDrill => {
-            Row::Exempt("a simulated cluster has no sites or witnesses")
         }
     }
 }

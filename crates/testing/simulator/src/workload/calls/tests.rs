@@ -10,18 +10,19 @@ use super::table::Row;
 use super::*;
 use crate::cluster::SimCluster;
 use crate::evidence::CallCounts;
-use crate::plan::{MaintenancePlan, SimulationPlan};
+use crate::plan::{MaintenancePlan, OffsitePlan, SimulationPlan};
 use crate::recorder::HistoryRecorder;
 use crate::workload::custodians;
 
 /// Returns a client of a healthy single-node cluster, and the recorder to which it reports.
-async fn healthy_client() -> (CallClient, HistoryRecorder) {
+async fn healthy_client(offsite: Option<OffsitePlan>) -> (CallClient, HistoryRecorder) {
     let maintenance = MaintenancePlan::default();
     let plan = SimulationPlan {
         voters: 1,
         learners: 0,
         keys: 3,
         maintenance,
+        offsite,
         ..SimulationPlan::from_seed(1)
     };
     let trace = Trace::new(false);
@@ -44,13 +45,28 @@ fn without_success(counts: &CallCounts, is_selected: impl Fn(Row) -> bool) -> Ve
     selected.filter(|call| counts.get(call.path()).is_none_or(|count| *count == 0)).collect()
 }
 
-/// Runs every generator with each change sent twice, and returns the hash of the trace.
-async fn run_all_generators() -> blake3::Hash {
-    let (mut client, recorder) = healthy_client().await;
+/// Runs every generator, and returns the hashes of the traces.
+async fn run_all_generators() -> [blake3::Hash; 2] {
+    let (with_bucket, others) =
+        table::generators().into_iter().partition(|generator| generator.name == "sites::claim");
+
+    [
+        run_generators(with_bucket, SimulationPlan::from_seed(3).offsite, 2).await,
+        run_generators(others, None, 101).await,
+    ]
+}
+
+/// Runs generators on a new cluster with each change sent twice, and returns the hash of the trace.
+async fn run_generators(
+    generators: Vec<Generator>,
+    offsite: Option<OffsitePlan>,
+    min_changes: usize,
+) -> blake3::Hash {
+    let (mut client, recorder) = healthy_client(offsite).await;
     client.repeat_percent = 100;
 
     let mut failures = Vec::new();
-    for Generator { name, run } in table::generators() {
+    for Generator { name, run } in generators {
         client.cluster().take_call_counts();
         let result = run(&mut client).await;
 
@@ -64,10 +80,12 @@ async fn run_all_generators() -> blake3::Hash {
     let recorded = recorder.take();
     failures.extend(recorded.absurd);
     assert!(failures.is_empty(), "{failures:#?}");
-    assert!(recorded.acknowledged_calls.len() > 100);
+    assert!(recorded.acknowledged_calls.len() >= min_changes);
     for pair in recorded.acknowledged_calls.chunks(2) {
         assert_eq!(pair[0].index, pair[1].index, "a repeated request has a new effect: {pair:?}");
     }
+
+    client.cluster().kill(1);
     client.cluster().trace().hash()
 }
 
@@ -80,7 +98,7 @@ fn every_generated_call_succeeds_deterministically_and_can_be_retried() {
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_object_and_a_wrong_value_are_violations() {
-    let (mut client, recorder) = healthy_client().await;
+    let (mut client, recorder) = healthy_client(None).await;
 
     let result = client.send(Actor::Manager, Call::GetKey, json!({"key": "lost"})).await;
     client.check("the limit", &json!(100), 50);

@@ -69,7 +69,7 @@ impl<F: FeatureClient> Driver<F> {
         }
 
         before_final_probes.ended().await;
-        let mut nodes = self.observer.cluster.nodes();
+        let mut nodes = self.observer.cluster.key_holders();
         nodes.retain(|node| !self.observer.cluster.plan().stay_down.contains(node));
         for target in self.targets.clone() {
             for &node in &nodes {

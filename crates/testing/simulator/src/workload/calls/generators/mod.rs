@@ -11,6 +11,7 @@ mod fixtures;
 pub(super) mod instances;
 pub(super) mod keys;
 pub(super) mod operator;
+pub(super) mod sites;
 
 use data_encoding::BASE64;
 use serde_json::{Value, json};
