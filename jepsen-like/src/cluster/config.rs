@@ -14,6 +14,8 @@ pub struct NodeConfig {
     pub id: u32,
     /// How many members the cluster starts with.
     pub members: u32,
+    /// The initial member that is a witness, if any.
+    pub witness: Option<u32>,
     /// For a node that joins later: the id of the node to join through, and the join token's file.
     pub join: Option<(u32, PathBuf)>,
     /// Data directory.
@@ -36,7 +38,8 @@ impl NodeConfig {
         let mut text = String::new();
         let member = |id| {
             let ip = network.ip(id);
-            format!("{{ id = {id}, peer = \"{ip}:{PEER_PORT}\", api = \"{ip}:{API_PORT}\" }}")
+            let role = if self.witness == Some(id) { ", witness = true" } else { "" };
+            format!("{{ id = {id}, peer = \"{ip}:{PEER_PORT}\", api = \"{ip}:{API_PORT}\"{role} }}")
         };
         let others = match &self.join {
             None => {

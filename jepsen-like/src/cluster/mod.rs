@@ -53,6 +53,7 @@ pub struct TestClusterBuilder {
     issuer: BinaryUnderTest,
     name: String,
     members: u32,
+    witness: Option<u32>,
     lab: Option<Arc<NamespaceNetwork>>,
     kmip: bool,
     extra: String,
@@ -67,6 +68,7 @@ impl Cluster {
             issuer: binary.clone(),
             name: "test".to_owned(),
             members: 3,
+            witness: None,
             lab: None,
             kmip: false,
             extra: String::new(),
@@ -281,6 +283,12 @@ impl TestClusterBuilder {
         self
     }
 
+    /// Makes one of the nodes a witness, or none.
+    pub fn witness(mut self, id: Option<u32>) -> TestClusterBuilder {
+        self.witness = id;
+        self
+    }
+
     /// Runs each node in its own network namespace of `lab`.
     pub fn lab(mut self, lab: Arc<NamespaceNetwork>) -> TestClusterBuilder {
         self.lab = Some(lab);
@@ -376,6 +384,7 @@ impl TestClusterBuilder {
             cluster: self.name.clone(),
             id,
             members: self.members,
+            witness: self.witness,
             join: None,
             data_dir: node_dir.join("data"),
             pki: pki.dir().to_owned(),

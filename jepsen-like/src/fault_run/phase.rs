@@ -115,11 +115,11 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the cluster has answered some more calls, with a change, and a key use at each member and over each protocol.
+/// Waits until the cluster has answered some more calls, with a change, and a key use at each key holder and over each protocol.
 fn serve(testbed: &Testbed<'_>, recorder: &Recorder) -> Result<()> {
     let (before, now) = (recorder.answered(), recorder.now());
     let mut wanted: Vec<_> = testbed
-        .members()
+        .key_holders()
         .into_iter()
         .map(Success::UseAt)
         .chain([Success::Change])

@@ -20,6 +20,9 @@ const FULL_POWER_LOSSES: u64 = 100;
 const FULL_SITE_LOSSES: u64 = 20;
 /// Restarts slow down as the history grows, so more rounds than this are divided among several clusters.
 const ROUNDS_PER_CLUSTER: u64 = 50;
+/// The layout 2+2 with a witness: its size, and the node that is alone in its site.
+const NODES_WITH_WITNESS: u32 = 5;
+const WITNESS: u32 = 3;
 
 /// The arguments of `jepsen-like faults`.
 #[derive(Args)]
@@ -37,10 +40,10 @@ pub struct FaultRunArgs {
     /// default: CONCLAVE_TEST_SCALE, else ci
     #[arg(long)]
     scale: Option<Scale>,
-    /// The phases, such as kill,partition+pause,no-sync; default: each nemesis, three combinations and the controls
+    /// The phases, such as kill,partition+pause,witness+kill,no-sync; default: each nemesis, five combinations and the controls
     #[arg(long, value_delimiter = ',', value_name = "PHASES")]
     nemesis: Vec<PhaseKind>,
-    /// The cluster sizes
+    /// The cluster sizes. A phase with a witness always has five nodes
     #[arg(long, value_delimiter = ',', default_value = "3,5", value_parser = value_parser!(u32).range(3..=9))]
     nodes: Vec<u32>,
     /// The program of an earlier release. Without it, `upgrade` restarts the nodes with the same program
@@ -92,6 +95,8 @@ pub(super) struct PhaseKind {
     name: String,
     pub(super) nemeses: Vec<Nemesis>,
     pub(super) control: Option<Control>,
+    /// The node that is a witness, if any.
+    pub(super) witness: Option<u32>,
 }
 
 /// One cluster's part of a run.
@@ -129,10 +134,12 @@ impl FromStr for PhaseKind {
         let unknown = |_| {
             let known: Vec<_> = all.iter().map(name_of).collect();
             format!(
-                "expected all, no-sync, no-read-barrier, one-site, or these joined by +: {}",
+                "expected all, no-sync, no-read-barrier, one-site, or these joined by +, optionally after witness+: {}",
                 known.join(", ")
             )
         };
+        let with_witness = name.strip_prefix("witness+");
+
         let mut nemeses = match control {
             Some(Control::NoSync) => vec![Nemesis::PowerLoss],
             Some(Control::NoReadBarrier) => vec![Nemesis::Partition],
@@ -142,7 +149,8 @@ impl FromStr for PhaseKind {
                 .copied()
                 .filter(|it| !matches!(it, Nemesis::Upgrade | Nemesis::SiteLoss))
                 .collect(),
-            None => name
+            None => with_witness
+                .unwrap_or(name)
                 .split('+')
                 .map(|it| <Nemesis as ValueEnum>::from_str(it, false).map_err(unknown))
                 .collect::<std::result::Result<_, _>>()?,
@@ -152,7 +160,14 @@ impl FromStr for PhaseKind {
         if nemeses.len() > 1 && nemeses.contains(&Nemesis::SiteLoss) {
             return Err("site-loss cannot be combined with other faults".to_owned());
         }
-        Ok(PhaseKind { name: name.to_owned(), nemeses, control })
+
+        let witness = with_witness.map(|_| WITNESS);
+        let replaces_nodes =
+            nemeses.contains(&Nemesis::Membership) || nemeses.contains(&Nemesis::Upgrade);
+        if witness.is_some() && replaces_nodes {
+            return Err("witness cannot be combined with membership or upgrade".to_owned());
+        }
+        Ok(PhaseKind { name: name.to_owned(), nemeses, control, witness })
     }
 }
 
@@ -176,7 +191,11 @@ impl FaultRunArgs {
         let seed = self.seed.map_or_else(seed_from_env, Ok).map_err(Failure::harness)?;
         let mut phases = Vec::<Phase>::new();
         for kind in self.kinds()? {
-            let sizes = if kind.control.is_some() { &self.nodes[..1] } else { &self.nodes };
+            let sizes = match (kind.control, kind.witness) {
+                (Some(_), _) => &self.nodes[..1],
+                (None, Some(_)) => &[NODES_WITH_WITNESS],
+                (None, None) => &self.nodes,
+            };
             let share = |total: u64| {
                 scale.pick(
                     0,
@@ -226,8 +245,14 @@ impl FaultRunArgs {
         if !self.nemesis.is_empty() {
             return Ok(self.nemesis.clone());
         }
-        let combined =
-            ["kill+pause+partition", "power-loss+sync-error+full-disk", "all"].map(str::to_owned);
+        let combined = [
+            "kill+pause+partition",
+            "power-loss+sync-error+full-disk",
+            "all",
+            "witness+site-loss",
+            "witness+kill+pause+partition",
+        ]
+        .map(str::to_owned);
         let names = Nemesis::value_variants()
             .iter()
             .map(name_of)

@@ -63,6 +63,7 @@ impl<'a> Testbed<'a> {
     ) -> Result<Self> {
         let mut builder = Cluster::builder(phase.old_binary.as_ref().unwrap_or(&phase.binary))
             .members(phase.nodes)
+            .witness(phase.kind.witness)
             .lab(network.clone());
         if phase.has(Nemesis::Clock) {
             // The certificates must be valid for a clock that is behind.
@@ -93,14 +94,14 @@ impl<'a> Testbed<'a> {
         if phase.old_binary.is_none() {
             testbed.use_current_features()?;
         }
-        if phase.has(Nemesis::SiteLoss) {
+        if phase.has(Nemesis::SiteLoss) || phase.kind.witness.is_some() {
             super::nemesis::site_loss::place_nodes(&testbed)?;
         }
         testbed.devices.values().flat_map(|it| &it.disk).try_for_each(SmallDisk::sync)?;
         Ok(testbed)
     }
 
-    /// Gives a node that has never run its devices, and tells the clients about it.
+    /// Gives a node that has never run its devices, and tells the clients about it unless it is a witness.
     pub(super) fn equip(&mut self, id: u32) -> Result<()> {
         let (has, dir, ip) = (
             |nemesis| self.phase.has(nemesis),
@@ -125,7 +126,10 @@ impl<'a> Testbed<'a> {
         };
         self.devices.insert(id, devices);
         self.install(id);
-        self.access.members.write().insert(id, self.cluster.address(id).to_owned());
+
+        if self.phase.kind.witness != Some(id) {
+            self.access.members.write().insert(id, self.cluster.address(id).to_owned());
+        }
         Ok(())
     }
 
@@ -147,12 +151,18 @@ impl<'a> Testbed<'a> {
         self.cluster.node(id).set_binary(binary);
     }
 
+    /// Returns all members, with a witness last.
     pub(super) fn members(&self) -> Vec<u32> {
+        self.key_holders().into_iter().chain(self.phase.kind.witness).collect()
+    }
+
+    /// Returns the members that serve clients.
+    pub(super) fn key_holders(&self) -> Vec<u32> {
         self.access.members.read().keys().copied().collect()
     }
 
     fn admin(&self, line: &str) -> Result<()> {
-        self.cluster.cli_for(&self.members()).ok(&line.split(' ').collect::<Vec<_>>()).map(drop)
+        self.cluster.cli_for(&self.key_holders()).ok(&line.split(' ').collect::<Vec<_>>()).map(drop)
     }
 
     fn create_principals(&self) -> Result<()> {
@@ -186,7 +196,10 @@ impl<'a> Testbed<'a> {
         });
         self.leader = recovered??;
         self.may_stop.clear();
-        Ok(())
+
+        self.phase.kind.witness.into_iter().try_for_each(|id| {
+            ensure(self.cluster.is_sealed(id)?, || format!("the witness, node {id}, is unsealed"))
+        })
     }
 
     pub(super) fn start_stopped(&mut self) -> Result<()> {
@@ -206,7 +219,7 @@ impl<'a> Testbed<'a> {
         Ok(())
     }
 
-    /// Returns the leader if all members are unsealed. Otherwise gives shares to one that is not.
+    /// Returns the leader if all members respond and all key holders are unsealed. Otherwise gives shares to one that is not.
     fn unseal_sealed(&self) -> Result<u32> {
         let (members, status) = (self.members(), self.access.status()?);
         let seals =
@@ -215,7 +228,9 @@ impl<'a> Testbed<'a> {
         let (seals, leader) = seals
             .zip(status.cluster.leader)
             .ok_or_else(|| Failure::violation(format!("{status:?}")))?;
-        let Some((id, _)) = seals.into_iter().find(|(_, sealed)| *sealed) else {
+        let Some((id, _)) =
+            seals.into_iter().find(|(id, sealed)| *sealed && self.phase.kind.witness != Some(*id))
+        else {
             return Ok(leader);
         };
         self.shares.unseal(&self.cluster.cli_bare(&[id]).timeout("3s"), status.seal.epoch)?;

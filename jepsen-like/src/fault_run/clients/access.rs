@@ -20,7 +20,7 @@ use crate::workload::block_on;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(in crate::fault_run) struct ClusterAccess {
-    /// The API address of each member.
+    /// The API address of each member but a witness.
     pub(in crate::fault_run) members: RwLock<BTreeMap<u32, String>>,
     /// The Administrator's access key. Once it is set, all nodes have the current release's features.
     pub(super) access_key: OnceLock<v1::CreateAccessKeyAnswer>,

@@ -172,6 +172,7 @@ fn inject(
                 dice.random_range(0..1_500)
             }));
             site_loss::destroy(testbed, &nodes)?;
+            site_loss::wait_for_service(testbed, &nodes, recorder)?;
         }
         Nemesis::PowerLoss => {
             // A node must not see its disk fail, as it would not in a real power loss.
