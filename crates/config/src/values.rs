@@ -136,6 +136,16 @@ pub enum ErasedBackups {
     Replace,
 }
 
+/// Where the URL of a request to S3-compatible storage has the bucket's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UrlStyle {
+    /// At the start of the path.
+    Path,
+    /// Before the endpoint's host name.
+    VirtualHosted,
+}
+
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -1,15 +1,19 @@
 //! The objects below one prefix of a bucket.
 
-use super::error::{BucketError, ExchangeError, Refusal, SettingsError};
+use super::error::{BucketError, ExchangeError, SettingsError};
+use super::listing::{ListingKind, ListingPage, ObjectVersion, PageMarker};
+use super::refusal::{Refusal, RefusalKind};
+use super::retry::{Retries, RetryObserver};
 use crate::outbound::{OutboundError, http_client, with_system_roots};
+use conclave_config::UrlStyle;
 use conclave_formats::text::InputText;
-use http::{Request, StatusCode, Uri};
+use conclave_service::offsite::bucket::{Deletion, ListedObject, ObjectStore, StoreFuture};
+use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use md5::{Digest, Md5};
 use rustls::{ClientConfig, RootCertStore};
-use rusty_s3::actions::ListObjectsV2;
-use rusty_s3::{Credentials, S3Action, UrlStyle};
+use rusty_s3::{Credentials, S3Action};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,6 +38,7 @@ pub struct BucketSettings {
     pub url: String,
     pub endpoint: String,
     pub region: Option<String>,
+    pub url_style: UrlStyle,
     pub credentials_file: PathBuf,
     pub ca: Option<PathBuf>,
 }
@@ -44,6 +49,7 @@ pub struct Bucket {
     prefix: String,
     credentials: Credentials,
     tls: ClientConfig,
+    retries: Option<Retries>,
 }
 
 impl Bucket {
@@ -64,15 +70,29 @@ impl Bucket {
         let endpoint = format!("{}/", settings.endpoint.trim_end_matches('/'));
         let region = settings.region.as_deref().unwrap_or("us-east-1");
         let url = endpoint.parse().ok().filter(|_| is_secure(&endpoint));
-        let s3 = url.and_then(|url| {
-            rusty_s3::Bucket::new(url, UrlStyle::Path, name.to_owned(), region.to_owned()).ok()
-        });
-        let s3 = s3.ok_or(SettingsError::InvalidEndpoint)?;
+        let url = url.ok_or(SettingsError::InvalidEndpoint)?;
+        let (style, invalid) = match settings.url_style {
+            UrlStyle::Path => (rusty_s3::UrlStyle::Path, SettingsError::InvalidEndpoint),
+            UrlStyle::VirtualHosted => {
+                (rusty_s3::UrlStyle::VirtualHost, SettingsError::InvalidVirtualHost)
+            }
+        };
+        let s3 = rusty_s3::Bucket::new(url, style, name.to_owned(), region.to_owned())
+            .map_err(|_| invalid)?;
+        // A resolver need not keep a name below `localhost` on this machine.
+        if !is_secure(s3.base_url().as_str()) {
+            return Err(SettingsError::InvalidVirtualHost);
+        }
 
         let file = &settings.credentials_file;
         let credentials = super::credentials::read(file)
             .map_err(|cause| SettingsError::Credentials { path: file.clone(), cause })?;
-        Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())? })
+        Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())?, retries: None })
+    }
+
+    /// Makes the client repeat requests after transient failures. A node needs none of that, because it repeats its whole job.
+    pub fn with_retries(self, observer: RetryObserver) -> Self {
+        Self { retries: Some(Retries::new(observer)), ..self }
     }
 
     /// Returns the `s3://` URL of an object or a folder.
@@ -80,14 +100,74 @@ impl Bucket {
         format!("s3://{}/{}{name}", self.s3.name(), self.prefix)
     }
 
-    /// Writes an object. It appears whole or not at all.
-    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), BucketError> {
-        self.write(name, bytes, false).await.map(drop)
+    /// Reads an object, or one of its earlier versions.
+    pub async fn read(&self, name: &str, version: Option<&str>) -> Result<Vec<u8>, BucketError> {
+        let key = self.key(name);
+        let mut action = self.s3.get_object(Some(&self.credentials), &key);
+        if let Some(version) = version {
+            action.query_mut().insert("versionId", version);
+        }
+        Ok(self.send(name, action, Bytes::new(), None).await?.into_body())
     }
 
-    /// Writes an object unless it exists. Returns whether this call has written it.
-    pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, BucketError> {
-        self.write(name, bytes, true).await
+    /// Lists all versions of the objects whose names begin with `start`, and those of one object from the newest to the oldest.
+    /// After each page, `skip_to` gets the versions so far, and can return a later name after which to continue.
+    pub async fn list_versions(
+        &self,
+        start: &str,
+        skip_to: impl FnMut(&[ObjectVersion]) -> Option<String>,
+    ) -> Result<Vec<ObjectVersion>, BucketError> {
+        self.list_pages(start, ListingKind::Versions, skip_to).await
+    }
+
+    async fn list_pages(
+        &self,
+        start: &str,
+        kind: ListingKind,
+        mut skip_to: impl FnMut(&[ObjectVersion]) -> Option<String>,
+    ) -> Result<Vec<ObjectVersion>, BucketError> {
+        let mut entries = Vec::new();
+        let mut marker = PageMarker::new();
+        for _ in 0..MAX_PAGES {
+            let page = self.list_page(start, kind, &marker).await?;
+            entries.extend(page.entries.into_iter().filter_map(|entry| {
+                let name = entry.name.strip_prefix(&self.prefix)?.to_owned();
+                Some(ObjectVersion { name, ..entry })
+            }));
+
+            marker = match page.next {
+                None => return Ok(entries),
+                Some(next) if next == marker => break,
+                Some(next) => {
+                    skip_to(&entries).map_or(next, |name| vec![("key-marker", self.key(&name))])
+                }
+            };
+        }
+        Err(BucketError::InvalidListing { url: self.url(start) })
+    }
+
+    async fn list_page(
+        &self,
+        start: &str,
+        kind: ListingKind,
+        marker: &PageMarker,
+    ) -> Result<ListingPage, BucketError> {
+        // A listing is a GET of the bucket itself.
+        let mut action = self.s3.get_object(Some(&self.credentials), "");
+        let query = action.query_mut();
+        match kind {
+            ListingKind::Objects => query.insert("list-type", "2"),
+            ListingKind::Versions => query.insert("versions", ""),
+        }
+        query.insert("encoding-type", "url");
+        query.insert("prefix", self.key(start));
+        for (name, value) in marker {
+            query.insert(*name, value.as_str());
+        }
+
+        let response = self.send(start, action, Bytes::new(), None).await?;
+        ListingPage::parse(&String::from_utf8_lossy(response.body()), kind)
+            .ok_or_else(|| BucketError::InvalidListing { url: self.url(start) })
     }
 
     async fn write(
@@ -107,85 +187,54 @@ impl Bucket {
             action.headers_mut().insert("if-none-match", "*");
         }
         let exists = must_be_new.then_some(StatusCode::PRECONDITION_FAILED);
-        Ok(self.send(name, action, bytes, exists.as_slice()).await?.is_some())
-    }
-
-    /// Reads an object.
-    pub async fn get(&self, name: &str) -> Result<Vec<u8>, BucketError> {
-        let key = self.key(name);
-        Ok(self
-            .send(name, self.s3.get_object(Some(&self.credentials), &key), Vec::new(), &[])
-            .await?
-            .unwrap_or_default())
-    }
-
-    /// Deletes an object if it exists.
-    pub async fn delete(&self, name: &str) -> Result<(), BucketError> {
-        let key = self.key(name);
-        self.send(
-            name,
-            self.s3.delete_object(Some(&self.credentials), &key),
-            Vec::new(),
-            &[StatusCode::NOT_FOUND],
-        )
-        .await
-        .map(drop)
-    }
-
-    /// Lists the objects whose names begin with `start`.
-    pub async fn list(&self, start: &str) -> Result<Vec<String>, BucketError> {
-        let (mut names, mut action) =
-            (Vec::new(), self.s3.list_objects_v2(Some(&self.credentials)));
-        action.with_prefix(self.key(start));
-        for _ in 0..MAX_PAGES {
-            let body = self.send(start, action.clone(), Vec::new(), &[]).await?.unwrap_or_default();
-            let Ok(page) = ListObjectsV2::parse_response(&String::from_utf8_lossy(&body)) else {
-                break;
-            };
-            names.extend(
-                page.contents
-                    .iter()
-                    .filter_map(|it| Some(it.key.strip_prefix(&self.prefix)?.to_owned())),
-            );
-            match page.next_continuation_token.filter(|it| !it.is_empty()) {
-                Some(token) => action.with_continuation_token(token),
-                None => return Ok(names),
-            }
-        }
-        Err(BucketError::InvalidListing { url: self.url(start) })
+        Ok(self.send(name, action, bytes.into(), exists).await?.status().is_success())
     }
 
     fn key(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
 
-    /// Returns the response's body, or `None` if its status is one of `expected`.
+    /// Returns the response if it is a success or has the status `expected`.
     async fn send<'a, A: S3Action<'a>>(
         &self,
         name: &str,
         mut action: A,
-        body: Vec<u8>,
-        expected: &[StatusCode],
-    ) -> Result<Option<Vec<u8>>, BucketError> {
+        body: Bytes,
+        expected: Option<StatusCode>,
+    ) -> Result<Response<Vec<u8>>, BucketError> {
         let method = A::METHOD.to_str();
-        let mut request =
-            Request::builder().method(method).uri(action.sign(SIGNATURE_LIFETIME).as_str());
-        for (name, value) in action.headers_mut().iter() {
-            request = request.header(name, value);
-        }
+        let mut failures = 0;
+        loop {
+            let mut request =
+                Request::builder().method(method).uri(action.sign(SIGNATURE_LIFETIME).as_str());
+            for (name, value) in action.headers_mut().iter() {
+                request = request.header(name, value);
+            }
 
-        let response = self.exchange(request, body.into()).await;
-        let (status, body) = response.map_err(|cause| BucketError::Unreachable {
-            method,
-            url: self.url(name),
-            cause,
-        })?;
-        match status {
-            _ if status.is_success() => Ok(Some(body)),
-            _ if expected.contains(&status) => Ok(None),
-            _ => {
-                let refusal = Refusal::parse(status, &String::from_utf8_lossy(&body));
-                Err(BucketError::Refused { method, url: self.url(name), refusal })
+            let response = self.exchange(request, body.clone()).await;
+            if let (Ok(_), Some(retries)) = (&response, &self.retries) {
+                retries.note_response();
+            }
+            let error = match response {
+                Ok(response)
+                    if response.status().is_success() || Some(response.status()) == expected =>
+                {
+                    return Ok(response);
+                }
+                Ok(response) => {
+                    let refusal = Refusal::parse(
+                        response.status(),
+                        &String::from_utf8_lossy(response.body()),
+                    );
+                    BucketError::Refused { method, url: self.url(name), refusal }
+                }
+                Err(cause) => BucketError::Unreachable { method, url: self.url(name), cause },
+            };
+
+            failures += 1;
+            match &self.retries {
+                Some(retries) => retries.wait(error, failures).await?,
+                None => return Err(error),
             }
         }
     }
@@ -194,7 +243,7 @@ impl Bucket {
         &self,
         request: http::request::Builder,
         body: Bytes,
-    ) -> Result<(StatusCode, Vec<u8>), ExchangeError> {
+    ) -> Result<Response<Vec<u8>>, ExchangeError> {
         let time = SILENCE + Duration::from_secs(body.len() as u64 / SLOWEST_BYTES_PER_S);
         let request = request.body(Full::new(body)).map_err(OutboundError::InvalidRequest)?;
         let silent = |_| ExchangeError::Silent;
@@ -213,7 +262,62 @@ impl Bucket {
                 return Err(ExchangeError::TooLarge);
             }
         }
-        Ok((response.status(), bytes))
+        Ok(response.map(|_| bytes))
+    }
+}
+
+impl ObjectStore for Bucket {
+    fn url(&self, name: &str) -> String {
+        Bucket::url(self, name)
+    }
+
+    fn list<'a>(&'a self, start: &'a str) -> StoreFuture<'a, Vec<ListedObject>> {
+        Box::pin(async move {
+            let entries = self.list_pages(start, ListingKind::Objects, |_| None).await?;
+            let listed =
+                |ObjectVersion { name, modified_ms, .. }| ListedObject { name, modified_ms };
+            Ok(entries.into_iter().map(listed).collect())
+        })
+    }
+
+    fn list_noncurrent<'a>(&'a self, start: &'a str) -> StoreFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            let mut versions = self.list_versions(start, |_| None).await?;
+            versions.retain(|version| version.earlier_id.is_some());
+            versions.dedup_by(|one, other| one.name == other.name);
+            Ok(versions.into_iter().map(|version| version.name).collect())
+        })
+    }
+
+    fn get<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<Vec<u8>>> {
+        Box::pin(async move {
+            match self.read(name, None).await {
+                Err(error) if error.refusal() == Some(RefusalKind::NoSuchObject) => Ok(None),
+                read => Ok(Some(read?)),
+            }
+        })
+    }
+
+    fn put<'a>(&'a self, name: &'a str, bytes: Vec<u8>) -> StoreFuture<'a, ()> {
+        Box::pin(async move { Ok(self.write(name, bytes, false).await.map(drop)?) })
+    }
+
+    fn create<'a>(&'a self, name: &'a str, bytes: Vec<u8>) -> StoreFuture<'a, bool> {
+        Box::pin(async move { Ok(self.write(name, bytes, true).await?) })
+    }
+
+    fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Deletion> {
+        Box::pin(async move {
+            let key = self.key(name);
+            let action = self.s3.delete_object(Some(&self.credentials), &key);
+            let response =
+                self.send(name, action, Bytes::new(), Some(StatusCode::NOT_FOUND)).await?;
+
+            let marker = response.headers().get("x-amz-delete-marker");
+            let is_marked =
+                marker.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true"));
+            Ok(if is_marked { Deletion::Marked } else { Deletion::Removed })
+        })
     }
 }
 

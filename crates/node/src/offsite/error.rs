@@ -1,9 +1,9 @@
 //! The errors of a bucket. They never contain a signed URL or a credential.
 
+use super::refusal::{Refusal, RefusalKind};
 use crate::outbound::OutboundError;
-use conclave_formats::names::escape_hidden_chars;
 use conclave_formats::text::FileError;
-use http::StatusCode;
+use conclave_service::offsite::bucket::StoreError;
 use std::path::PathBuf;
 use tokio::task::JoinError;
 use tower::BoxError;
@@ -20,6 +20,10 @@ pub enum SettingsError {
         "the endpoint must be an https:// URL without a password, or an http:// URL on loopback"
     )]
     InvalidEndpoint,
+    #[error(
+        "the virtual-hosted URL style needs an https:// endpoint with a host name, and a bucket name in lower case"
+    )]
+    InvalidVirtualHost,
     #[error("the credentials file {}: {cause}", path.display())]
     Credentials { path: PathBuf, cause: CredentialsError },
     #[error("the CA file {}: {cause}", path.display())]
@@ -69,83 +73,51 @@ pub enum ExchangeError {
     TooLarge,
 }
 
-/// An error response. Only its code is kept, because the rest of the body can repeat the signed request.
-#[derive(Debug, thiserror::Error)]
-#[error("{kind} (HTTP {} {code:.64})", status.as_u16())]
-pub struct Refusal {
-    /// What the status and the code mean.
-    pub kind: RefusalKind,
-    status: StatusCode,
-    code: String,
-}
+impl BucketError {
+    /// The cause that the service has given, if it has responded with an error.
+    pub fn refusal(&self) -> Option<RefusalKind> {
+        match self {
+            Self::Refused { refusal, .. } => Some(refusal.kind),
+            _ => None,
+        }
+    }
 
-/// The cause of a [`Refusal`], in order of precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "the messages describe them")]
-pub enum RefusalKind {
-    #[error("the bucket does not exist")]
-    NoSuchBucket,
-    #[error("the object is missing")]
-    NoSuchObject,
-    #[error("the clock of this machine is wrong")]
-    ClockSkew,
-    #[error("another request is writing the object, so try again")]
-    Conflict,
-    #[error("the bucket has another region or endpoint")]
-    WrongRegion,
-    #[error("the credentials are wrong or lack a permission")]
-    Denied,
-    #[error("the request has failed")]
-    Other,
-}
-
-impl Refusal {
-    pub(super) fn parse(status: StatusCode, body: &str) -> Self {
-        let code = body
-            .split_once("<Code>")
-            .map_or("", |(_, rest)| rest.split('<').next().unwrap_or_default());
-
-        let kind = match (code, status) {
-            ("NoSuchBucket", _) => RefusalKind::NoSuchBucket,
-            ("NoSuchKey", _) => RefusalKind::NoSuchObject,
-            ("RequestTimeTooSkewed", _) => RefusalKind::ClockSkew,
-            // S3 has no code of its own for a signed URL outside its validity.
-            ("AccessDenied", _) if body.contains("has expired") || body.contains("yet valid") => {
-                RefusalKind::ClockSkew
+    /// Whether the same request can succeed a moment later.
+    pub fn is_transient(&self) -> bool {
+        use OutboundError::{Request, Transport};
+        match self {
+            Self::Unreachable { cause, .. } => {
+                matches!(
+                    cause,
+                    ExchangeError::Silent | ExchangeError::Outbound(Request(_) | Transport(_))
+                )
             }
-            (_, StatusCode::CONFLICT) => RefusalKind::Conflict,
-            ("AuthorizationQueryParametersError", _) | (_, StatusCode::MOVED_PERMANENTLY) => {
-                RefusalKind::WrongRegion
+            _ => self.refusal().is_some_and(RefusalKind::is_transient),
+        }
+    }
+
+    fn next_step(&self) -> &'static str {
+        match self {
+            Self::Refused { refusal, .. } => refusal.kind.next_step(),
+            Self::Unreachable {
+                cause: ExchangeError::Outbound(OutboundError::Certificate(_)),
+                ..
+            } => {
+                "check the endpoint's host name, and give the service's CA (--s3-ca-cert or offsite.ca)"
             }
-            (_, StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED) => RefusalKind::Denied,
-            _ => RefusalKind::Other,
-        };
-        Self { kind, status, code: escape_hidden_chars(code).to_string() }
+            Self::Unreachable { .. } => {
+                "check the endpoint (--s3-endpoint or offsite.endpoint), the network and any proxy, and try again"
+            }
+            Self::InvalidListing { .. } => {
+                "check that the endpoint (--s3-endpoint or offsite.endpoint) is the service's S3 API, without the bucket's name"
+            }
+            Self::Cancelled(_) => "try again",
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_error_response_is_classified_and_only_its_code_is_kept() {
-        for (status, code, message, kind) in [
-            (404, "NoSuchBucket", "", RefusalKind::NoSuchBucket),
-            (404, "NoSuchKey", "", RefusalKind::NoSuchObject),
-            (403, "RequestTimeTooSkewed", "", RefusalKind::ClockSkew),
-            (403, "AccessDenied", "Request has expired", RefusalKind::ClockSkew),
-            (403, "AccessDenied", "", RefusalKind::Denied),
-            (409, "ConditionalRequestConflict", "", RefusalKind::Conflict),
-            (301, "PermanentRedirect", "", RefusalKind::WrongRegion),
-            (503, "SlowDown", "", RefusalKind::Other),
-        ] {
-            let body = format!("<Code>{code}</Code><Message>{message}</Message>X-Amz-Signature");
-
-            let refusal = Refusal::parse(StatusCode::from_u16(status).unwrap(), &body);
-
-            assert_eq!(refusal.to_string(), format!("{kind} (HTTP {status} {code})"));
-            assert!(!format!("{refusal:?}").contains("Signature"));
-        }
+impl From<BucketError> for StoreError {
+    fn from(error: BucketError) -> Self {
+        Self { message: error.to_string(), next: error.next_step().to_owned() }
     }
 }
