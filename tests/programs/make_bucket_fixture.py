@@ -6,13 +6,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from offsite_support import FIXTURES, Bucket
+from offsite_support import FIXTURES, AcknowledgedChanges, Bucket
 from support import Site, stop
 from wide_area import private_network
 
 
-def main(release):
-    archive = FIXTURES / release / "bucket"
+def main(release, fixture="bucket"):
+    archive = FIXTURES / release / fixture
     if archive.with_suffix(".tar.gz").exists():
         sys.exit(f"{archive}.tar.gz exists; the fixtures of a published release must not change")
     with tempfile.TemporaryDirectory() as work, private_network(), contextlib.ExitStack() as cleanup:
@@ -25,13 +25,26 @@ def main(release):
         site.run("key", "rotate", "orders")
         site.run("encrypt", "orders", "--out=ciphertext", input="data")
         bucket.wait_current()
+        shutil.copytree(site.directory / "shares", kept / "shares")
+        if fixture == "bucket-rekeyed":
+            purge_after_rekey(site, bucket, kept)
         stop(site.nodes[1])
-        for name in bucket.names(".age"):
+        for name in bucket.names():
             (path := kept / "objects" / name).parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(bucket.get(name))
-        for name in "shares", "identity", "ciphertext":
+        for name in "identity", "ciphertext":
             shutil.move(site.directory / name, kept)
         print("wrote", shutil.make_archive(archive, "gztar", kept))
+
+
+def purge_after_rekey(site, bucket, kept):
+    changes = AcknowledgedChanges(site)
+    (kept / "purged-ciphertext").write_text(changes.purged)
+    bucket.wait_current()
+
+    site.replace_root_and_wrapping_keys()
+    changes.make()
+    bucket.wait_current()
 
 
 if __name__ == "__main__":

@@ -11,6 +11,8 @@ from support import wait
 
 URL, SECRET = "s3://backups/kms", "dummy/secret+for=tests"
 SHARES = ["--share-file=shares/share-1.txt", "--share-file=shares/share-3.txt"]
+# The service's name in virtual-hosted URLs. Only `Bucket.with_host_names` resolves it.
+DOMAIN = "s3.test"
 FIXTURES = Path(__file__).parents[1] / "fixtures/releases"
 
 
@@ -22,9 +24,9 @@ class Bucket:
         identity = {"name": "kms", "credentials": [{"accessKey": "dummy", "secretKey": SECRET}], "actions": ["Admin"]}
         (site.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
         (site.directory / "weed").mkdir()
-        cert, key = (it.relative_to(site.directory) for it in site.issue(99, site.host))
+        cert, key = (path.relative_to(site.directory) for path in site.issue(99, site.host, f"backups.{DOMAIN}"))
         options = f"""-dir=weed -ip={site.host} -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32
-            -volume.minFreeSpace=10MiB -master.peers=none -s3
+            -volume.minFreeSpace=10MiB -master.peers=none -s3 -s3.domainName={DOMAIN}
             -s3.config=s3.json -s3.port.iceberg=0 -s3.cert.file={cert} -s3.key.file={key}"""
         # Its sockets have fixed names in /tmp.
         script = 'mount --bind . /tmp && cd /tmp && exec weed -logtostderr server "$@"'
@@ -35,6 +37,11 @@ class Bucket:
         )
         self.s3 = session.client("s3", endpoint_url=endpoint, verify=str(site.directory / "pki/ca.pem"), config=config)
         wait("SeaweedFS serves", self.create)
+        self.configure(endpoint)
+
+    def configure(self, endpoint):
+        """Writes the credentials and the identity, and prepares the settings and options that name them."""
+        site = self.site
         self.set_secret(SECRET)
         site.execute("age-keygen", "-o", "identity")
         recipient = site.execute("age-keygen", "-y", "identity").stdout.strip()
@@ -47,6 +54,22 @@ recipient = "{recipient}"
 '''
         self.access = [f"--s3-endpoint={endpoint}", "--s3-credentials-file=credentials", "--s3-ca-cert=pki/ca.pem"]
         self.reading = [*self.access, "--identity=identity"]
+
+    def with_host_names(self):
+        """Returns the start of a command line whose program can resolve the bucket's virtual host."""
+        (self.site.directory / "hosts").write_text(f"{self.site.host} backups.{DOMAIN}\n")
+        return ["unshare", "--mount", "sh", "-c", 'mount --bind hosts /etc/hosts && exec "$@"', "sh"]
+
+    def load_fixture(self, name):
+        """Uploads the objects of a release's fixture, and makes the site's client its administrator."""
+        site = self.site
+        site.execute("tar", "--no-same-owner", "-xf", FIXTURES / f"{name}.tar.gz")
+        objects = site.directory / "objects"
+        for path in sorted(filter(Path.is_file, objects.rglob("*"))):
+            self.put(str(path.relative_to(objects)), path.read_bytes())
+
+        site.run("pki", "issue", "--dir=pki", "--principal=admin")
+        site.environment |= {"CONCLAVE_CLIENT_CERT": "pki/admin.pem", "CONCLAVE_CLIENT_KEY": "pki/admin.key"}
 
     def create(self):
         with contextlib.suppress(botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError):
@@ -120,8 +143,13 @@ class AcknowledgedChanges:
         self.readable.append(self.encrypt("orders"))
 
     def check(self):
+        assert self.site.run("decrypt", input=self.readable[1]).stdout == "data"
+        self.check_revocations()
+
+    def check_revocations(self):
+        """A state from before `make` passes this if it has got a later ledger."""
         run = self.site.run
-        assert [run("decrypt", input=it).stdout for it in self.readable] == ["data"] * 2
+        assert run("decrypt", input=self.readable[0]).stdout == "data"
         refused(run("decrypt", input=self.disabled, check=False), "Disabled")
         refused(run("--instance=brief", "decrypt", input=self.purged, check=False), "urged")
         refused(run("--token-file=gone.token", "decrypt", input=self.readable[0], check=False), "UNAUTHENTICATED")

@@ -5,8 +5,8 @@ import signal
 import time
 
 import pytest
-from offsite_support import FIXTURES, SECRET, SHARES, AcknowledgedChanges, Bucket, refused
-from support import FULL, read, stop, wait
+from offsite_support import DOMAIN, FIXTURES, SECRET, SHARES, URL, AcknowledgedChanges, Bucket, refused
+from support import CONCLAVE, FULL, read, stop, wait
 from wide_area import private_network
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,7 @@ def test_damage_is_named_and_the_intact_backup_restores(site, bucket):
         ({full: None}, "object 00000001 is missing"),
         ({increments[0]: None}, "object 00000002 is missing"),
         (dict.fromkeys(ledgers), "the ledger is missing"),
-        (dict.fromkeys(increments + ledgers), "was interrupted"),
+        (dict.fromkeys(increments + ledgers), "the ledger is missing"),
         ({full: objects[full][:-1]}, full),
         ({increments[0]: objects[increments[1]]}, "altered"),
         *(({name: forged(name)}, "altered") for name in (full, increments[-1], ledgers[-1])),
@@ -59,13 +59,74 @@ def test_damage_is_named_and_the_intact_backup_restores(site, bucket):
     refused(bucket.snapshot("verify", url="s3://other", check=False), "does not exist")
     refused(bucket.snapshot("restore", "--data-dir=data-1", input="", check=False), "the backup has the state of 20")
     assert not (site.directory / "data-1").exists()
-    bucket.snapshot("restore", "--data-dir=data-1", "--yes")
+
+    # SeaweedFS keeps listing a deleted object that was written before versioning was enabled.
+    for name in bucket.names():
+        bucket.put(name, None)
+    bucket.s3.put_bucket_versioning(Bucket="backups", VersioningConfiguration={"Status": "Enabled"})
+    first_page = {f"{folder}/0-{number}": b"not ours" for number in range(510 if FULL else 0)}
+    for name, data in [*(first_page | objects).items(), (increments[0], b"overwritten")]:
+        bucket.put(name, data)
+    for name in bucket.names():
+        bucket.put(name, None)
+    assert not bucket.names()
+    assert "read an earlier version" in bucket.snapshot("restore", "--data-dir=data-1", "--yes").stderr
+    for name, data in objects.items():
+        bucket.put(name, data)
     site.start()
     site.unseal_all()
     changes.check()
     bucket.wait_current()
+    [successor] = bucket.folders() - {folder}
+    assert successor in bucket.snapshot("verify").stdout
+    stop(site.nodes[1])
+    [origin] = bucket.names("/origin")
+    bucket.put(origin, b"damaged")
     refused(bucket.snapshot("verify", check=False), "several clusters")
     bucket.snapshot("verify", url=f"s3://backups/{folder}")
+
+
+def test_a_fallback_across_changes_of_keys_keeps_revocations_with_virtual_hosted_urls(site, bucket):
+    site.server_program[:0] = bucket.with_host_names()
+    site.cluster(extra=bucket.section.replace(site.host, DOMAIN) + 'url_style = "virtual-hosted"')
+    changes = AcknowledgedChanges(site)
+    bucket.wait_current()
+    [first] = bucket.folders()
+    site.run("operator", "rotate-wrapping-key", "start")
+    site.run("operator", "rotate-wrapping-key", "share", *SHARES)
+    site.run("operator", "rotate-wrapping-key", "status", "--wait")
+    changes.make()
+
+    def restore_first_backup(directory):
+        bucket.wait_current()
+        site.nodes[1].send_signal(signal.SIGSTOP)
+        removed = {name: bucket.get(name) for name in bucket.names(".full.") if first not in name}
+        for name in removed:
+            bucket.put(name, None)
+
+        reading = [option.replace(site.host, DOMAIN) for option in bucket.reading]
+        options = [*reading, "--s3-url-style=virtual-hosted", "--data-dir", directory, "--yes"]
+        command = [*bucket.with_host_names(), CONCLAVE, "operator", "snapshot", "restore", URL, *options]
+        refused(site.execute(*command, check=False), "--accept-data-loss")
+        assert first in site.execute(*command, "--accept-data-loss").stdout
+
+        for name, data in removed.items():
+            bucket.put(name, data)
+        site.nodes[1].send_signal(signal.SIGCONT)
+
+    restore_first_backup("after-rotation")
+    site.replace_root_and_wrapping_keys()
+    restore_first_backup("after-rekey")
+
+    shutil.rmtree(site.directory / "shares")
+    (site.directory / "old-shares").rename(site.directory / "shares")
+    for directory in "after-rotation", "after-rekey":
+        stop(site.nodes[1])
+        shutil.rmtree(site.directory / "data-1")
+        (site.directory / directory).rename(site.directory / "data-1")
+        site.start()
+        site.unseal_all()
+        changes.check_revocations()
 
 
 def receipt(site, changes):
@@ -146,13 +207,9 @@ def test_erasure_and_retention_delete_only_old_backups(site, bucket):
 
 @pytest.mark.parametrize("release", sorted(it.name for it in FIXTURES.glob("[0-9]*.*")))
 def test_the_backup_of_each_release_restores(site, bucket, release):
-    site.execute("tar", "--no-same-owner", "-xf", FIXTURES / release / "bucket.tar.gz")
-    for path in (objects := site.directory / "objects").rglob("*.age"):
-        bucket.put(str(path.relative_to(objects)), path.read_bytes())
+    bucket.load_fixture(f"{release}/bucket")
     site.configure()
     bucket.snapshot("restore", "--data-dir=data-1", "--yes")
-    site.run("pki", "issue", "--dir=pki", "--principal=admin")
-    site.environment |= {"CONCLAVE_CLIENT_CERT": "pki/admin.pem", "CONCLAVE_CLIENT_KEY": "pki/admin.key"}
     site.start()
     site.unseal_all()
     assert site.run("decrypt", "ciphertext").stdout == "data"

@@ -11,4 +11,5 @@ pub(crate) mod pagination;
 pub(crate) mod prompt;
 pub(crate) mod table;
 pub(crate) mod text_file;
+pub(crate) mod unnamed_file;
 pub(crate) mod value_formats;
