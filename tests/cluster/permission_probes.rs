@@ -537,6 +537,8 @@ rules! { |client, world|
     SetSite => client.set_site(v1::SetSiteRequest { node: 1, ..Default::default() });
     PreferSite => client.prefer_site(v1::PreferSiteRequest::default());
     RecordSiteDrill => client.record_site_drill(v1::RecordSiteDrillRequest::default());
+    ClearClaim => client.clear_claim(v1::ClearClaimRequest { claim: "0".repeat(16), ..Default::default() });
+    EndOffsiteBackups => client.end_offsite_backups(v1::EndOffsiteBackupsRequest::default());
     GetBackupSchedule => client.get_backup_schedule();
     PreviewBackupSchedule => client.preview_backup_schedule(v1::BackupSchedule {
         every_s: 60,

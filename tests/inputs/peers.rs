@@ -145,6 +145,7 @@ fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
             PeerRequest::Report(None, 0),
             PeerRequest::Seal(Vec::new()),
             PeerRequest::SendState,
+            PeerRequest::Survey,
             PeerRequest::Confirm(LeaderTerm { term: 9, leader: 3 }),
         ] {
             let what = format!("{request:?}");
@@ -190,6 +191,7 @@ impl StolenNodeIdentity<'_> {
         let node: serde_json::Value = serde_json::from_slice(&fs::read(file)?)
             .map_err(|error| Failure::violation(format!("node.json: {error}")))?;
         Ok(PeerHeader {
+            source: None,
             protocol: PROTOCOL,
             cluster_name: self.cluster.name().to_owned(),
             cluster_id: node["cluster_id"].as_str().and_then(|id| id.parse().ok()),
@@ -211,6 +213,7 @@ impl StolenNodeIdentity<'_> {
             knowledge: RaftProgress::default(),
             secret: None,
             rejoin_id: None,
+            history: None,
         })
     }
 

@@ -115,6 +115,18 @@ impl Client {
         /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn record_site_drill(RecordSiteDrillRequest) -> SitesAnswer = change(RecordSiteDrill);
 
+        /// Declares a promotion claim on this cluster false, so that it no longer blocks a real promotion.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn clear_claim(ClearClaimRequest) -> SitesAnswer = change(ClearClaim);
+
+        /// Records that the off-site backups have ended on purpose.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer = change(EndOffsiteBackups);
+
         /// Revokes a certificate, so that it can no longer be used to authenticate.
         ///
         /// # Errors

@@ -176,3 +176,12 @@ pub const OBJECTS: u32 = 14;
 
 /// From this level on, a restore cooldown applies only if it is shorter than the restore window.
 pub const BOUNDED_RESTORE_COOLDOWN: u32 = 15;
+
+/// From this level on, a command key signs its successor.
+pub const ENDORSEMENTS: u32 = 15;
+
+/// From this level on, a rehearsal is isolated, and a promotion claim has an alarm of its own and can be cleared.
+pub const REHEARSALS: u32 = 15;
+
+/// From this level on, the state names the bucket, and retention, recipients and the end of all uploads have alarms.
+pub const TRACKED_UPLOADS: u32 = 15;

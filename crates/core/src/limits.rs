@@ -291,3 +291,6 @@ pub const ATTRIBUTE_BYTES: usize = 16 * 1024;
 
 /// Bytes of the message that explains a revocation.
 pub const REVOCATION_MESSAGE_BYTES: usize = 1_024;
+
+/// The cleared promotion claims that the state remembers. It needs each only until a node has written it into the bucket.
+pub const CLEARED_CLAIMS: usize = 16;

@@ -1554,6 +1554,24 @@ type Answer = crate::v1::SitesAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/RecordSiteDrill";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Operator/ClearClaim`.
+#[derive(Clone, Copy, Debug)]
+pub struct ClearClaim;
+impl Rpc for ClearClaim {
+type Request = crate::v1::ClearClaimRequest;
+type Answer = crate::v1::SitesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/ClearClaim";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Operator/EndOffsiteBackups`.
+#[derive(Clone, Copy, Debug)]
+pub struct EndOffsiteBackups;
+impl Rpc for EndOffsiteBackups {
+type Request = crate::v1::EndOffsiteBackupsRequest;
+type Answer = crate::v1::SitesAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/EndOffsiteBackups";
+const EFFECT: Effect = Effect::Change;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! operator_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1588,6 +1606,8 @@ invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
 set_site(SetSiteRequest) -> SitesAnswer: SetSite;
 prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
 record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
+clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
+end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
 #[derive(Clone, Copy, Debug)]
@@ -1841,6 +1861,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::ChangeMemberRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::ClearClaimRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::ConfirmRestoreRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1881,6 +1904,9 @@ impl Change for crate::v1::DeleteKeyRingRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::DisableAutoUnsealRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::EndOffsiteBackupsRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::EndRenewalRequest {
@@ -2187,6 +2213,8 @@ invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
 set_site(SetSiteRequest) -> SitesAnswer: SetSite;
 prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
 record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
+clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
+end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;

@@ -14989,8 +14989,8 @@ pub struct InviteMemberAnswer {
     /// ID of the node.
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// The join token, to be saved in the file that `cluster.join_token_file` names. Returned only once: empty in the
-    /// response to a retry.
+    /// The join token, one word that also names the cluster and its members' addresses. Save it in a file for
+    /// `cluster.join_token_file` or `conclave operator rejoin`. Returned only once: empty in the response to a retry.
     #[prost(string, tag = "2")]
     pub token: ::prost::alloc::string::String,
     /// When the join token expires.
@@ -15022,6 +15022,10 @@ pub struct ChangeMemberRequest {
     /// Make the change even if the loss of a site would then do more harm.
     #[prost(bool, tag = "4")]
     pub force: bool,
+    /// For a promotion that is one of several: the IDs of all those learners. Each must be responding, and the check of the
+    /// sites compares the layout before the first promotion with that after the last. Only `node` is promoted.
+    #[prost(uint32, repeated, tag = "5")]
+    pub promoted_together: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMemberAnswer {
@@ -15329,7 +15333,7 @@ pub struct StatusAnswer {
     #[prost(message, repeated, tag = "3")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
     /// True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`,
-    /// `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `seal.epoch`, `seal.threshold`, `seal.ceremony`,
+    /// `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `cluster.joining`, `seal.epoch`, `seal.threshold`, `seal.ceremony`,
     /// `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`.
     #[prost(bool, tag = "4")]
     pub short_form: bool,
@@ -15395,6 +15399,22 @@ pub struct ClusterStatus {
     /// When a site drill last passed.
     #[prost(message, optional, tag = "19")]
     pub site_drill_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Set if the responding node is still waiting to join a cluster. The other fields then describe only that node's view.
+    #[prost(message, optional, tag = "25")]
+    pub joining: ::core::option::Option<JoinWait>,
+    /// IDs of the nodes that have an unexpired join token, or that the leader is adding or promoting.
+    #[prost(uint32, repeated, tag = "26")]
+    pub expected: ::prost::alloc::vec::Vec<u32>,
+}
+/// Why a node has not joined its cluster yet.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinWait {
+    /// The obstacle, such as the members that the node cannot reach.
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// The action that the operator should take.
+    #[prost(string, tag = "2")]
+    pub next: ::prost::alloc::string::String,
 }
 /// A clock jump: the clocks of a majority of nodes are implausibly far ahead of cluster time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15647,6 +15667,9 @@ pub struct NodeStatus {
     /// Unset if the node has no bucket.
     #[prost(uint64, optional, tag = "21")]
     pub offsite_log_index: ::core::option::Option<u64>,
+    /// The ID of the promotion claim on this cluster that the node has found in its bucket. Empty if there is none.
+    #[prost(string, tag = "22")]
+    pub offsite_claim: ::prost::alloc::string::String,
 }
 /// What the loss of one site would mean now.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15699,6 +15722,23 @@ pub struct RecordSiteDrillRequest {
     /// The log index of the off-site backup that was restored, or 0 if none was.
     #[prost(uint64, tag = "3")]
     pub backup_log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndOffsiteBackupsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClearClaimRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The ID of the claim, as `Status` shows it: 16 hexadecimal digits.
+    #[prost(string, tag = "2")]
+    pub claim: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SitesAnswer {
@@ -16670,6 +16710,52 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "RecordSiteDrill"));
             self.inner.unary(req, path, codec).await
         }
+        /// Declares a promotion claim on this cluster false, so that it no longer blocks a real promotion. The nodes then write
+        /// that into the off-site bucket. Later claims are not affected.
+        pub async fn clear_claim(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ClearClaimRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/ClearClaim",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "ClearClaim"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Records that the off-site backups have ended on purpose, which clears the alarm `offsite_uploader_missing`. It fails while a
+        /// running node has a bucket in its configuration, and deletes no backup.
+        pub async fn end_offsite_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EndOffsiteBackupsRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/EndOffsiteBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "EndOffsiteBackups"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -16907,6 +16993,18 @@ pub mod operator_server {
         async fn record_site_drill(
             &self,
             request: tonic::Request<super::RecordSiteDrillRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
+        /// Declares a promotion claim on this cluster false, so that it no longer blocks a real promotion. The nodes then write
+        /// that into the off-site bucket. Later claims are not affected.
+        async fn clear_claim(
+            &self,
+            request: tonic::Request<super::ClearClaimRequest>,
+        ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
+        /// Records that the off-site backups have ended on purpose, which clears the alarm `offsite_uploader_missing`. It fails while a
+        /// running node has a bucket in its configuration, and deletes no backup.
+        async fn end_offsite_backups(
+            &self,
+            request: tonic::Request<super::EndOffsiteBackupsRequest>,
         ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
     }
     /// Calls for operators and custodians, and the cluster's status.
@@ -18351,6 +18449,96 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RecordSiteDrillSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/ClearClaim" => {
+                    #[allow(non_camel_case_types)]
+                    struct ClearClaimSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ClearClaimRequest>
+                    for ClearClaimSvc<T> {
+                        type Response = super::SitesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ClearClaimRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::clear_claim(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ClearClaimSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/EndOffsiteBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct EndOffsiteBackupsSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::EndOffsiteBackupsRequest>
+                    for EndOffsiteBackupsSvc<T> {
+                        type Response = super::SitesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EndOffsiteBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::end_offsite_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EndOffsiteBackupsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -22,6 +22,8 @@ pub struct ApiConfig {
     /// Whether this is a development node. Such a node may create an initial credential that never expires, and serves
     /// the baseline RPCs for `conclave-bench`.
     pub development: bool,
+    /// Whether this node is a copy for practice, which must not act on the subscriptions and the backup schedule in its state.
+    pub is_rehearsal: bool,
     /// Names of the operator certificates that may initialize the cluster. If empty, any operator certificate issued by
     /// the cluster's CA may.
     pub operators: Vec<String>,
@@ -95,6 +97,7 @@ impl ApiConfig {
             cluster_name: cluster_name.into(),
             node_id,
             development: false,
+            is_rehearsal: false,
             operators: Vec::new(),
             version: String::new(),
             syncs: || 0,

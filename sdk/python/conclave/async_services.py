@@ -181,6 +181,8 @@ class Operator:
         self.set_site = threads.wrap(service.set_site)
         self.prefer_site = threads.wrap(service.prefer_site)
         self.record_site_drill = threads.wrap(service.record_site_drill)
+        self.clear_claim = threads.wrap(service.clear_claim)
+        self.end_offsite_backups = threads.wrap(service.end_offsite_backups)
 
 
 class Approvals:

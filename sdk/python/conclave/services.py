@@ -592,9 +592,9 @@ class Operator(Service):
         """Creates a single-use join token with which a new node joins the cluster. The node does not become a voter automatically."""
         return self._call("Operator/InviteMember", Effect.CHANGE, v1.InviteMemberRequest(request_id=request_id, node=node), v1.InviteMemberAnswer)
 
-    def change_member(self, *, request_id: str = "", node: int = 0, to: v1.MemberChange = v1.MemberChange.default(), force: bool = False) -> v1.ChangeMemberAnswer:
+    def change_member(self, *, request_id: str = "", node: int = 0, to: v1.MemberChange = v1.MemberChange.default(), force: bool = False, promoted_together: list[int] | None = None) -> v1.ChangeMemberAnswer:
         """Promotes a node to voter, transfers leadership to it, or removes it permanently. The leader applies the change. The call returns when the change is complete or the call's deadline is reached."""
-        return self._call("Operator/ChangeMember", Effect.CHANGE, v1.ChangeMemberRequest(request_id=request_id, node=node, to=to, force=force), v1.ChangeMemberAnswer)
+        return self._call("Operator/ChangeMember", Effect.CHANGE, v1.ChangeMemberRequest(request_id=request_id, node=node, to=to, force=force, promoted_together=promoted_together or []), v1.ChangeMemberAnswer)
 
     def find_members(self) -> v1.FindMembersAnswer:
         """Returns the members' addresses to a joining node. Requires a node certificate."""
@@ -655,6 +655,14 @@ class Operator(Service):
     def record_site_drill(self, *, request_id: str = "", site: str = "", backup_log_index: int = 0) -> v1.SitesAnswer:
         """Records that a site drill has passed. The cluster cannot check that itself, because nodes cannot read off-site backups."""
         return self._call("Operator/RecordSiteDrill", Effect.CHANGE, v1.RecordSiteDrillRequest(request_id=request_id, site=site, backup_log_index=backup_log_index), v1.SitesAnswer)
+
+    def clear_claim(self, *, request_id: str = "", claim: str = "") -> v1.SitesAnswer:
+        """Declares a promotion claim on this cluster false, so that it no longer blocks a real promotion. The nodes then write that into the off-site bucket. Later claims are not affected."""
+        return self._call("Operator/ClearClaim", Effect.CHANGE, v1.ClearClaimRequest(request_id=request_id, claim=claim), v1.SitesAnswer)
+
+    def end_offsite_backups(self, *, request_id: str = "") -> v1.SitesAnswer:
+        """Records that the off-site backups have ended on purpose, which clears the alarm `offsite_uploader_missing`. It fails while a running node has a bucket in its configuration, and deletes no backup."""
+        return self._call("Operator/EndOffsiteBackups", Effect.CHANGE, v1.EndOffsiteBackupsRequest(request_id=request_id), v1.SitesAnswer)
 
 
 class Approvals(Service):

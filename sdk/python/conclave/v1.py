@@ -3472,7 +3472,7 @@ class InviteMemberAnswer:
     node: int = 0
     """ID of the node."""
     token: str = dataclasses.field(default="", repr=False)
-    """The join token, to be saved in the file that `cluster.join_token_file` names. Returned only once: empty in the response to a retry."""
+    """The join token, one word that also names the cluster and its members' addresses. Save it in a file for `cluster.join_token_file` or `conclave operator rejoin`. Returned only once: empty in the response to a retry."""
     expires_at: datetime.datetime | None = None
     """When the join token expires."""
     log_index: int = 0
@@ -3493,6 +3493,8 @@ class ChangeMemberRequest:
     """The change to make."""
     force: bool = False
     """Make the change even if the loss of a site would then do more harm."""
+    promoted_together: list[int] = dataclasses.field(default_factory=list)
+    """For a promotion that is one of several: the IDs of all those learners. Each must be responding, and the check of the sites compares the layout before the first promotion with that after the last. Only `node` is promoted."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3754,7 +3756,7 @@ class StatusAnswer:
     nodes: list[NodeStatus] = dataclasses.field(default_factory=list)
     """The state of each node. Empty for unauthenticated clients."""
     short_form: bool = False
-    """True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`, `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `seal.epoch`, `seal.threshold`, `seal.ceremony`, `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`."""
+    """True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`, `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `cluster.joining`, `seal.epoch`, `seal.threshold`, `seal.ceremony`, `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3797,6 +3799,20 @@ class ClusterStatus:
     """See `PreferSite`. Empty if there is none."""
     site_drill_at: datetime.datetime | None = None
     """When a site drill last passed."""
+    joining: JoinWait | None = None
+    """Set if the responding node is still waiting to join a cluster. The other fields then describe only that node's view."""
+    expected: list[int] = dataclasses.field(default_factory=list)
+    """IDs of the nodes that have an unexpired join token, or that the leader is adding or promoting."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class JoinWait:
+    """Why a node has not joined its cluster yet."""
+
+    text: str = ""
+    """The obstacle, such as the members that the node cannot reach."""
+    next: str = ""
+    """The action that the operator should take."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3991,6 +4007,8 @@ class NodeStatus:
     """Whether the node is a witness, which is always sealed."""
     offsite_log_index: int | None = None
     """The log index up to which the node has uploaded its off-site backup, or 0 while it is sealed or has uploaded none. Unset if the node has no bucket."""
+    offsite_claim: str = ""
+    """The ID of the promotion claim on this cluster that the node has found in its bucket. Empty if there is none."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4033,6 +4051,20 @@ class RecordSiteDrillRequest:
     """The site whose loss was checked. Empty if none was."""
     backup_log_index: int = 0
     """The log index of the off-site backup that was restored, or 0 if none was."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class EndOffsiteBackupsRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ClearClaimRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    claim: str = ""
+    """The ID of the claim, as `Status` shows it: 16 hexadecimal digits."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -1,6 +1,7 @@
 //! Builds one of every command. The attacker makes an accomplice, eve, an administrator and then acts as her.
 
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::seal::renewal_model::NextWrappingKey;
 use std::collections::BTreeMap;
 
@@ -512,7 +513,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 29] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 31] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -535,12 +536,14 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 29] {
             renewal,
             by: RenewalStep::UseKey,
             login_keys: None,
+            endorsement: None,
         }),
         Command::EndRenewal(EndRenewal { renewal, accept_epoch: None }),
         Command::CompleteRecovery(CompleteRecovery { recovery }),
         Command::StopRecovery(StopRecovery { recovery }),
         Command::ConfirmRestore(ConfirmRestore),
         Command::NoteBackup(NoteBackup),
+        Command::RecordBucket(RecordBucket { url: "s3://backups/kms".into() }),
         Command::DisableAutoUnseal(DisableAutoUnseal),
         Command::RecordAutoUnseal(RecordAutoUnseal { node: loot.honest.node_id }),
         Command::AttestErasure(AttestErasure(Box::new(SignedErasureReceipt {
@@ -578,6 +581,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 29] {
         Command::SetCacheAge(SetCacheAge { key, max_age_s: 300 }),
         Command::UpdateObject(UpdateObject { key, change: ObjectChange::Reinstate }),
         Command::ChangeSites(ChangeSites::Prefer(None)),
+        Command::ClearClaim(ClearClaim { claim: ClaimId(1) }),
         Command::SetPublication(SetPublication {
             key,
             ahead_ms: None,

@@ -1,6 +1,7 @@
 //! The service `conclave.v1.Operator`.
 
 mod accept_clock_jump;
+mod claims;
 mod confirm_restore;
 pub mod membership;
 mod sites;

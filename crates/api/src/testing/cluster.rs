@@ -122,7 +122,12 @@ impl FakeCluster {
         let (mut records, mut digest, _) = self.newest();
         move || {
             let (action, ledgers) = ("RestoreBackup", LedgerSet::default());
-            let params = ForceNewClusterParams { action, index: self.index(), lineage: [7; 16] };
+            let params = ForceNewClusterParams {
+                action,
+                index: self.index(),
+                lineage: [7; 16],
+                origin: None,
+            };
             let mut restore =
                 Restore::new(params, &State(&records), &ledgers, LedgerGapPolicy::Unchanged);
             while restore.advance(&mut records, &mut digest) {}

@@ -170,6 +170,8 @@ commands! {
     98 = SetCacheAge since 14,
     99 = ChangeSites since 14,
     100 = UpdateObject since 14,
+    101 = ClearClaim since 15,
+    102 = RecordBucket since 15,
 }
 
 encodable_compiled_once!(Command);

@@ -139,6 +139,9 @@ command_names! {
     InviteWitness
     PreferSite
     RecordSiteDrill
+    RecordBucket
+    EndOffsiteBackups
+    ClearClaim
     SetSite
     SetCacheAge
     SetCertificate

@@ -1,5 +1,6 @@
 //! Cluster members, the desired membership, join tokens and revoked certificates.
 
+pub mod claims;
 pub(crate) mod commands;
 mod readmission;
 pub mod sites;
@@ -8,6 +9,7 @@ use crate::codec::Encodable;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::machine::outcome::{LimitKind, Refusal};
 use crate::{feature_levels, limits};
+use claims::{ClaimId, Clearance};
 use minicbor::{Decode, Encode};
 use sites::SiteLayout;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +72,9 @@ pub struct MembersRecord {
     /// Pending and recent demotions, at most one for each node.
     #[n(9)]
     pub demotions: Option<Vec<Demotion>>,
+    /// The promotion claims that were cleared most recently, newest last.
+    #[n(10)]
+    pub clearances: Option<Vec<Clearance>>,
 }
 
 /// The demotion of a voter to a learner.
@@ -166,6 +171,11 @@ impl MembersRecord {
     /// Returns the sites and witnesses.
     pub fn layout(&self) -> &SiteLayout {
         self.sites.as_deref().unwrap_or(SiteLayout::NONE)
+    }
+
+    /// Returns the clearance of a promotion claim, if it has one.
+    pub fn clearance_of(&self, claim: ClaimId) -> Option<Clearance> {
+        self.clearances.iter().flatten().find(|clearance| clearance.claim == claim).copied()
     }
 
     /// The voters that are to become learners.

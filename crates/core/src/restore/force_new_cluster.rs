@@ -2,12 +2,15 @@
 //!
 //! This bypasses the Raft log. It modifies the files of one offline node, and the other nodes receive the result.
 
+use super::origin::{ClusterOrigin, OriginRecord};
 use crate::audit::{self, AuditRecordDraft};
+use crate::feature_levels;
 use crate::ids::{PrincipalId, RequestId};
 use crate::keys::usage_coverage;
+use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::machine::model::MachineRecord;
-use crate::membership::MembersRecord;
+use crate::membership::{Member, MembersRecord};
 use crate::state::StateMut;
 use crate::state::digest::{DigestTrackingRecords, StateDigest};
 use crate::state::record_store::Records;
@@ -21,11 +24,18 @@ pub struct ForceNewClusterParams {
     pub index: u64,
     /// A random id of the new cluster history. It invalidates command signatures from the old cluster.
     pub lineage: [u8; 16],
+    /// Where the state comes from; `None` for a converted data directory.
+    pub origin: Option<ClusterOrigin>,
 }
 
 impl ForceNewClusterParams {
-    /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
-    pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
+    /// Clears the membership, aborts running ceremonies, seals the cluster, stores the origin and appends an audit record.
+    pub fn finish(
+        self,
+        records: &mut dyn Records,
+        digest: &mut StateDigest,
+        former_members: Vec<Member>,
+    ) {
         self.step(records, digest, |step| {
             // Keep removed nodes and revoked certificates: the certificates may be in anyone's hands. Nodes that
             // join again have their former sites, and a witness stays one.
@@ -48,6 +58,16 @@ impl ForceNewClusterParams {
                 step.machine.lineage = seal.lineage;
                 step.state.put_seal(&seal);
             }
+
+            if let Some(origin) = self.origin {
+                let lineage = step.machine.lineage;
+                step.state.put_origin(&OriginRecord { origin, lineage, former_members });
+                if origin.is_rehearsal {
+                    // An earlier release would not isolate the node, so it must refuse to start.
+                    raise_level(step, feature_levels::REHEARSALS);
+                }
+            }
+
             usage_coverage::record_restore(step);
             let draft = AuditRecordDraft {
                 index: self.index,

@@ -18,6 +18,7 @@ mod key_problems;
 pub mod ledger;
 mod ledger_fact;
 mod lost_versions;
+pub mod origin;
 mod reapply_access;
 mod reapply_instances;
 mod reapply_keys;

@@ -34,7 +34,8 @@ use crate::keys::history::Tombstone;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::timers::HELD;
 use crate::machine::model::MachineRecord;
-use crate::membership::MembersRecord;
+use crate::membership::{Member, MembersRecord};
+use crate::restore::origin::{ClusterOrigin, OriginRecord};
 use crate::seal::model::SealRecord;
 use crate::time::EntryTime;
 use record_store::{RecordsRead, Table};
@@ -52,6 +53,8 @@ pub const MACHINE: &[u8] = b"machine";
 pub const MEMBERS: &[u8] = b"members";
 /// Key in [`Table::Meta`] of the hash of the current Raft membership; see [`crate::machine::apply::note_membership`].
 pub const MEMBERSHIP: &[u8] = b"membership";
+/// Key of the [`OriginRecord`] in [`Table::Meta`].
+pub const ORIGIN: &[u8] = b"origin";
 
 /// Typed read access to the replicated state.
 pub struct State<'a>(pub &'a dyn RecordsRead);
@@ -88,6 +91,21 @@ impl State<'_> {
     /// Returns the desired membership and the nodes that are barred from joining.
     pub fn members(&self) -> MembersRecord {
         self.read(Table::Meta, MEMBERS).unwrap_or_default()
+    }
+
+    /// Returns how a recovery created this cluster. `None` if none did, or if that recovery ran with release 0.2.0 or older.
+    pub fn origin(&self) -> Option<ClusterOrigin> {
+        self.origin_record().map(|record| record.origin)
+    }
+
+    /// Returns the members of the cluster that [`Self::origin`] names, as they were at the recovery.
+    pub fn former_members(&self) -> Vec<Member> {
+        self.origin_record().map(|record| record.former_members).unwrap_or_default()
+    }
+
+    fn origin_record(&self) -> Option<OriginRecord> {
+        let record: OriginRecord = self.read(Table::Meta, ORIGIN)?;
+        (record.lineage == self.machine().lineage).then_some(record)
     }
 
     /// Returns the key with this id.

@@ -4,7 +4,7 @@ use super::changes::{ChangeRecord, ChangeSegment};
 use super::record_store::Table;
 use super::requests::IdempotencyRecord;
 use super::usage_and_notifications::{DEADLINES, USAGE_COVERAGE};
-use super::{MACHINE, MEMBERS, SEAL, alias_of, subject_of};
+use super::{MACHINE, MEMBERS, ORIGIN, SEAL, alias_of, subject_of};
 use crate::access::document::DocumentRecord;
 use crate::access::issuers::IssuerRecord;
 use crate::access::last_use::CredentialUseRecord;
@@ -28,6 +28,7 @@ use crate::keys::usage_coverage::UsageCoverage;
 use crate::keys::wrapped_import::FirstImport;
 use crate::machine::model::{IdempotencySummary, MachineRecord, RequestSegment};
 use crate::membership::MembersRecord;
+use crate::restore::origin::OriginRecord;
 use crate::seal::model::SealRecord;
 
 /// Returns whether a record has the key and value that its table calls for. Records are not compared with each other.
@@ -43,6 +44,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Meta if key == MACHINE => codec::decode::<MachineRecord>(value)
             .is_ok_and(|machine| is_counter(machine.next_audit) && is_counter(machine.next_event)),
         Table::Meta if key == MEMBERS => is::<MembersRecord>(value),
+        Table::Meta if key == ORIGIN => is::<OriginRecord>(value),
         Table::Meta if key == USAGE_COVERAGE => is::<UsageCoverage>(value),
         Table::Meta if key == DEADLINES => is::<AnnouncedDeadlines>(value),
         Table::Keys => is_id && is::<KeyRecord>(value),

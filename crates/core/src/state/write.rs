@@ -2,7 +2,7 @@
 
 use super::record_store::{Records, Table};
 use super::table_keys::{instant_key, name_key, pair_key, resource_key, version_key};
-use super::{MACHINE, MEMBERS, SEAL, State, requester_index_key};
+use super::{MACHINE, MEMBERS, ORIGIN, SEAL, State, requester_index_key};
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{PrincipalRecord, TokenRecord};
 use crate::approvals::request_record::ApprovalRecord;
@@ -14,6 +14,7 @@ use crate::keys::history::Tombstone;
 use crate::keys::model::{RegistrationRecord, VersionRecord};
 use crate::machine::model::MachineRecord;
 use crate::membership::MembersRecord;
+use crate::restore::origin::OriginRecord;
 use crate::seal::model::SealRecord;
 use uuid::Uuid;
 
@@ -39,6 +40,11 @@ impl StateMut<'_> {
     /// Writes the desired membership.
     pub fn put_members(&mut self, members: &MembersRecord) {
         self.put(Table::Meta, MEMBERS, members);
+    }
+
+    /// Writes the cluster's origin.
+    pub fn put_origin(&mut self, origin: &OriginRecord) {
+        self.put(Table::Meta, ORIGIN, origin);
     }
 
     /// Writes an alias.

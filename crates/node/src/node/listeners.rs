@@ -14,18 +14,20 @@ use std::sync::Arc;
 /// The node's listening sockets, bound before the state and log are opened.
 pub(super) struct ListenerSockets {
     pub(super) api: TcpListener,
-    pub(super) peer: TcpListener,
+    /// `None` in a rehearsal.
+    pub(super) peer: Option<TcpListener>,
     pub(super) local: TcpListener,
     pub(super) metrics: Option<TcpListener>,
     pub(super) kmip: Option<TcpListener>,
 }
 
 impl ListenerSockets {
-    pub(super) fn bind(config: &Config) -> Result<Self, ExitError> {
+    pub(super) fn bind(config: &Config, is_rehearsal: bool) -> Result<Self, ExitError> {
+        let peer = (!is_rehearsal).then_some(&config.peer.listen);
         let metrics = config.metrics.listen.as_deref();
         Ok(Self {
             api: listen::bind("api.listen", &config.api.listen)?,
-            peer: listen::bind("peer.listen", &config.peer.listen)?,
+            peer: peer.map(|address| listen::bind("peer.listen", address)).transpose()?,
             local: listen::bind("local.listen", &config.local.listen)?,
             metrics: metrics.map(|address| listen::bind("metrics.listen", address)).transpose()?,
             kmip: match config

@@ -76,6 +76,7 @@ impl LocalMember {
             incarnation: self.incarnation,
             start: config.seed,
             to,
+            source: None,
         }
     }
 

@@ -5,6 +5,8 @@ use super::RaftNode;
 use crate::config::{RaftConfig, RaftDependencies};
 use crate::error::MemberOpenError;
 use crate::transport::grpc::{self, GrpcTransport, PeerTls};
+use crate::transport::isolated::IsolatedTransport;
+use futures::future::Either;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -21,7 +23,7 @@ impl RunningNode {
     /// Opens the data directory and starts the member on a dedicated thread. Returns once the log is loaded and peers
     /// can connect, without waiting for a quorum.
     ///
-    /// `listener` must be bound to the peer address.
+    /// `listener` must be bound to the peer address. Without one, the member neither accepts nor contacts peers.
     ///
     /// # Errors
     /// See [`MemberOpenError`]. Later failures stop the process through the fatal hook.
@@ -29,7 +31,7 @@ impl RunningNode {
         config: RaftConfig,
         deps: RaftDependencies,
         tls: PeerTls,
-        listener: std::net::TcpListener,
+        listener: Option<std::net::TcpListener>,
     ) -> Result<Self, MemberOpenError> {
         let (opened, opening) = std::sync::mpsc::channel();
         let (stop, stopping) = oneshot::channel();
@@ -70,16 +72,18 @@ async fn live(
     config: RaftConfig,
     deps: RaftDependencies,
     tls: PeerTls,
-    listener: std::net::TcpListener,
+    listener: Option<std::net::TcpListener>,
     opened: std::sync::mpsc::Sender<Result<RaftNode, MemberOpenError>>,
     stopping: oneshot::Receiver<oneshot::Sender<io::Result<()>>>,
 ) {
     let cluster = config.cluster_name.clone();
     let fatal = deps.fatal.clone();
     let started = async {
-        listener.set_nonblocking(true)?;
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        Ok::<_, MemberOpenError>((listener, RaftNode::open(config, deps).await?))
+        let listener = listener.map(|listener| {
+            listener.set_nonblocking(true)?;
+            tokio::net::TcpListener::from_std(listener)
+        });
+        Ok::<_, MemberOpenError>((listener.transpose()?, RaftNode::open(config, deps).await?))
     };
     // `RunningNode::start` waits for exactly one message on `opened`.
     let (listener, node) = match started.await {
@@ -91,8 +95,17 @@ async fn live(
     };
     let handler = Arc::new(node.peer_handler());
     let addresses = grpc::KnownPeerAddresses::default();
-    let serving = grpc::serve(listener, tls.clone(), cluster, addresses.clone(), handler);
-    node.run(GrpcTransport::new(&node.inner.local, tls, addresses));
+    let serving = match listener {
+        Some(listener) => {
+            node.run(GrpcTransport::new(&node.inner.local, tls.clone(), addresses.clone()));
+            Either::Left(grpc::serve(listener, tls, cluster, addresses, handler))
+        }
+        None => {
+            node.run(Arc::new(IsolatedTransport));
+            Either::Right(std::future::pending())
+        }
+    };
+
     let _ = opened.send(Ok(node.clone()));
     tokio::select! {
         served = serving => {

@@ -59,6 +59,8 @@ impl StatusReporter {
             erasure_pass: local.deps.seal.erasure_pass(),
             device_check: local.deps.seal.device_check(),
             offsite_index: local.deps.seal.offsite_index(),
+            offsite_recipient: local.deps.seal.offsite_recipient(),
+            offsite_claim: local.deps.seal.offsite_claim(),
             is_witness: local
                 .desired_members()
                 .layout()

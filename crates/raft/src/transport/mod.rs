@@ -2,7 +2,9 @@
 //! in `grpc`; the simulator has its own.
 
 pub mod grpc;
+pub(crate) mod isolated;
 pub mod messages;
+pub mod survey;
 
 use conclave_core::ports::replica::{BoxFuture, Member};
 use conclave_storage::SnapshotFile;

@@ -159,7 +159,10 @@ impl Notifier {
     /// Returns whether this node should deliver: it is the unsealed leader, or else the unsealed node with the lowest
     /// id. The leader is taken from local Raft state, not from what members report about themselves.
     async fn is_active_notifier(&self) -> bool {
-        if self.ctx.attached().is_none() || !self.key_use.seal.is_open() {
+        if self.ctx.config.is_rehearsal
+            || self.ctx.attached().is_none()
+            || !self.key_use.seal.is_open()
+        {
             return false;
         }
         let me = self.ctx.replica().report(None, REPORT_TIMEOUT).await;

@@ -3,10 +3,12 @@
 mod add_member;
 mod change_member;
 mod change_sites;
+mod clear_claim;
 mod complete_change;
 mod create_join_token;
 mod redeem_join_token;
 mod revoke_certificate;
+use super::claims::ClaimId;
 use super::{Member, RevokedCertificate};
 use minicbor::{Decode, Encode};
 
@@ -111,4 +113,15 @@ pub enum ChangeSites {
     /// Records a drill, with the site whose loss it checked and the log index of the backup that it restored.
     #[n(3)]
     Drilled(#[n(0)] Option<String>, #[n(1)] Option<u64>),
+    /// Records that the off-site backups have ended on purpose.
+    #[n(4)]
+    EndUploads,
+}
+
+/// Declares one promotion claim false. The nodes that have a bucket then write the clearance into it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ClearClaim {
+    /// The claim.
+    #[n(0)]
+    pub claim: ClaimId,
 }

@@ -204,7 +204,10 @@ impl PeerAcceptor {
         let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
         let visit =
             visit.ok_or_else(|| io::Error::other("the peer has too many open connections"))?;
-        Ok(Some(InboundPeerTlsStream { stream, from: InboundPeer { shown, visit } }))
+        Ok(Some(InboundPeerTlsStream {
+            stream,
+            from: InboundPeer { source: from.ip(), shown, visit },
+        }))
     }
 }
 
@@ -227,9 +230,10 @@ impl HandshakeLimiter {
     }
 }
 
-/// An authenticated inbound peer: its certificate identity and its connection permit.
+/// An authenticated inbound peer: its address, its certificate identity and its connection permit.
 #[derive(Clone)]
 pub(super) struct InboundPeer {
+    source: IpAddr,
     shown: PeerCertIdentity,
     visit: PeerConnectionPermit,
 }
@@ -241,7 +245,7 @@ impl InboundPeer {
         header: PeerHeader,
         handler: &Arc<dyn PeerHandler>,
     ) -> Result<VerifiedPeerCaller, Status> {
-        let Self { shown, visit } = self.clone();
+        let Self { source, shown, visit } = self.clone();
         if shown.node_id != header.node_id {
             let (shown, claimed) = (shown.node_id, header.node_id);
             tracing::warn!(claimed, shown, "a peer claims to be another node");
@@ -250,6 +254,8 @@ impl InboundPeer {
                  with the certificate for its own node ID"
             )));
         }
+
+        let header = PeerHeader { source: Some(source), ..header };
         let caller = VerifiedPeerCaller { header, shown, visit, handler: handler.clone() };
         caller.check_not_revoked().map(|()| caller)
     }

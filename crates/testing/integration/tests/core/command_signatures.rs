@@ -108,9 +108,13 @@ fn command_signatures_from_before_a_restore_are_rejected() {
     prove(&s, COMMAND_KEY, &mut old);
     let machine = &mut s.machine;
     machine.index += 1;
-    let params =
-        ForceNewClusterParams { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
-    params.finish(&mut machine.records, &mut machine.digest);
+    let params = ForceNewClusterParams {
+        action: "RestoreBackup",
+        index: machine.index,
+        lineage: [7; 16],
+        origin: None,
+    };
+    params.finish(&mut machine.records, &mut machine.digest, Vec::new());
     machine.view = StateView::load(&machine.records, machine.index);
     assert_eq!(is_done(&mut s, &old[0]), Err(Refusal::NotProven));
     let mut new = [s.admin().unsigned().proposal(create_key("a"))];

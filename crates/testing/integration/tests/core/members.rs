@@ -7,6 +7,7 @@ use conclave_core::ids::MemberId;
 use conclave_core::limits;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, ObjectKind, ReadmissionRefusal, Refusal};
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::membership::{Member, RevokedCertificate};
 
 const TOKEN: [u8; 32] = [0x46; 32];
@@ -167,4 +168,24 @@ fn readmissions_of_a_member_are_limited() {
 fn the_desired_membership_is_recorded_as_a_whole() {
     let record = members_record();
     assert!(record.expects(3) && record.expects(5) && !record.expects(4));
+}
+
+#[test]
+fn the_state_keeps_the_first_clearance_of_each_recent_claim() {
+    let mut script = operated();
+    let mut clear = |claim: usize| {
+        let claim = ClaimId(claim as u64);
+        script.by("olga").send(Command::ClearClaim(ClearClaim { claim })).unwrap();
+        script.machine.state().members()
+    };
+
+    let first = clear(0).clearance_of(ClaimId(0)).unwrap();
+    assert_eq!(clear(0).clearances, Some(vec![first]));
+
+    for claim in 1..limits::CLEARED_CLAIMS {
+        assert_eq!(clear(claim).clearance_of(ClaimId(0)), Some(first));
+    }
+    let members = clear(limits::CLEARED_CLAIMS);
+    assert_eq!(members.clearance_of(ClaimId(0)), None);
+    assert_eq!(members.clearances.unwrap().len(), limits::CLEARED_CLAIMS);
 }

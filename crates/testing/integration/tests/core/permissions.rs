@@ -5,12 +5,13 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{Resource, authenticate, authorize};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
-    CancelDeletion, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow, DisableAutoUnseal,
-    DisableKey, EnableKey, PurgeKey, RestoreKey, RotationChange, ScheduleBackups, Scope, Seal,
-    SetDeletionFloor, Tick,
+    CancelDeletion, ClearClaim, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow,
+    DisableAutoUnseal, DisableKey, EnableKey, PurgeKey, RestoreKey, RotationChange,
+    ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::membership::claims::ClaimId;
 
 #[test]
 fn the_role_and_action_matrix_matches_the_snapshot() {
@@ -218,6 +219,7 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
         ("", scheduled_rotation("orders", 2), nothing),
         ("", Command::Seal(Seal), nothing),
         ("", Command::DisableAutoUnseal(DisableAutoUnseal), nothing),
+        ("", Command::ClearClaim(ClearClaim { claim: ClaimId(1) }), nothing),
         ("", Command::CreateKey(create_in("shop", "new")), nothing),
         (", in the ring", Command::CreateKey(in_ring), nothing),
         ("", rotate("orders", 2, 1), nothing),

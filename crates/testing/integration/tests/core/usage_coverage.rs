@@ -57,8 +57,13 @@ fn a_restore_leaves_a_gap_from_the_backup_to_the_first_report() {
     script.cluster().send(report(7, "a", ReporterPhase::Counting, since_ms)).unwrap();
     let machine = &mut script.machine;
     machine.index += 1;
-    ForceNewClusterParams { action: "RestoreBackup", index: machine.index, lineage: [7; 16] }
-        .finish(&mut machine.records, &mut machine.digest);
+    ForceNewClusterParams {
+        action: "RestoreBackup",
+        index: machine.index,
+        lineage: [7; 16],
+        origin: None,
+    }
+    .finish(&mut machine.records, &mut machine.digest, Vec::new());
     machine.view = StateView::load(&machine.records, machine.index);
     // Cluster time stays at the time of the backup until the jump is accepted.
     script.stamp = Some(EntryTime::at(script.now_ms).seen_at(script.now_ms + 40 * DAY));

@@ -9,7 +9,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("crypto", &["core", "formats"]),
     ("key-file", &["crypto", "formats"]),
     ("storage", &["core", "formats"]),
-    ("raft", &["core", "storage", "proto"]),
+    ("raft", &["core", "formats", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
     // The test fixture of api sends requests through front.
     ("api", &["core", "crypto", "formats", "front", "key-file", "proto", "service"]),
@@ -75,6 +75,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "conventions",
             "git-commit",
             "manual-pages",
+            "recovery",
             "version",
             "proto",
         ],

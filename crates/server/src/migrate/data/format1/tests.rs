@@ -126,11 +126,12 @@ fn a_full_audit_table_loses_no_record_to_the_migration() {
     StateMut(&mut records).put_machine(&machine);
     replay::finish_state(&mut records, Format1IdempotencyTable::default(), &[]);
     let forced = conclave_core::restore::force_new_cluster::ForceNewClusterParams {
+        origin: None,
         action: "MigrateData",
         index: 1,
         lineage: [0; 16],
     };
-    forced.finish(&mut records, &mut Default::default());
+    forced.finish(&mut records, &mut Default::default(), Vec::new());
     assert_eq!(State(&records).audit(0, 1)[0].seq, 0);
 }
 

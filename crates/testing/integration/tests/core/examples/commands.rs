@@ -23,6 +23,7 @@ use conclave_core::keys::object::{CipherUses, NewObject, Revocation};
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::ports::replica::Member;
 use conclave_core::seal::rewrap::{RewrapCursor, WrappedRecordKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -216,6 +217,7 @@ pub fn commands() -> Vec<Command> {
                 wrapped: [(vec![2].into(), material(2))].into(),
             },
             login_keys: None,
+            endorsement: None,
         }),
         Command::StopRecovery(StopRecovery { recovery: ceremony_id("c") }),
         Command::CompleteRecovery(CompleteRecovery { recovery: ceremony_id("c") }),
@@ -296,6 +298,8 @@ pub fn commands() -> Vec<Command> {
                 "stolen".into(),
             ),
         ),
+        Command::ClearClaim(ClearClaim { claim: ClaimId(0x9d41_c07b_e2a6_5f13) }),
+        Command::RecordBucket(RecordBucket { url: "s3://backups/kms".into() }),
     ]
 }
 
@@ -469,6 +473,8 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::SetCacheAge(_) => 98,
         Command::ChangeSites(_) => 99,
         Command::UpdateObject(_) => 100,
+        Command::ClearClaim(_) => 101,
+        Command::RecordBucket(_) => 102,
     }
 }
 

@@ -482,6 +482,7 @@ pub fn seal_record() -> SealRecord {
             },
         }),
         retired_login_keys: None,
+        endorsements: None,
     }
 }
 
@@ -545,6 +546,7 @@ pub fn members_record() -> MembersRecord {
         lately: Some(vec![PastMembershipChange { member: member(4), leaves: false, until: 300 }]),
         sites: None,
         demotions: None,
+        clearances: None,
     }
 }
 

@@ -7,6 +7,7 @@ mod lifecycles;
 mod lost_versions;
 mod manual;
 mod oracle;
+mod origin;
 mod outcomes;
 mod random;
 mod restrictions;
@@ -58,11 +59,15 @@ pub fn read<T: AsRef<[u8]>>(files: &[T]) -> LedgerSet {
 
 fn restore(node: &mut Node, ledgers: &LedgerSet, unknown: LedgerGapPolicy) -> RestoreReport {
     node.index += 1;
-    let params =
-        ForceNewClusterParams { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
+    let params = ForceNewClusterParams {
+        action: "RestoreBackup",
+        index: node.index,
+        lineage: [7; 16],
+        origin: None,
+    };
     let mut restore = Restore::new(params, &node.state(), ledgers, unknown);
     while restore.advance(&mut node.records, &mut node.digest) {}
-    params.finish(&mut node.records, &mut node.digest);
+    params.finish(&mut node.records, &mut node.digest, Vec::new());
     node.view = StateView::load(&node.records, node.index);
     restore.report()
 }

@@ -6,6 +6,7 @@ use crate::core::examples::{backup_schedule, deadlines, journal_end, member, sta
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::events::model::DeliveryRecord;
 use conclave_core::ids::MemberId;
+use conclave_core::membership::claims::ClaimId;
 use conclave_core::membership::{Member, RevokedCertificate};
 
 const JOIN_TOKEN_HASH: [u8; 32] = [0x46; 32];
@@ -106,9 +107,19 @@ impl Workload {
             ChangeSites::Prefer(site.clone()),
             ChangeSites::InviteWitness(InviteMember { node_id, hash: [9; 32] }),
             ChangeSites::Drilled(site, None),
+            ChangeSites::EndUploads,
         ];
         let change = self.rng.pick(&changes).clone();
         self.by_staff(Command::ChangeSites(change))
+    }
+
+    pub(super) fn record_bucket(&mut self) -> (Caller, Command) {
+        (Caller::Cluster, Command::RecordBucket(RecordBucket { url: "s3://backups/kms".into() }))
+    }
+
+    pub(super) fn clear_claim(&mut self) -> (Caller, Command) {
+        let claim = ClaimId(*self.rng.pick(&[1, 2, 3]));
+        self.by_staff(Command::ClearClaim(ClearClaim { claim }))
     }
 
     pub(super) fn note_backup(&mut self) -> (Caller, Command) {

@@ -470,7 +470,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
     let w = &*w;
     let id = uuid::Uuid::max().to_string();
     let proof = || json!({"epoch": 1, "index": 1, "challenge": w.material(16), "signature": w.material(64)});
-    // These need custodians, other nodes, a clock jump or a restore. Their own tests show them succeed.
+    // These need custodians, other nodes, a bucket, a clock jump or a restore. Their own tests show them succeed.
     let refused = |body| Some(rpc.request(body).always_refused());
     Some(rpc.request(match rpc {
         Init | AcceptTime | ConfirmRestore | DisableAutoUnseal => return refused(json!({})),
@@ -478,6 +478,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         SubmitProof => return refused(json!({"proof": proof(), "cancel": id})),
         VoteAutoUnseal => return refused(json!({"proof": proof(), "device": {"tpm_pcrs": [7]}})),
         StopRecovery => return refused(json!({"id": id})),
+        ClearClaim => return refused(json!({"claim": "9d41c07be2a65f13"})),
         AddMember => return refused(json!({"node": 2})),
         ChangeMember => {
             return refused(json!({"node": 1 + w.below(2), "to": "MEMBER_CHANGE_REMOVED"}));
@@ -496,6 +497,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         RevokeCertificate => json!({"sha256": w.material(32), "expiresAt": w.time_in_hours(2_400)}),
         InviteWitness => json!({"node": 9}),
         SetSite => json!({"node": 1, "site": w.maybe("east")}),
+        EndOffsiteBackups => json!({}),
         PreferSite | RecordSiteDrill => json!({"site": w.maybe("east")}),
         ScheduleBackups => {
             json!({"schedule": w.maybe(json!({"everyS": DAY_S, "keep": 3, "folder": "/backups"}))})

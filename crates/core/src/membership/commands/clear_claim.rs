@@ -1,0 +1,49 @@
+//! Clearing a false promotion claim.
+
+use super::ClearClaim;
+use crate::limits::CLEARED_CLAIMS;
+use crate::machine::prelude::*;
+use crate::membership::claims::Clearance;
+
+impl CommandRules for ClearClaim {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(CommandName::ClearClaim, Action::ManageMembers, Scope::Cluster)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("claim", self.claim)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut members = step.read().members();
+
+        if members.clearance_of(self.claim).is_none() {
+            let clearances = members.clearances.get_or_insert_default();
+            clearances.push(Clearance {
+                claim: self.claim,
+                index: step.index,
+                at_ms: step.time.unscaled_ms,
+            });
+            clearances.drain(..clearances.len().saturating_sub(CLEARED_CLAIMS));
+            step.state.put_members(&members);
+        }
+
+        Ok(Effect::Member { node_id: 0 })
+    }
+
+    fn describe(&self, _: &CommandDescriber) -> String {
+        format!("clear the claim {}, which says that a promotion replaced this cluster", self.claim)
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        Some(format!(
+            "the cluster that was promoted under the claim {} no longer counts as the successor of this one",
+            self.claim
+        ))
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        // A claim concerns one cluster ID, and the bucket keeps the clearance.
+        RestoreRule::Lost
+    }
+}

@@ -1,0 +1,61 @@
+//! Tests of the origin that a recovery stores.
+
+use super::*;
+use crate::core::examples::member;
+use conclave_core::codec;
+use conclave_core::restore::origin::{ClusterOrigin, OriginRecord, RecoveryKind};
+
+const ORIGIN: ClusterOrigin = ClusterOrigin {
+    kind: RecoveryKind::Promotion,
+    predecessor: CLUSTER,
+    term: 2,
+    index: 21,
+    at_ms: 5,
+    is_rehearsal: false,
+};
+
+fn recover(node: &mut Node, lineage: u8, origin: Option<ClusterOrigin>) {
+    node.index += 1;
+    let params = ForceNewClusterParams {
+        action: "RecoverQuorum",
+        index: node.index,
+        lineage: [lineage; 16],
+        origin,
+    };
+    params.finish(&mut node.records, &mut node.digest, vec![member(3)]);
+}
+
+#[test]
+fn an_origin_does_not_outlast_a_recovery_that_records_none() {
+    let mut node = ScriptedCluster::unsealed().machine;
+    assert_eq!(node.state().origin(), None);
+
+    recover(&mut node, 1, Some(ORIGIN));
+    assert_eq!(node.state().origin(), Some(ORIGIN));
+    assert_eq!(node.state().former_members(), [member(3)]);
+
+    // Release 0.2.0 leaves the record in place like this.
+    recover(&mut node, 2, None);
+    assert_eq!(node.state().origin(), None);
+    assert_eq!(node.state().former_members(), []);
+}
+
+#[test]
+fn only_a_rehearsal_shuts_out_the_last_release() {
+    for (is_rehearsal, level) in
+        [(false, feature_levels::SITES), (true, feature_levels::REHEARSALS)]
+    {
+        let mut node = company_at_level(feature_levels::SITES).machine;
+        recover(&mut node, 1, Some(ClusterOrigin { is_rehearsal, ..ORIGIN }));
+        assert_eq!(node.state().machine().feature_level(), level);
+    }
+}
+
+#[test]
+fn the_encoding_of_an_origin_is_stable() {
+    let record = OriginRecord { origin: ORIGIN, lineage: None, former_members: Vec::new() };
+    assert_eq!(
+        codec::hex(&codec::encode(&record)),
+        "018386025000000000000000000000000000000007021505f4f680"
+    );
+}
