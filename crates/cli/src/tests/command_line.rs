@@ -68,8 +68,10 @@ fn help_names_what_exists_and_nothing_else() {
             "seal",
             "members",
             "snapshot",
+            "assess",
             "recover-quorum",
             "retire",
+            "rejoin",
             "diagnose",
             "upcoming",
             "reload",
@@ -82,12 +84,22 @@ fn help_names_what_exists_and_nothing_else() {
     let snapshot = operator.find_subcommand("snapshot");
     assert_eq!(
         names(snapshot.unwrap()),
-        ["save", "inspect", "verify", "copy", "schedule", "restore"]
+        ["save", "inspect", "verify", "copy", "schedule", "end-offsite", "restore"]
     );
     let members = operator.find_subcommand("members");
     assert_eq!(
         names(members.unwrap()),
-        ["list", "add", "promote", "demote", "site", "prefer", "remove", "transfer-leader"]
+        [
+            "list",
+            "add",
+            "promote",
+            "demote",
+            "site",
+            "prefer",
+            "clear-claim",
+            "remove",
+            "transfer-leader"
+        ]
     );
     assert_eq!(
         noun("instance"),
