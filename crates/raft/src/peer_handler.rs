@@ -11,12 +11,14 @@ use crate::read::ReadBarrier;
 use crate::read::read_index::PiggybackedVote;
 use crate::replication::SharedReplicationState;
 use crate::replication::log_store::stored_vote;
+use crate::restore::log_summary::LogSummary;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
 use crate::transport::messages::{
     InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome,
     SnapshotHeaderFrame,
 };
+use crate::transport::survey::MemberSurvey;
 use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection, rejection};
 use crate::validate::PeerValidator;
 use crate::validate::snapshot::UNKNOWN_STATE;
@@ -25,6 +27,7 @@ use conclave_core::ids::MemberId;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, Proposal};
 use conclave_core::ports::replica::{BoxFuture, MemberIncarnation};
+use conclave_core::state::State;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::storage::Snapshot;
@@ -41,6 +44,9 @@ const FORWARDED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum time that a status report request waits for the requested index to be applied.
 const MAX_REPORT_WAIT: Duration = Duration::from_secs(60);
+
+/// How long a survey waits for a quorum: long enough for an election with the default timing.
+const SURVEY_BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum responses per append stream that may be queued for sending.
 const MAX_QUEUED_RESPONSES: usize = 64;
@@ -166,6 +172,7 @@ impl PeerRequestHandler {
                 let report = self.status.report(at_index, wait).await;
                 Ok(PeerResponse::Report(Box::new(report)))
             }
+            PeerRequest::Survey => Ok(PeerResponse::Survey(Box::pin(self.survey()).await)),
             PeerRequest::Seal(message) => {
                 let from =
                     MemberIncarnation { member: MemberId(from.member), start: from.incarnation };
@@ -249,6 +256,25 @@ impl PeerRequestHandler {
         }
     }
 
+    async fn survey(&self) -> Box<MemberSurvey> {
+        let local = &self.local;
+        let has_quorum = self.reads.wait(SURVEY_BARRIER_TIMEOUT).await.is_ok();
+        let log = LogSummary::of(&local.state, &local.log).await.ok();
+
+        Box::new(MemberSurvey {
+            cluster_id: local.cluster_id(),
+            member: Some(local.id()),
+            log,
+            addresses: local.members(),
+            has_quorum,
+            is_leader: local.is_leader(),
+            is_unsealed: !local.deps.seal.is_sealed(),
+            claim: local.deps.seal.offsite_claim(),
+            has_bucket: local.deps.seal.offsite_recipient().is_some(),
+            ..MemberSurvey::of_state(&State(local.applier.newest().records()))
+        })
+    }
+
     /// Handles a non-streaming append request.
     async fn append_once(
         &self,
@@ -274,6 +300,7 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
             | Command::ReserveUses(_)
             | Command::RotateAtLimit(_)
             | Command::NoteBackup(_)
+            | Command::RecordBucket(_)
             | Command::AttestErasure(_)
             | Command::DropHistory(_)
             | Command::NoteDeliveries(_)

@@ -50,20 +50,3 @@ install-with-bucket() {
 status-has() {
     { conclave status -o json || true; } | jq -cen "input | debug | $1"
 }
-
-# Node 4 misses the last change, so that node 3 has the newest log.
-lose-north() {
-    on kms-4 systemctl stop conclave
-    conclave key rotate orders
-    echo 'attack at dawn' | conclave encrypt orders >cipher
-    kill-node 1
-    kill-node 2
-}
-
-wait-learners() {
-    wait-for status-has '[.nodes[] | select(.state == "learner")] | length == 3'
-}
-
-check-failback() {
-    wait-for status-has '[.cluster.sites[].if_lost] == ["needs_promotion", "needs_promotion"] and all(.nodes[]; .offsite_log_index > 0)'
-}

@@ -9,6 +9,9 @@ use crate::error::CliError;
 /// The file that lists the pages in reading order. The book's navigation is built from it too.
 const SUMMARY: &str = "SUMMARY.md";
 
+/// The former and the present name of each page that has moved. Messages of earlier releases use the former names.
+const MOVED: [(&str, &str); 1] = [("operations/lost-quorum", "operations/recovery")];
+
 /// The pages in reading order.
 pub(super) struct Contents {
     pub(super) entries: Vec<Entry>,
@@ -50,6 +53,8 @@ impl Contents {
     pub(super) fn find(&self, name: &str) -> Result<&Entry, CliError> {
         let path = name.rsplit_once("docs/").map_or(name, |(_, path)| path);
         let wanted = name_of(path.trim().trim_matches('/')).to_lowercase();
+        let moved = MOVED.iter().find(|(former, _)| *former == wanted);
+        let wanted = moved.map_or(wanted.as_str(), |(_, present)| present);
         let named = |matches: &dyn Fn(&str) -> bool| -> Vec<&Entry> {
             self.entries.iter().filter(|it| matches(&it.page.name().to_lowercase())).collect()
         };

@@ -87,3 +87,10 @@ fn search_needs_all_words_and_ranks_a_heading_above_text() {
     assert_eq!(found("custodian rotate"), json!([]));
     assert_eq!(found("hidden-step"), json!([]));
 }
+
+#[test]
+fn a_page_that_has_moved_is_found_under_its_former_name() {
+    let summary = ("SUMMARY.md", "# Summary\n- [Recover](operations/recovery.md)\n");
+    let contents = Contents::new(&[summary, ("operations/recovery.md", "# Recover\n")]);
+    assert_eq!(contents.find("operations/lost-quorum").unwrap().title, "Recover");
+}

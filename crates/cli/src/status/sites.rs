@@ -4,9 +4,6 @@ use crate::io::value_formats::{text_json, time_text};
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-const RUNBOOK: &str =
-    "if a site is gone, follow: conclave manual operations/sites#when-a-site-is-lost\n";
-
 pub(crate) fn json(site: &v1::SiteStatus) -> Value {
     json!({"name": site.name, "nodes": site.nodes, "if_lost": site.if_lost, "problem": text_json(&site.problem)})
 }
@@ -41,7 +38,6 @@ pub(crate) fn text(cluster: &v1::ClusterStatus) -> String {
         .sites
         .iter()
         .map(line)
-        .chain((!cluster.quorum && !cluster.sites.is_empty()).then(|| RUNBOOK.to_owned()))
         .chain(drill.map(|at| format!("last site drill: {at}\n")))
         .collect()
 }

@@ -161,7 +161,7 @@ impl GrpcTransport {
     }
 }
 
-fn client(channel: Channel) -> PeerClient<Channel> {
+pub(super) fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel)
         .max_decoding_message_size(MAX_FRAME_BYTES)
         .max_encoding_message_size(MAX_FRAME_BYTES)
@@ -371,7 +371,7 @@ fn answers(
     stream::unfold(Some((frames, outstanding)), next).boxed()
 }
 
-fn with_header<T>(message: T, header: &PeerHeader) -> tonic::Request<T> {
+pub(super) fn with_header<T>(message: T, header: &PeerHeader) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     put_header(request.metadata_mut(), header);
     request

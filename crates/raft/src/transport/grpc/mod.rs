@@ -7,6 +7,7 @@ mod multiplex;
 mod peer_quota;
 mod removal_notice;
 mod server;
+mod survey_client;
 mod tls;
 
 use super::messages::PeerHeader;
@@ -18,6 +19,7 @@ use tonic::{Code, Status};
 pub use client::GrpcTransport;
 pub use direct_connection::DIRECT;
 pub use server::{KnownPeerAddresses, serve};
+pub use survey_client::survey;
 pub use tls::{PeerTls, node_named};
 
 /// Metadata entry that carries the [`PeerHeader`].

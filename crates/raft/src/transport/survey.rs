@@ -1,0 +1,108 @@
+//! What a member tells `conclave operator assess`.
+//!
+//! Any node certificate permits the request, because the caller may have lost its data or may belong to an earlier cluster.
+//! The response therefore says nothing about keys or principals.
+
+use conclave_core::membership::Member;
+use conclave_core::membership::claims::ClaimId;
+use conclave_core::membership::sites::SiteLayout;
+use conclave_core::restore::origin::ClusterOrigin;
+use conclave_core::state::State;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// The condition of one member.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+pub struct MemberSurvey {
+    /// The member's cluster, if it has joined one.
+    #[cbor(n(0), with = "conclave_core::codec::optional_uuid")]
+    pub cluster_id: Option<Uuid>,
+    /// The member ID. Release 0.2.0 does not report it, and reports only the cluster, the leadership and the seal.
+    #[n(1)]
+    pub member: Option<u64>,
+    /// The member's log, unless that is empty or unreadable.
+    #[n(2)]
+    pub log: Option<LogSummary>,
+    /// The members that it knows or is configured with, at their current addresses.
+    #[n(3)]
+    pub addresses: Vec<Member>,
+    /// Whether a read barrier has just succeeded.
+    #[n(4)]
+    pub has_quorum: bool,
+    /// Whether the member considers itself the leader, which it can do without a quorum.
+    #[n(5)]
+    pub is_leader: bool,
+    /// Whether the member holds the wrapping keys.
+    #[n(6)]
+    pub is_unsealed: bool,
+    /// The promotion claim that the member has found in its bucket.
+    #[n(7)]
+    pub claim: Option<ClaimId>,
+    /// The number of shares that unseal the cluster, once it is initialized.
+    #[n(8)]
+    pub threshold: Option<u8>,
+    /// The sites and witnesses.
+    #[n(9)]
+    pub layout: SiteLayout,
+    /// The IDs of the nodes that can never join again.
+    #[n(10)]
+    pub removed: BTreeSet<u32>,
+    /// The recovery that created the cluster.
+    #[n(11)]
+    pub origin: Option<ClusterOrigin>,
+    /// The members of the cluster that was recovered.
+    #[n(12)]
+    pub former_members: Vec<Member>,
+    /// Whether cluster time has not followed a jump of the clocks.
+    #[n(13)]
+    pub is_time_held: bool,
+    /// Whether the member's configuration names a bucket.
+    #[n(14)]
+    pub has_bucket: bool,
+}
+
+/// The end of a log, and its newest membership, even if that is not known to be committed.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+pub struct LogSummary {
+    /// The term of the last entry.
+    #[n(0)]
+    pub term: u64,
+    /// The index of the last entry.
+    #[n(1)]
+    pub index: u64,
+    /// The time of the last command, in milliseconds since the Unix epoch.
+    #[n(2)]
+    pub at_ms: u64,
+    /// The highest index in the log that the member knows to be committed.
+    #[n(3)]
+    pub committed: u64,
+    /// The term and index of the last applied entry, and of the first and last entry of each term after it.
+    #[n(4)]
+    pub entries: Vec<(u64, u64)>,
+    /// The voters and learners. There are none between a recovery and the next start.
+    #[n(5)]
+    pub members: Vec<Member>,
+    /// The voters. During a change there are two sets.
+    #[n(6)]
+    pub voter_sets: Vec<Vec<Member>>,
+    /// Whether a peer has reported the directory as rolled back, so that it may lack acknowledged entries.
+    #[n(7)]
+    pub is_rolled_back: bool,
+}
+
+impl MemberSurvey {
+    /// Returns a survey with the fields that come from the replicated state.
+    pub fn of_state(state: &State<'_>) -> Self {
+        let members = state.members();
+        Self {
+            threshold: state.seal().map(|seal| seal.threshold),
+            layout: members.layout().clone(),
+            removed: members.removed,
+            origin: state.origin(),
+            former_members: state.former_members(),
+            is_time_held: state.machine().held.is_some(),
+            ..Self::default()
+        }
+    }
+}

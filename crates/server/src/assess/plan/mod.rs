@@ -1,0 +1,123 @@
+//! Names the situation, and lists the commands that end it. Nothing here performs I/O.
+
+mod new_cluster;
+mod outage;
+mod script;
+mod serving;
+#[cfg(test)]
+mod tests;
+
+pub(super) use script::{Actor, Step};
+
+use super::facts::Facts;
+use crate::restore::findings;
+use conclave_recovery::Verdict;
+use uuid::Uuid;
+
+/// The state of the cluster, in order of precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Situation {
+    /// This host has an isolated copy.
+    Rehearsal,
+    /// A recovery has begun on this host, and its node has not started.
+    UnfinishedRecovery,
+    /// The steps give up changes that another cluster holds.
+    DivergedHistories,
+    /// The bucket has another member's claim on the cluster.
+    Claimed,
+    /// There is no quorum, but the surviving voters have every acknowledged change.
+    LostSite,
+    /// There is no quorum, and no proof that the survivors have every change.
+    LostQuorum,
+    /// No node with data was found.
+    EverythingLost,
+    /// The cluster has no keys and no shares yet.
+    NotInitialized,
+    /// A recovered cluster has fewer voters than its predecessor had.
+    Failback,
+    /// The cluster has a quorum, but a member does not respond or has lost its data.
+    LostNode,
+    /// Nodes only have to start, or to reach each other.
+    NodesDown,
+    /// Nodes only have to be unsealed.
+    Sealed,
+    /// All members run, and all but witnesses are unsealed.
+    Healthy,
+}
+
+pub(super) struct Plan {
+    pub(super) situation: Situation,
+    pub(super) summary: String,
+    /// The cluster that the steps keep or recover.
+    pub(super) cluster: Option<Uuid>,
+    /// The verdict on the source, if the steps create a cluster.
+    pub(super) recovery: Option<Verdict>,
+    /// What the steps lose or revive.
+    pub(super) losses: Vec<String>,
+    pub(super) unknown: Vec<String>,
+    /// What to do instead of the steps if the nodes that do not respond still have their data.
+    pub(super) first_choice: Vec<Step>,
+    pub(super) steps: Vec<Step>,
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) fn plan(facts: &Facts) -> Plan {
+    if facts.here.is_rehearsal {
+        let summary = "This data directory is an isolated copy, so no other node and no bucket was asked. \
+                       It never becomes a real cluster: to recover, assess a host with the original files.";
+        return Plan::new(Situation::Rehearsal, summary);
+    }
+
+    let cluster = facts.cluster();
+    let plan = match cluster {
+        Some(cluster) if facts.has_quorum(cluster) => serving::plan(facts, cluster),
+        _ => outage::plan(facts, cluster),
+    };
+    Plan { cluster, ..plan }
+}
+
+impl Situation {
+    /// The name in JSON.
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Rehearsal => "rehearsal",
+            Self::UnfinishedRecovery => "unfinished_recovery",
+            Self::DivergedHistories => "diverged_histories",
+            Self::Claimed => "claimed",
+            Self::LostSite => "lost_site",
+            Self::LostQuorum => "lost_quorum",
+            Self::EverythingLost => "everything_lost",
+            Self::NotInitialized => "not_initialized",
+            Self::Failback => "failback",
+            Self::LostNode => "lost_node",
+            Self::NodesDown => "nodes_down",
+            Self::Sealed => "sealed",
+            Self::Healthy => "healthy",
+        }
+    }
+}
+
+impl Plan {
+    fn new(situation: Situation, summary: impl Into<String>) -> Self {
+        Self {
+            situation,
+            summary: summary.into(),
+            cluster: None,
+            recovery: None,
+            losses: Vec::new(),
+            unknown: Vec::new(),
+            first_choice: Vec::new(),
+            steps: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    fn diverged(facts: &Facts, kept: Uuid) -> Self {
+        let summary = format!(
+            "Histories cannot be merged. The steps keep {}. If your applications have used another cluster, \
+             assess again with --keep and its ID.",
+            findings::cluster(&facts.gathered, kept)
+        );
+        Self::new(Situation::DivergedHistories, summary)
+    }
+}
