@@ -537,7 +537,14 @@ rules! { |client, world|
     SetSite => client.set_site(v1::SetSiteRequest { node: 1, ..Default::default() });
     PreferSite => client.prefer_site(v1::PreferSiteRequest::default());
     RecordSiteDrill => client.record_site_drill(v1::RecordSiteDrillRequest::default());
-    ClearClaim => client.clear_claim(v1::ClearClaimRequest { claim: "0".repeat(16), ..Default::default() });
+    ClearClaim => async {
+        let request = v1::ClearClaimRequest { claim: "0".repeat(16), ..Default::default() };
+        match client.clear_claim(request).await {
+            // This cluster has no bucket. A caller who learns that there is no claim has passed the permission check.
+            Err(error) if error.message.contains("has found a claim") => Ok(v1::SitesAnswer::default()),
+            result => result,
+        }
+    };
     EndOffsiteBackups => client.end_offsite_backups(v1::EndOffsiteBackupsRequest::default());
     GetBackupSchedule => client.get_backup_schedule();
     PreviewBackupSchedule => client.preview_backup_schedule(v1::BackupSchedule {
