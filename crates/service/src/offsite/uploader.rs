@@ -1,7 +1,7 @@
 //! Keeps this node's off-site backup up to date. No request ever waits for it.
 
 use super::bucket::ObjectStore;
-use super::catalog::{BackupId, CLUSTERS, Catalog};
+use super::catalog::{self, BackupId, CLUSTERS, Catalog};
 use super::context::{UploadContext, UploadError, UploadHost, UploadSettings};
 use super::current_backup::{CurrentBackup, publish_origin};
 use super::receipt;
@@ -22,6 +22,9 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay after a failure doubles up to this, because a retry may copy the whole state.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// While cluster time stands still, each backup is dated a millisecond after the last. A folder that is further ahead than
+/// this has another cause, and following its date would make all other backups expire.
+const MAX_LEAD_MS: u64 = 60_000;
 
 /// The job of a node that has a bucket.
 pub struct OffsiteUploader {
@@ -185,12 +188,28 @@ impl OffsiteUploader {
             self.record_bucket().await;
         }
 
-        // Cluster time can stand still, and two backups must not share a folder.
-        let earliest_ms = self.progress.borrow().begun.map_or(0, |previous| previous.begun_ms + 1);
         let node = context.node.ctx.config.node_id;
-        let id = BackupId { cluster, begun_ms: now_ms.max(earliest_ms), node };
+        let id = self.unused_id(bucket, BackupId { cluster, begun_ms: now_ms, node }).await?;
         self.progress.send_modify(|progress| progress.begun = Some(id));
         CurrentBackup::begin(context, bucket, id).await
+    }
+
+    /// Cluster time can stand still, also across a restart, and a second backup in a folder would ruin the first.
+    async fn unused_id(
+        &self,
+        bucket: &dyn ObjectStore,
+        wanted: BackupId,
+    ) -> Result<BackupId, UploadError> {
+        let mut previous = self.progress.borrow().begun;
+        if previous.is_none() {
+            let listed = Catalog::list(bucket, &catalog::cluster_folder(wanted.cluster)).await?;
+            let ids = listed.backups.iter().chain(&listed.empty_folders).map(|backup| backup.id);
+            let latest_ms = wanted.begun_ms.saturating_add(MAX_LEAD_MS);
+            previous = ids.filter(|id| id.node == wanted.node && id.begun_ms <= latest_ms).max();
+        }
+
+        let earliest_ms = previous.map_or(0, |previous| previous.begun_ms + 1);
+        Ok(BackupId { begun_ms: wanted.begun_ms.max(earliest_ms), ..wanted })
     }
 
     fn recorded_bucket(&self) -> Option<String> {

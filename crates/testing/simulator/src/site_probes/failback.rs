@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_core::ports::replica::Replica;
+use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_testkit::SeededRng;
 use tokio::time::sleep;
@@ -24,6 +25,11 @@ impl SiteProbes {
         else {
             return Ok(());
         };
+        // The cluster issues none during a clock jump whose confirmation the faults have prevented.
+        if cluster.up().iter().any(|life| State(&*life.raft.state()).machine().held.is_some()) {
+            return Ok(());
+        }
+
         let survivors = self.key_holders_outside(&site.name);
         let original = cluster.cluster_id(1);
 

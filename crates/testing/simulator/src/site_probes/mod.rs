@@ -90,11 +90,17 @@ async fn call_any<T>(
     send: impl AsyncFn(u32) -> Reply<T>,
 ) -> Probe<T> {
     let mut turns = nodes.iter().cycle();
+    let mut last_reply = Reply::NotReached;
     let attempt = async || match send(*turns.next()?).await {
         Reply::Answer(answer) => Some(answer),
-        _ => None,
+        failure => {
+            last_reply = failure.map(drop);
+            None
+        }
     };
-    wait_for(within, what, attempt).await
+
+    let answer = wait_for(within, what, attempt).await;
+    answer.map_err(|error| format!("{error}; the last reply was {last_reply:?}"))
 }
 
 /// Repeats `attempt` until it returns a value.

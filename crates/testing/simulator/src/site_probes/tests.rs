@@ -10,7 +10,7 @@ use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Trace;
 
 use super::*;
-use crate::bucket_history::BucketChange;
+use crate::bucket_history::{BucketChange, StoredBackups};
 use crate::cluster::bucket::DELAY;
 use crate::evidence::RunEvidence;
 use crate::invariants::testing::ScriptedRun;
@@ -93,6 +93,27 @@ fn the_bucket_stays_restorable_whichever_step_fails_in_whichever_way() {
     assert_eq!(violations(&founded), []);
     assert_eq!(violations(&restored), []);
     assert_altered_histories_are_caught(&mut restored);
+}
+
+#[test]
+fn restarts_while_cluster_time_stands_still_reuse_no_folder() {
+    let evidence = seeded_runtime(1).block_on(async {
+        let probes = start(&with_bucket(1, 600_000)).await;
+        probes.cluster.adjust_clock(1, |clock| clock.jump_ms(-300_000));
+
+        for _ in 0..3 {
+            probes.cluster.kill(1);
+            probes.cluster.start(1).await;
+            probes.unseal().await.unwrap();
+            probes.upload_change().await.unwrap();
+        }
+        probes.evidence()
+    });
+
+    assert_eq!(violations(&evidence), []);
+    let backups = StoredBackups::after(&evidence.bucket.changes);
+    let times = Vec::from_iter(backups.0.keys().map(|id| id.begun_ms));
+    assert_eq!(times, [0, 1, 2].map(|later_ms| times[0] + later_ms));
 }
 
 /// Covers the rules of the invariant that no mutant breaks.
