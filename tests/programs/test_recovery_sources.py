@@ -7,7 +7,7 @@ import signal
 
 import pytest
 from offsite_support import FIXTURES, URL, AcknowledgedChanges, Bucket, refused
-from support import read, wait
+from support import FULL, read, wait
 from test_sites import RISK, lead_from, promote, retire, serve_from
 from test_sites import stretch as stretch
 from vault_support import Server
@@ -173,6 +173,7 @@ def check_promotion_is_not_repeated(cluster, changes):
     return said
 
 
+@pytest.mark.skipif(not FULL, reason="needs a cluster and a bucket of its own")
 def test_practice_on_a_copy_does_not_mislead_a_real_recovery(stretch):
     cluster = stretch("ab", has_bucket=True)
     changes = AcknowledgedChanges(cluster)
@@ -218,7 +219,9 @@ def check_rehearsal_on_the_real_directory(cluster):
     (folder / "LOCK").unlink()
     copy(cluster, 2, "real")
 
-    cluster.execute("cp", "--archive", "--symbolic-link", folder, "data-linked")
+    copy(cluster, 2, "linked")
+    shutil.rmtree(cluster.directory / "data-linked/log")
+    (cluster.directory / "data-linked/log").symlink_to(folder / "log")
     refused(recover(cluster, "linked", "--rehearsal"), "is a link")
     copy(cluster, 2, "foreign")
     shutil.chown(cluster.directory / "data-foreign/node.json", 1234)

@@ -77,6 +77,7 @@ def serve_from(cluster, node):
 
 
 def check_drill(cluster):
+    wait("the uses are reported", lambda: all(key["last_used_at"] for key in cluster.json("key", "list")["keys"]))
     cluster.bucket.wait_current()
     before = cluster.json("key", "list")["keys"]
     assert "unwrap its 3 key versions" in cluster.bucket.drill("--without-site=a", *SHARES).stdout
