@@ -51,7 +51,7 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 15] = [
 
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
 /// ineffective, the search continues with the usual seeds.
-const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 12] = [
+const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 13] = [
     (Mutant::ConfirmBlindly, 5),
     (Mutant::ClaimNeverEnds, 33),
     (Mutant::KeepCacheOnInstall, 7),
@@ -64,6 +64,7 @@ const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 12] = [
     (Mutant::AnyKeysOpen, 213),
     (Mutant::ReportsCountTwice, 24),
     (Mutant::RewrapsOnePage, 35),
+    (Mutant::RebuildsFailedIncrement, 93),
 ];
 
 /// How mutants are hunted.
