@@ -5,6 +5,7 @@ pub mod auto_unseal;
 pub mod command_signing_key;
 pub(crate) mod commands;
 mod custodian_recovery;
+pub mod endorsement;
 pub mod model;
 pub mod recovery_model;
 mod renewal;

@@ -70,6 +70,9 @@ pub struct SealRecord {
     /// The login keys of the last retired wrapping keys, so that logins outlast a rotation. They unwrap no key material.
     #[n(18)]
     pub retired_login_keys: Option<crate::keys::wrapped::WrappedMaterial>,
+    /// The last command keys, oldest first, each signed by its predecessor.
+    #[n(19)]
+    pub endorsements: Option<Vec<super::endorsement::Endorsement>>,
 }
 
 impl Encodable for SealRecord {}

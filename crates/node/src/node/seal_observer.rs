@@ -122,6 +122,7 @@ mod tests {
             recoveries: None,
             auto_unseal: None,
             retired_login_keys: None,
+            endorsements: None,
             renewal: None,
         });
         records

@@ -12,6 +12,7 @@ use conclave_core::limits::HOUR_MS;
 use conclave_core::machine::command::{AdvanceRenewal, Command, CompleteRecovery, RenewalStep};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::Outcome;
+use conclave_core::seal::endorsement::Endorsement;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::{Renewal, RenewalPhase, RewrapState};
 use conclave_core::seal::rewrap::{self, RewrapCursor};
@@ -127,10 +128,27 @@ impl CeremonyCoordinator {
                 .with_all(seal.generation, seal.keyspace, keep)
                 .ok_or_else(ApiError::sealed)
         });
-        let command =
-            AdvanceRenewal { renewal: renewal.id, by, login_keys: login_keys.transpose()? };
+        let login_keys = login_keys.transpose()?;
+        let endorsement = self.endorse_next_key(seal, &renewal.stage)?;
+
+        let command = AdvanceRenewal { renewal: renewal.id, by, login_keys, endorsement };
         seen.drives = self.give(Command::AdvanceRenewal(command)).await?;
         Ok(())
+    }
+
+    /// Signs the next command key with the current one, if the step after `stage` replaces it.
+    fn endorse_next_key(
+        &self,
+        seal: &SealRecord,
+        stage: &RenewalPhase,
+    ) -> Result<Option<[u8; 64]>, ApiError> {
+        let RenewalPhase::Distributing(next) = stage else { return Ok(None) };
+        if self.ctx.view.load().feature_level() < feature_levels::ENDORSEMENTS {
+            return Ok(None);
+        }
+
+        let message = Endorsement::message(&next.command_key.public);
+        self.key_use.seal.sign(seal, &message).map(Some).ok_or_else(ApiError::sealed)
     }
 
     fn rewrap_page(&self, seal: &SealRecord, from: &RewrapCursor) -> Result<RenewalStep, ApiError> {

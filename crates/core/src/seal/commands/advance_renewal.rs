@@ -5,6 +5,7 @@ use crate::erasure::{self, model::ErasureSubject};
 use crate::keys::wrapped::WrappedMaterial;
 use crate::machine::prelude::*;
 use crate::seal;
+use crate::seal::endorsement::{self, Endorsement};
 use crate::seal::model::SealRecord;
 use crate::seal::renewal_model::{NextWrappingKey, RenewalPhase, RewrapState};
 use crate::seal::rewrap::{self, RewrapCursor, WrappedRecordKind};
@@ -22,6 +23,10 @@ impl CommandRules for AdvanceRenewal {
     }
 
     fn since(&self) -> u32 {
+        if self.endorsement.is_some() {
+            return crate::feature_levels::ENDORSEMENTS;
+        }
+
         self.login_keys.as_ref().map_or(1, |_| crate::feature_levels::LOGINS)
     }
 
@@ -38,6 +43,11 @@ impl CommandRules for AdvanceRenewal {
                 seal.end_renewal()
             }
             (RenewalStep::UseKey, RenewalPhase::Distributing(key)) => {
+                if let Some(signature) = self.endorsement {
+                    let endorsed = Endorsement { key: key.command_key.public, signature };
+                    endorsement::record(&mut seal, endorsed);
+                }
+
                 use_key(step, &mut seal, key)?
             }
             (RenewalStep::Rewrap { from, wrapped }, RenewalPhase::Rewrapping(mut rewrap))

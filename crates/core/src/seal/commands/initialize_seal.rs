@@ -65,6 +65,7 @@ impl CommandRules for InitializeSeal {
             recoveries: None,
             auto_unseal: None,
             retired_login_keys: None,
+            endorsements: None,
         });
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
         if let Some(initial) = &self.sites {

@@ -276,6 +276,9 @@ pub struct AdvanceRenewal {
     /// With [`RenewalStep::RetireKey`]: the new value of [`crate::seal::model::SealRecord::retired_login_keys`].
     #[n(2)]
     pub login_keys: Option<WrappedMaterial>,
+    /// With [`RenewalStep::UseKey`]: the signature with which the current command key endorses the new one.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub endorsement: Option<[u8; 64]>,
 }
 
 /// A step of a rekey or wrapping-key rotation that needs no custodian.

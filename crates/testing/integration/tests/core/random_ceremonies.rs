@@ -141,8 +141,14 @@ impl RandomCeremonyRun {
         let dealt = seal.renewal.as_ref().and_then(Renewal::next_epoch).map(|it| it.epoch);
         let recovery = seal.recoveries.iter().flatten().next().map_or(renewal, |it| it.goal.id());
         let fresh = format!("at-{}", self.log.len());
-        let advance =
-            |by| Command::AdvanceRenewal(AdvanceRenewal { renewal, by, login_keys: None });
+        let advance = |by| {
+            Command::AdvanceRenewal(AdvanceRenewal {
+                renewal,
+                by,
+                login_keys: None,
+                endorsement: None,
+            })
+        };
         match self.dice.below(100) {
             0..=5 => {
                 Command::StartRenewal(StartRenewal { shares: self.dice.chance(70).then(plan) })

@@ -174,6 +174,7 @@ fn the_system_caller_runs_only_due_work() {
             | Command::AnchorAudit(_)
             | Command::CountUses(_)
             | Command::NoteBackup(_)
+            | Command::RecordBucket(_)
             | Command::NoteDeliveries(_)
             | Command::AnnounceDeadlines(_)
             | Command::TellAlarms(_) => {

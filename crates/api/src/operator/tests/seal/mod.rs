@@ -27,6 +27,7 @@ fn seal_request() -> v1::SealRequest {
 mod auto_unseal;
 mod ceremony;
 mod drills;
+mod endorsements;
 mod handing_over;
 mod initializing;
 mod readmission;

@@ -9,7 +9,7 @@ use conclave_service::seal::handover_context;
 use std::sync::Arc;
 
 /// Enough time for the nodes to finish a renewal while one member is unreachable.
-const ENOUGH_MS: u64 = 50_000;
+pub(super) const ENOUGH_MS: u64 = 50_000;
 
 /// Restarts all nodes and returns whether these shares unseal them.
 async fn opens(cluster: &FakeCluster, shares: &[String]) -> bool {

@@ -38,6 +38,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         recoveries: None,
         auto_unseal: None,
         retired_login_keys: None,
+        endorsements: None,
     })
 }
 

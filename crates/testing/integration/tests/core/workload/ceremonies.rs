@@ -163,7 +163,10 @@ impl Workload {
         let has_keys =
             by == RenewalStep::RetireKey && self.level() >= conclave_core::feature_levels::LOGINS;
         let login_keys = has_keys.then(|| self.material());
-        let command = AdvanceRenewal { renewal: self.renewal_id(), by, login_keys };
+        let can_endorse = self.level() >= conclave_core::feature_levels::ENDORSEMENTS;
+        let endorsement = (by == RenewalStep::UseKey && can_endorse).then_some([7; 64]);
+
+        let command = AdvanceRenewal { renewal: self.renewal_id(), by, login_keys, endorsement };
         (Caller::Cluster, Command::AdvanceRenewal(command))
     }
 
