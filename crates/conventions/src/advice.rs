@@ -4,7 +4,7 @@
 //! each name with the equivalent command or option.
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 74] = [
+const CLI_EQUIVALENTS: [(&str, &str); 75] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -19,6 +19,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 74] = [
     ("DeleteKey", "conclave key delete KEY"),
     ("DeleteNow", "conclave key delete-now KEY"),
     ("Drill", "conclave operator drill"),
+    ("EndOffsiteBackups", "conclave operator snapshot end-offsite"),
     ("EnableKey", "conclave key enable KEY"),
     ("ExportKey", "conclave key export KEY --out FILE"),
     ("ListErasures", "conclave erasure list"),
