@@ -57,6 +57,7 @@ impl OffsiteUploader {
     pub fn run(&self) -> BoxFuture<'_, Infallible> {
         Box::pin(async {
             tokio::select! {
+                biased;
                 never = self.keep_uploading() => never,
                 never = retention::keep_deleting(&self.context, &self.progress) => never,
             }

@@ -29,7 +29,8 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
-        Self::on(FakeCluster::new(1)).await
+        // With threads, uploads and retention would send their requests in a different order in each run.
+        Self::on(FakeCluster::of(1, |config| config.single_threaded = true)).await
     }
 
     async fn on(cluster: Arc<FakeCluster>) -> Self {

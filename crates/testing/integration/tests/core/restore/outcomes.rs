@@ -26,7 +26,12 @@ const ALL: usize = usize::MAX;
 fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
     let (mut coverage, mut findings) = (Coverage::default(), BTreeMap::new());
     let (mut problems, mut relocked) = (BTreeSet::new(), 0);
-    for seed in seeds(8) {
+    for seed in seeds(24) {
+        // Some rows are rare, and every new command changes which seeds reach them.
+        if !seeds(8).contains(&seed) && problems.len() == P::ALL.len() {
+            break;
+        }
+
         let mut workload = Workload::new(seed, feature_levels::SUPPORTED);
         let (mut writer, mut ledger) = ledger_of(&workload.cluster.machine);
         let (mut rng, mut backups) = (SeededRng::new(seed), VecDeque::<Node>::new());
