@@ -112,8 +112,7 @@ fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &CliRunner) -> Resu
         let members = cluster.members(olga).map_err(|failure| failure.to_string())?;
         if members.iter().any(|it| it["id"] == id) { Ok(()) } else { Err(format!("{members:?}")) }
     })?;
-    let promoted =
-        olga.run(&["operator", "members", "promote", &id.to_string(), "--wait=0s", "-o", "json"])?;
+    let promoted = olga.run(&["operator", "members", "promote", &id.to_string(), "-o", "json"])?;
     promoted.refused(1, "INVALID_ARGUMENT")?;
     cluster.change_members(olga, &["remove", &id.to_string(), "--yes"])?;
     cluster.node(id).kill9()

@@ -161,6 +161,13 @@ def test_an_older_state_is_offered_with_its_time_and_gets_the_newest_ledger(lost
         lost.changes.check_revocations()
 
 
+def test_without_any_ledger_an_accepted_loss_disables_the_keys(lost):
+    lost.bucket.reset({name: data for name, data in lost.objects.items() if ".ledger." not in name})
+
+    refused(lost.restore(), "as Disabled")
+    assert json.loads(lost.restore("--accept-data-loss", "--output=json").stdout)["disabled"] > 0
+
+
 def test_a_backup_file_gets_the_ledger_of_a_bucket_without_a_readable_state(lost):
     early = [lost.age("-d", lost.objects[part]) for part in lost.parts if index_of(part) <= lost.index_before_changes]
     (lost.site.directory / "early.backup").write_bytes(b"".join(early))

@@ -158,7 +158,9 @@ def lose_everything(hosts, operator, keys):
     keys.change()
     hosts.bucket.wait_current()
     hosts.kill(*hosts.sites)
-    assert operator.assess(2).section("First choice").count("systemctl start conclave") == 4
+    stopped = operator.assess(2)
+    assert stopped.section("First choice").count("systemctl start conclave") == 4
+    assert "old-1 was not read" in stopped.section("Unknown")
 
     hosts.destroy(*hosts.sites)
     bring_identity(hosts, 1)
@@ -230,6 +232,35 @@ def test_a_current_survivor_keeps_its_keys_enabled_and_its_false_claim_is_cleare
     wait("the alarm", lambda: hosts.alarm("cluster_claimed"))
     recover(operator, 1, "claimed")
     wait("the alarm clears", lambda: not hosts.alarm("cluster_claimed"))
+    check_whole(hosts, operator, keys)
+
+
+@full_only
+def test_a_quorum_from_earlier_disk_images_gives_way_to_the_bucket(install):
+    hosts, operator, keys = install("abc", has_bucket=True)
+
+    def start_all():
+        hosts.start(*hosts.sites)
+        wait("the quorum", lambda: hosts.json("status", check=False)["cluster"]["quorum"])
+
+    hosts.kill(*hosts.sites)
+    for node in hosts.sites:
+        hosts.execute("cp", "-a", hosts.root(node) / DATA, hosts.root(node) / "image")
+    start_all()
+    hosts.unseal_all()
+    keys.change()
+    hosts.bucket.wait_current()
+
+    hosts.destroy(*hosts.sites)
+    for node in hosts.sites:
+        shutil.move(hosts.root(node) / "image", hosts.root(node) / DATA)
+    start_all()
+    bring_identity(hosts, 1)
+    recover(operator, 1, "diverged histories", f"--identity=/{IDENTITY}")
+    hosts.use(1)
+    keys.check()
+
+    recover(operator, 1, "failback")
     check_whole(hosts, operator, keys)
 
 

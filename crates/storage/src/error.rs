@@ -2,8 +2,9 @@
 
 use std::io;
 
-/// Recovery instructions for the operator of a node whose data is lost.
-pub const LOST_NODE: &str = "stop the node, delete its data directory, start the node, and run: conclave operator members add NODE";
+/// Recovery instructions for the operator of a node whose data is damaged. That data may be the last copy of the keys.
+pub const LOST_NODE: &str =
+    "keep the data directory, and run on this host: conclave operator assess";
 
 /// The kind of loss behind a fatal error, which determines how the node repairs itself on restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -21,7 +21,7 @@ pub enum MembersSubcommand {
     /// A new node joins as a learner, which receives all changes but does not vote until you run `promote`. A voter that
     /// lost its data becomes a voter again by itself.
     Add(add_members::AddArgs),
-    /// Let new nodes (learners) vote, waiting until they have joined and caught up
+    /// Let new nodes (learners) vote, once they have joined and caught up
     Promote(promote_members::PromoteArgs),
     /// Make a voter a learner, which still serves clients
     Demote {

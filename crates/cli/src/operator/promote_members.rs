@@ -22,9 +22,9 @@ pub struct PromoteArgs {
     /// Make the change even if the loss of a site would then do more harm
     #[arg(long)]
     force: bool,
-    /// How long to wait for the nodes to join and catch up
-    #[arg(long = "wait", value_name = "DURATION", value_parser = parse_seconds, default_value = "5m")]
-    wait_s: u64,
+    /// How long to wait for the nodes to join and catch up [default: 5m for several nodes, 0s for one]
+    #[arg(long = "wait", value_name = "DURATION", value_parser = parse_seconds)]
+    wait_s: Option<u64>,
 }
 
 /// How far a node is from being able to vote.
@@ -41,6 +41,11 @@ enum Readiness {
 impl PromoteArgs {
     pub(super) fn is_batch(&self) -> bool {
         self.nodes.len() > 1
+    }
+
+    /// Scripts expect the command for one node to fail at once if that node is not ready.
+    fn wait_s(&self) -> u64 {
+        self.wait_s.unwrap_or(if self.is_batch() { 300 } else { 0 })
     }
 }
 
@@ -135,7 +140,7 @@ async fn wait_until_ready(
             .filter_map(|(id, state)| Some(format!("node {id} to {}", state.next_step()?)))
             .collect();
         let is_late =
-            began.elapsed().as_secs() >= args.wait_s || all_reachable_at.elapsed() > timeout;
+            began.elapsed().as_secs() >= args.wait_s() || all_reachable_at.elapsed() > timeout;
         if awaited.is_empty() || is_late || states.contains(&Readiness::Unknown) {
             return Ok(status);
         }

@@ -24,7 +24,7 @@ pub struct RecoverQuorumArgs {
     #[arg(long = "ledger", value_name = "FILE")]
     ledgers: Vec<PathBuf>,
     /// Records from `operator retire`. If half of the voters, counting this node, are retired, the recovery is a promotion
-    /// and loses nothing
+    /// and loses nothing, unless their disks were rolled back
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "ledgers")]
     retired: Vec<PathBuf>,
     /// The cluster's off-site bucket. The command compares it with this node, and claims the recovery there so that the other

@@ -353,8 +353,7 @@ fn ready(config: &Config, build: Build) {
 fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>) {
     if let Some(lost) = lost {
         let why_not = repair::restart_for_repair(config, lost, reason);
-        let next = LOST_NODE.replace("NODE", &config.node.id.to_string());
-        tracing::error!(%why_not, "automatic repair is not possible: {next}");
+        tracing::error!(%why_not, "automatic repair is not possible: {LOST_NODE}");
     }
     tracing::error!(reason, code = exit::FATAL, "fatal error; the node is exiting");
     logging::flush();

@@ -23,6 +23,8 @@ pub(super) struct Facts {
     pub(super) silent: BTreeMap<u32, String>,
     /// The threshold of shares in the chosen backup, if that could be read.
     pub(super) backup_threshold: Option<u8>,
+    /// The epoch of those shares.
+    pub(super) backup_epoch: Option<u64>,
     /// Whether the identity has decrypted a backup of the chosen cluster.
     pub(super) has_read_bucket: bool,
 }
@@ -117,6 +119,29 @@ impl Facts {
     pub(super) fn best(&self, cluster: Uuid) -> Option<Verdict> {
         let mut choices = decide(&self.gathered.evidence).choices.into_iter();
         choices.find(|choice| self.source(choice.source).cluster == cluster)
+    }
+
+    /// Whether a cluster has no quorum, or runs from rolled-back disks although there is a better source.
+    pub(super) fn needs_recovery(&self, cluster: Uuid) -> bool {
+        let has_better_source =
+            self.missed_by_quorum(cluster).zip(self.best(cluster)).is_some_and(|(missed, best)| {
+                missed.losses.iter().any(|loss| loss.source == best.source)
+            });
+        !self.has_quorum(cluster) || has_better_source && self.asked.keep != Some(cluster)
+    }
+
+    /// Returns the verdict on a member that has a quorum, with only the committed changes of its own cluster that it lacks.
+    /// Other running members do not count, because they may have responded later.
+    pub(super) fn missed_by_quorum(&self, cluster: Uuid) -> Option<Verdict> {
+        let member = self.running().find(|node| node.is_in(cluster) && node.survey.has_quorum)?;
+        let mut choices = decide(&self.gathered.evidence).choices.into_iter();
+        let mut verdict = choices.find(|choice| Some(choice.source) == member.source)?;
+
+        verdict.losses.retain(|loss| {
+            let is_running = self.running().any(|node| node.source == Some(loss.source));
+            loss.is_certain && !is_running && self.source(loss.source).cluster == cluster
+        });
+        Some(verdict)
     }
 
     pub(super) fn has_quorum(&self, cluster: Uuid) -> bool {

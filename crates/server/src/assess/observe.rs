@@ -9,6 +9,7 @@ use conclave_cli::offline::Assessment;
 use conclave_client::{Error, Reason};
 use conclave_config::{Config, InitialMember};
 use conclave_core::state::State;
+use conclave_node::data_dir::IDENTITY_FILE;
 use conclave_node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, RETIRED};
 use conclave_raft::transport::survey::MemberSurvey;
 use conclave_recovery::{BackupState, Kind, SourceId};
@@ -34,14 +35,8 @@ pub(super) async fn observe(asked: Assessment) -> Result<Facts, Error> {
         copies.push(Directory::read(path).await?);
     }
     let directories: Vec<_> = own.iter().chain(&copies).collect();
-    peers::survey(&mut facts, &config, known_addresses(&config, &directories)).await?;
 
-    add_own_directory(&mut facts, own.as_ref());
-    for copy in &copies {
-        let is_retired = copy.mark.as_deref() == Some(RETIRED);
-        add_directory(&mut facts, copy, Condition::Copy { is_retired });
-    }
-    add_records(&mut facts)?;
+    // Files and objects are read first, so that a cluster with a quorum can be behind them only if it was rolled back.
     add_backups(&mut facts, &directories)?;
     for path in &facts.asked.ledgers {
         facts.gathered.add_ledger(path, None)?;
@@ -49,7 +44,27 @@ pub(super) async fn observe(asked: Assessment) -> Result<Facts, Error> {
     if let Some(access) = node_config::bucket_of(&config) {
         // A failure is recorded in the evidence.
         let _ = facts.gathered.add_bucket(&access, None).await;
-    } else if let Some(url) = facts.nodes.iter().find_map(|node| node.survey.layout.bucket.as_ref())
+    }
+    peers::survey(&mut facts, &config, known_addresses(&config, &directories)).await?;
+
+    if let Some(id) = facts.asked.without.iter().find(|id| !facts.addresses.contains_key(id)) {
+        let next = "run the command without that option, which lists the nodes";
+        return Err(Error::new(
+            Reason::NotFound,
+            format!("--without: no node has the ID {id}"),
+            next,
+        ));
+    }
+
+    add_own_directory(&mut facts, own.as_ref());
+    for copy in &copies {
+        let is_retired = copy.mark.as_deref() == Some(RETIRED);
+        add_directory(&mut facts, copy, Condition::Copy { is_retired });
+    }
+    add_records(&mut facts)?;
+
+    if !facts.here.has_bucket
+        && let Some(url) = facts.nodes.iter().find_map(|node| node.survey.layout.bucket.as_ref())
     {
         facts.gathered.evidence.is_bucket_unreachable = true;
         facts.gathered.warnings.push(format!(
@@ -58,7 +73,27 @@ pub(super) async fn observe(asked: Assessment) -> Result<Facts, Error> {
     }
 
     read_chosen_backup(&mut facts, &config).await?;
+    if facts.cluster().is_none_or(|cluster| facts.needs_recovery(cluster)) {
+        name_old_data(&mut facts);
+    }
     Ok(facts)
+}
+
+/// Data that was set aside counts only on request, because the operator has usually given it up.
+fn name_old_data(facts: &mut Facts) {
+    let data_dir = facts.here.data_dir.as_path();
+    let folders = data_dir.ancestors().take(2).filter_map(|folder| fs::read_dir(folder).ok());
+
+    for entry in folders.flatten().flatten() {
+        let path = entry.path();
+        let is_old = entry.file_name().to_string_lossy().contains("old-") && path != data_dir;
+        if is_old && path.join(IDENTITY_FILE).exists() && !facts.asked.copies.contains(&path) {
+            let path = path.display();
+            facts.gathered.warnings.push(format!(
+                "the old data in {path} was not read; to compare it, pass it with --copy"
+            ));
+        }
+    }
 }
 
 /// The printed commands have to work in any directory.
@@ -69,7 +104,7 @@ fn with_absolute_paths(mut asked: Assessment) -> Result<Assessment, Error> {
     {
         let absolute = fs::metadata(&*path).and_then(|_| path::absolute(&*path));
         *path = absolute.map_err(|error| {
-            let next = "check the path, and run the command as root on a node's host";
+            let next = "check the path, and run the command as root on a node's host; --config names its configuration";
             Error::new(
                 Reason::LocalFile,
                 format!("{} cannot be read: {error}", path.display()),
@@ -278,7 +313,7 @@ fn add_ledger_if_present(facts: &mut Facts, path: &Path) {
 
 /// Decrypts the off-site backup of the cluster that has to be recovered, and learns how many shares will unseal it.
 async fn read_chosen_backup(facts: &mut Facts, config: &Config) -> Result<(), Error> {
-    let Some(cluster) = facts.cluster().filter(|cluster| !facts.has_quorum(*cluster)) else {
+    let Some(cluster) = facts.cluster().filter(|cluster| facts.needs_recovery(*cluster)) else {
         return Ok(());
     };
     if facts.asked.keep.is_some() && facts.best(cluster).is_none() {
@@ -299,6 +334,8 @@ async fn read_chosen_backup(facts: &mut Facts, config: &Config) -> Result<(), Er
             Ok((_, readable)) => {
                 facts.backup_threshold =
                     readable.backups.first().map(|backup| backup.header.threshold);
+                facts.backup_epoch =
+                    readable.backups.first().map(|backup| backup.header.epoch.into());
                 facts.has_read_bucket = true;
             }
             Err(error) => {
@@ -323,6 +360,7 @@ fn verify_chosen_file(facts: &mut Facts, cluster: Uuid) {
         match verify(Path::new(&source.name)) {
             Ok((header, _)) => {
                 let threshold = header["backup"]["threshold"].as_u64();
+                facts.backup_epoch = header["backup"]["epoch"].as_u64();
                 facts.backup_threshold = threshold.and_then(|count| count.try_into().ok());
                 return;
             }

@@ -27,7 +27,7 @@ pub(super) fn report(facts: &Facts, plan: &Plan) -> (Value, String) {
     });
 
     let heading =
-        if plan.first_choice.is_empty() { "Steps" } else { "Steps, if those nodes cannot return" };
+        if plan.first_choice.is_empty() { "Steps" } else { "Steps, if that is not possible" };
     let sections = [
         Some(format!(
             "Situation: {}. {}\n",
@@ -37,7 +37,7 @@ pub(super) fn report(facts: &Facts, plan: &Plan) -> (Value, String) {
         list("What would be lost", &losses(plan)),
         list("Unknown", &unknown),
         list("Found", &found),
-        steps(facts, "First choice, if any of these nodes still has its data", &plan.first_choice),
+        steps(facts, "First choice, if what is missing can return", &plan.first_choice),
         steps(facts, heading, &plan.steps),
         list("Notes", &plan.notes),
     ];

@@ -106,8 +106,12 @@ impl Inputs {
         let token = self.token.encode();
         if let Some(old) = OldData::judge(self).await? {
             let folder = set_aside::run(&disk, &token).map_err(|error| failed(&error))?;
+            let advice = match old.warning {
+                Some(_) => "Keep it until you are sure that you need none of its keys",
+                None => "Once the cluster works, save its folder audit and destroy the rest",
+            };
             text = format!(
-                "{}Moved the old data to {}. {NOT_ERASED} Once the cluster works, save its folder audit and destroy the rest.\n",
+                "{}Moved the old data to {}. {NOT_ERASED} {advice}.\n",
                 old.warning_line(),
                 folder.display()
             );
@@ -125,7 +129,7 @@ impl Inputs {
         };
         text += &format!(
             "next: start the node (after `systemctl reset-failed conclave` if it kept failing), \
-             run conclave operator members promote {node} if it should vote, and unseal it\n"
+             run conclave operator members promote {node} --wait 5m if it should vote, and unseal it\n"
         );
         Ok((json, text))
     }

@@ -75,7 +75,8 @@ pub(crate) fn source(source: &Source) -> String {
         Kind::Ledger(_) => "the ledger ",
     };
     let term = source.term.map(|term| format!("term {term}, ")).unwrap_or_default();
-    let at = source.at_ms.map(|at_ms| format!(", {}", time(at_ms))).unwrap_or_default();
+    let event = if source.at_ms == source.uploaded_ms { "uploaded " } else { "" };
+    let at = source.at_ms.map(|at_ms| format!(", {event}{}", time(at_ms))).unwrap_or_default();
 
     format!("{kind}{} ({term}log index {}{at})", source.name, source.index)
 }

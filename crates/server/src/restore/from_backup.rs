@@ -146,16 +146,15 @@ impl Plan {
                 format!(
                     "no ledger of {name} can be used, so revocations after {until} are unknown"
                 ),
-                format!(
-                    "pass an old node's ledger with --ledger FILE, or --accept-ledger-as-of {until} to restore all keys as Disabled, or --accept-data-loss to restore them as they were"
-                ),
+                "pass an old node's ledger with --ledger FILE, or --accept-data-loss to restore all keys as Disabled",
             ));
         }
 
-        let has_no_ledger = ledgers.is_none() && !asked.is_offsite;
+        let has_no_ledger = ledgers.is_none();
+        let accepts_no_ledger = has_no_ledger && request.accepts_data_loss;
         let ledgers = ledgers.unwrap_or_default();
         let revives = !options.is_rehearsal && verdict.misses_revocations(&gathered.evidence);
-        let gap = match skips_ledger || revives {
+        let gap = match skips_ledger || revives || accepts_no_ledger {
             true => LedgerGapPolicy::DisableKeys,
             false => gap(header, &ledgers, has_no_ledger, asked.accepted_s)?,
         };

@@ -41,8 +41,8 @@ pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
         has_other_ledger: false,
     };
     survey.gather().await?;
-    let verdict = survey.judge()?;
-    asked.options.confirmation.ask(&(survey.question(&verdict) + stop)).await?;
+    let confirmed = survey.judge()?;
+    asked.options.confirmation.ask(&(survey.question(&confirmed) + stop)).await?;
 
     // The log and the bucket may have changed while the question was open.
     let (disk, _lock) = stop_node::lock_stopped(path, !stop.is_empty()).await?;
@@ -51,6 +51,13 @@ pub(crate) async fn recover(asked: &QuorumRecovery) -> OfflineResult {
         survey.list_bucket().await?;
     }
     let verdict = survey.judge()?;
+    if !is_rehearsal && verdict.losses.iter().any(|loss| !confirmed.losses.contains(loss)) {
+        return Err(Error::new(
+            Reason::InvalidArgument,
+            "a newer state has appeared in the meantime, so another node may still be serving",
+            "compare the sources again: conclave operator assess",
+        ));
+    }
 
     if let Some(bucket) = survey.bucket.as_ref().filter(|_| survey.needs_claim()) {
         claim::make(bucket, &survey.directory, asked.as_node).await?;

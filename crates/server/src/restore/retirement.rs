@@ -17,10 +17,15 @@ use zeroize::Zeroizing;
 /// Bars the member from starting, and only then signs its record. Repeating this returns the same record.
 pub(crate) async fn retire(asked: &Retirement) -> OfflineResult {
     let path = &asked.node.data_dir;
-    super::check_owner(path)?;
     let stop = stop_node::announcement(path, asked.may_stop)?;
     let directory = read_member(path).await?;
     let is_rehearsal = rehearsal::applies(&directory, asked.is_rehearsal, !stop.is_empty())?;
+
+    // Root may print the record of a retired directory again, because that creates no file.
+    let needs_mark = is_rehearsal || directory.mark.is_none();
+    if needs_mark || !path.join(conclave_storage::LOCK_FILE).exists() {
+        super::check_owner(path)?;
+    }
 
     let effect = if is_rehearsal {
         "will be marked as a rehearsal, which isolates it from its cluster."
@@ -46,7 +51,7 @@ pub(crate) async fn retire(asked: &Retirement) -> OfflineResult {
     if is_rehearsal {
         rehearsal::mark(&disk)?;
         warn(&rehearsal::way_back(path));
-    } else {
+    } else if directory.mark.is_none() {
         write_mark(&disk, RETIRED)?;
     }
 

@@ -94,7 +94,7 @@ impl RestoreSummary<'_> {
     pub(super) fn last_step(&self) -> &'static str {
         match self.is_rehearsal {
             true => "test your keys; this is a rehearsal, which contacts nobody",
-            false => "join the other nodes to it",
+            false => "run conclave operator assess, which says how the other nodes join it",
         }
     }
 

@@ -178,8 +178,7 @@ pub(crate) async fn ask_majority(manager: &PeerTracker) -> Result<BTreeSet<u64>,
             {
                 tracing::warn!(
                     peer,
-                    "NOT_A_MEMBER: this member has been replaced by another. To rejoin as a new member, {}",
-                    LOST_NODE.replace("NODE", &own.member.node_id.to_string())
+                    "NOT_A_MEMBER: this member has been replaced by another. To rejoin as a new member, {LOST_NODE}"
                 );
             }
             let agreeing = answered.values().filter(|answer| answer.knows_caller);

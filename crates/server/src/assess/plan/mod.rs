@@ -21,7 +21,7 @@ pub(super) enum Situation {
     Rehearsal,
     /// A recovery has begun on this host, and its node has not started.
     UnfinishedRecovery,
-    /// The steps give up changes that another cluster holds.
+    /// The steps give up changes that another cluster holds, or a cluster that runs from rolled-back disks.
     DivergedHistories,
     /// The bucket has another member's claim on the cluster.
     Claimed,
@@ -70,7 +70,7 @@ pub(super) fn plan(facts: &Facts) -> Plan {
 
     let cluster = facts.cluster();
     let plan = match cluster {
-        Some(cluster) if facts.has_quorum(cluster) => serving::plan(facts, cluster),
+        Some(cluster) if !facts.needs_recovery(cluster) => serving::plan(facts, cluster),
         _ => outage::plan(facts, cluster),
     };
     Plan { cluster, ..plan }

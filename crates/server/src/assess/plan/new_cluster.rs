@@ -5,7 +5,9 @@ use super::script::{Actor, Script, word};
 use crate::assess::facts::{Condition, Facts, Node, is_offsite};
 use crate::restore::time;
 use conclave_formats::values::shell::{options, quoted};
-use conclave_recovery::{Kind, LedgerState, Method, Refusal, Relation, Seen, Source, Verdict};
+use conclave_recovery::{
+    Kind, LedgerState, Loss, Method, Refusal, Relation, Seen, Source, Verdict,
+};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -131,20 +133,23 @@ impl<'a> Recovery<'a> {
     }
 
     fn has_unverified_ledger(&self) -> bool {
-        let mut lost = self.verdict.losses.iter().map(|loss| self.facts.source(loss.source));
-        lost.any(|other| {
-            other.cluster == self.source.cluster
-                && other.kind == Kind::Ledger(LedgerState::Unverified)
-        })
+        self.verdict.losses.iter().any(|loss| self.is_unverified_ledger(loss))
+    }
+
+    fn is_unverified_ledger(&self, loss: &Loss) -> bool {
+        let other = self.facts.source(loss.source);
+        other.cluster == self.source.cluster && other.kind == Kind::Ledger(LedgerState::Unverified)
     }
 
     fn write(&mut self) {
         let target = self.target();
         let mut rest = self.retire_survivors();
         rest += &self.stage_inputs();
+
+        let loses_data = self.verdict.losses.iter().any(|loss| !self.is_unverified_ledger(loss));
         for (option, applies) in [
             (" --unverified-ledger apply", self.has_unverified_ledger()),
-            (" --accept-data-loss", !self.verdict.losses.is_empty()),
+            (" --accept-data-loss", loses_data),
             (" --accept-split-brain-risk", self.risks_split_brain()),
         ] {
             rest.extend(applies.then_some(option));
@@ -422,6 +427,10 @@ impl<'a> Recovery<'a> {
                 "no ledger shows which keys were disabled later, so ALL KEYS WILL BE DISABLED; to avoid that, assess again with --identity or --ledger",
             ),
             (
+                self.may_disable_keys() && !self.lacks_ledger(),
+                "all keys will be Disabled if the ledger is outdated, or is that of the recovered node itself",
+            ),
+            (
                 self.risks_split_brain(),
                 "no claim in a bucket can prevent a second recovery, so make sure that nobody recovers the other nodes",
             ),
@@ -437,6 +446,10 @@ impl<'a> Recovery<'a> {
         plan.unknown.extend(
             unknown.iter().filter(|(applies, _)| *applies).map(|(_, text)| (*text).to_owned()),
         );
+
+        if let Some(epoch) = facts.backup_epoch.filter(|_| self.holder.is_none()) {
+            plan.summary += &format!(" It needs the shares of epoch {epoch}.");
+        }
 
         let notes = [
             (

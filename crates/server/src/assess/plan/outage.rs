@@ -116,6 +116,13 @@ fn recovery(facts: &Facts, best: Verdict) -> Plan {
         plan.losses
             .push(format!("{later} shows later changes, whose keys and versions will be lost"));
     }
+    if best.method != Method::Promote
+        && let Some(problem) = bucket_problem(facts, Some(facts.source(best.source).cluster))
+    {
+        plan.losses.push(format!(
+            "{problem}, so the off-site backups were NOT compared. If they are newer, the steps lose their keys and revive purged ones"
+        ));
+    }
     plan.unknown = best.unknown.iter().copied().map(findings::unknown).collect();
 
     new_cluster::add_steps(&mut plan, facts, &best);
@@ -132,6 +139,13 @@ fn describe(facts: &Facts, best: &Verdict) -> Plan {
             Situation::UnfinishedRecovery,
             "A recovery was interrupted, and has to be repeated.",
         )
+    } else if facts.has_quorum(source.cluster) {
+        let summary = format!(
+            "The nodes have a quorum, but lack committed changes, as if their disks were put back from earlier images. \
+             Do not unseal them. To keep their state anyway, assess again with --keep {}.",
+            source.cluster
+        );
+        Plan::new(Situation::DivergedHistories, summary)
     } else if best.losses.iter().any(|loss| facts.source(loss.source).cluster != source.cluster) {
         Plan::diverged(facts, source.cluster)
     } else if let Some(Refusal::Claimed { claim, is_outlived }) = &best.refusal {
@@ -160,6 +174,17 @@ fn describe(facts: &Facts, best: &Verdict) -> Plan {
     }
 }
 
+/// Says why the cluster's off-site backups are missing from the evidence.
+fn bucket_problem(facts: &Facts, cluster: Option<Uuid>) -> Option<&'static str> {
+    if facts.gathered.evidence.is_bucket_unreachable {
+        return Some("The bucket cannot be read");
+    }
+
+    let is_empty =
+        facts.here.has_bucket && !cluster.is_some_and(|cluster| facts.is_in_bucket(cluster));
+    is_empty.then_some("The bucket has no backup of this cluster")
+}
+
 /// Only the operator knows whether a node that does not respond is gone.
 fn first_choice(facts: &Facts, cluster: Option<Uuid>) -> Vec<Step> {
     let log = cluster.and_then(|cluster| facts.view(cluster)?.log.as_ref());
@@ -182,6 +207,12 @@ fn first_choice(facts: &Facts, cluster: Option<Uuid>) -> Vec<Step> {
             script.start(here);
         }
         script.assess_again(here, "Get the remaining steps.", None);
+    }
+    if let Some(problem) = bucket_problem(facts, cluster) {
+        let purpose = format!(
+            "{problem}. Even if no node returns, correct [offsite] or wait for the service, and assess again."
+        );
+        script.assess_again(here, purpose, None);
     }
     script.steps
 }

@@ -53,12 +53,17 @@ pub(super) fn plan(facts: &Facts, cluster: Uuid) -> Plan {
         Plan::diverged(facts, cluster)
     };
     plan.losses = losses;
-    if plan.situation == Situation::Claimed {
+    if plan.losses.is_empty()
+        && let Some(loss) = elsewhere.as_ref().and_then(|verdict| verdict.losses.first())
+    {
+        let other = facts.source(loss.source).cluster;
         plan.losses = words(&elsewhere);
-    } else if plan.losses.is_empty() {
-        plan.notes
-            .extend(words(&elsewhere).iter().map(|loss| format!("Another history exists: {loss}")));
+        plan.summary += &format!(
+            " Another history exists. To return to it instead, assess again with --keep {other}."
+        );
     }
+
+    plan.losses.extend(words(&facts.missed_by_quorum(cluster)));
 
     let silent =
         roster.lost.iter().filter(|id| **id != facts.here.node && facts.on_host(**id).is_none());
@@ -73,6 +78,9 @@ pub(super) fn plan(facts: &Facts, cluster: Uuid) -> Plan {
         let hosts = "Each of these hosts needs this release of the package, and its node's configuration and certificate. \
                      To leave out a host that is not back yet, assess again with --without and its node ID";
         plan.notes.push(hosts.to_owned());
+
+        let approvals = "A command that exits with code 4 awaits approval. Have all its requests approved, and go on with the next step";
+        plan.notes.push(approvals.to_owned());
     }
     plan.steps = roster.script(facts, cluster, view, given_up.as_ref()).steps;
     plan
@@ -224,8 +232,13 @@ impl Roster {
 
         if self.joining().next().is_some() {
             if view.is_time_held {
-                let purpose = "Check the clocks, and accept their time once a Manager has approved. No node can join before that.";
-                script.call(Actor::Administrator, purpose, &self.running, "operator accept-time");
+                let purpose = "Check the clocks, because timers that become due can destroy keys. Then request their time, and have a Manager approve. No node can join before that.";
+                script.call(
+                    Actor::Administrator,
+                    purpose,
+                    &self.running,
+                    "operator accept-time --yes",
+                );
             }
             let add = format!("operator members add {} --token-dir .", words(self.joining()));
             script.call(Actor::Operator, "Create a join token for each node.", &self.running, &add);
@@ -234,8 +247,10 @@ impl Roster {
             rejoin(&mut script, facts, cluster, id, given_up);
         }
         if !self.to_promote.is_empty() {
-            let promote =
-                format!("operator members promote {}", words(self.to_promote.iter().copied()));
+            let promote = format!(
+                "operator members promote {} --wait 5m",
+                words(self.to_promote.iter().copied())
+            );
             script.call(
                 Actor::Operator,
                 "Wait until the nodes have caught up and vote.",

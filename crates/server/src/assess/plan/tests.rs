@@ -210,6 +210,27 @@ fn an_unreadable_bucket_is_unknown_and_prevents_the_claim() {
 }
 
 #[test]
+fn a_bucket_that_was_not_compared_is_repaired_before_a_lone_survivor_is_used() {
+    for (is_unreachable, problem) in [(true, "cannot be read"), (false, "has no backup")] {
+        let mut facts = facts([survivor(3, 20)]);
+        facts.gathered.evidence.sources.pop();
+        facts.gathered.evidence.is_bucket_unreachable = is_unreachable;
+
+        let plan = plan(&facts);
+        assert!(plan.losses.concat().contains(problem));
+        assert!(plan.first_choice.last().unwrap().purpose.contains(problem));
+    }
+}
+
+#[test]
+fn a_newer_backup_of_the_predecessor_is_named_with_the_way_back() {
+    let plan = plan(&facts([successor(RecoveryKind::QuorumRecovery, 8)]));
+
+    assert!(plan.losses.concat().contains("s3://b/old"));
+    assert!(plan.summary.contains(&format!("--keep {OLD}")));
+}
+
+#[test]
 fn a_bucket_that_is_ahead_of_the_survivors_is_restored() {
     for ids in [&[3][..], &[3, 4], &[2, 3, 4]] {
         let mut facts = facts(ids.iter().map(|id| survivor(*id, 9)));
@@ -231,6 +252,19 @@ fn a_bucket_that_is_ahead_of_the_survivors_is_restored() {
             &["retire", r"'/root/it'\''s mine'", "mv -T", "restore s3://b/old ", "rm /run/"],
         );
     }
+}
+
+#[test]
+fn a_quorum_that_is_behind_a_backup_is_kept_only_on_request() {
+    let later = MemberSurvey { has_quorum: true, ..survivor(4, 21) };
+    let mut facts = facts([serving(1), serving(2), serving(3), later]);
+    assert!(expect(&facts, Situation::Healthy, &[]).losses.is_empty());
+
+    facts.gathered.evidence.add(backup("s3://b/newer", 25));
+    expect(&facts, Situation::DivergedHistories, &["assess", "--identity"]);
+
+    facts.asked.keep = Some(OLD);
+    assert!(expect(&facts, Situation::Healthy, &[]).losses.concat().contains("s3://b/newer"));
 }
 
 #[test]
