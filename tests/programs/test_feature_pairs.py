@@ -149,10 +149,8 @@ def test_every_client_through_every_event(site):
 
     def restore(*nodes):
         bucket.wait_current()
-        cluster = site.json("status", check=False)["cluster"]["id"]
-        folder = max(it for it in bucket.folders() if cluster in it)
         destroy(site, *nodes)
-        bucket.snapshot("restore", "--data-dir=data-1", "--yes", url=f"s3://backups/{folder}")
+        bucket.snapshot("restore", "--data-dir=data-1", "--yes")
         site.environment["CONCLAVE_ADDR"] = f"{site.ip(1)}:7400"
         site.start(1)
         site.unseal_all()

@@ -256,6 +256,9 @@ def test_production_clears_the_claim_of_a_clone_and_is_then_promoted(private_sit
     refused(operator(site, *command, "0" * 16, check=False), f"is {claim}, not")
     assert "no longer blocks" in operator(site, *command, claim).stdout
     assert not alarm(site, "cluster_claimed")
+    repeated = json.loads(operator(site, *command, claim, "--output=json").stdout)
+    assert (repeated["claim"], repeated["done"], repeated["replayed"]) == (claim, True, False)
+    assert repeated["log_index"] > 0
     assert any(record["action"] == "ClearClaim" and claim in str(record) for record in site.records())
 
     assert clone in operator(site, "assess", "--config=1.toml", check=False).stdout

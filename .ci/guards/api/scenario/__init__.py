@@ -30,6 +30,7 @@ NOT_EXERCISED = {
     "conclave dev": "prints no JSON",
     "conclave kms-plugin": "prints no JSON",
     "conclave copy-tls": "only the Helm chart runs it",
+    "conclave operator members clear-claim": "needs a claimed bucket; test_rehearsals.py checks its JSON",
     "conclave server": "prints no JSON",
     "conclave unseal-helper": "only a node runs it",
 }

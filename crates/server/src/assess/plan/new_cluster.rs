@@ -173,12 +173,38 @@ impl<'a> Recovery<'a> {
                 format!("rm {}", self.staged.join(" ")),
             );
         }
+        self.set_aside_abandoned_logs();
         self.script.start(target);
         self.script.unseal(&[target], threshold);
         if self.may_disable_keys() && threshold.is_some() {
             let purpose =
                 "Review the disabled keys of each instance, and enable those that should work.";
             self.script.call(Actor::Manager, purpose, &[target], "key list --state Disabled");
+        }
+    }
+
+    /// The next assessment cannot see retired nodes, so their `rejoin` would stop at the loss that this plan has named.
+    fn set_aside_abandoned_logs(&mut self) {
+        let facts = self.facts;
+        let target = self.target();
+        let lost = self.verdict.losses.iter().map(|loss| facts.source(loss.source));
+        let clusters: BTreeSet<_> =
+            lost.filter(|source| source.log().is_some()).map(|source| source.cluster).collect();
+
+        for node in facts.running().filter(|node| node.id != target && node.source.is_some()) {
+            let Some(cluster) = node.survey.cluster_id.filter(|cluster| clusters.contains(cluster))
+            else {
+                continue;
+            };
+
+            let data_dir = &facts.here.data_dir;
+            let aside = data_dir.with_added_extension(format!("old-{:.8}", cluster.to_string()));
+            let purpose = "Set the old data aside. Keep it until you are sure that you need none of its keys.";
+            self.script.push(
+                Actor::Root(node.id),
+                purpose,
+                format!("mv -T {} {}", word(data_dir), word(aside)),
+            );
         }
     }
 

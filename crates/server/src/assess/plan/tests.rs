@@ -268,6 +268,21 @@ fn a_quorum_that_is_behind_a_backup_is_kept_only_on_request() {
 }
 
 #[test]
+fn logs_whose_loss_is_accepted_do_not_block_the_failback() {
+    let mut facts = facts([2, 3, 4].map(serving));
+    for source in &mut facts.gathered.evidence.sources {
+        if let Kind::Log(log) = &mut source.kind {
+            log.entries[0].term = 2;
+            source.term = Some(2);
+        }
+    }
+    facts.gathered.evidence.add(backup("/root/newer", 25));
+
+    let parts = ["--accept-data-loss", "Root(2) mv -T", "Root(4) mv -T", "systemctl start"];
+    expect(&facts, Situation::DivergedHistories, &parts);
+}
+
+#[test]
 fn without_a_ledger_no_step_enables_a_key() {
     let mut lost = facts([]);
     lost.gathered.evidence.add(backup("/root/newer", 15));
