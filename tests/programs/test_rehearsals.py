@@ -3,6 +3,7 @@
 import base64
 import collections
 import contextlib
+import json
 import re
 import shutil
 import signal
