@@ -191,8 +191,11 @@ impl<'a> Recovery<'a> {
         let clusters: BTreeSet<_> =
             lost.filter(|source| source.log().is_some()).map(|source| source.cluster).collect();
 
+        // Nodes with a quorum can still elect a leader, and so diverge, while they are being retired.
+        let is_abandoned = |cluster| clusters.contains(&cluster) || facts.has_quorum(cluster);
+
         for node in facts.running().filter(|node| node.id != target && node.source.is_some()) {
-            let Some(cluster) = node.survey.cluster_id.filter(|cluster| clusters.contains(cluster))
+            let Some(cluster) = node.survey.cluster_id.filter(|cluster| is_abandoned(*cluster))
             else {
                 continue;
             };

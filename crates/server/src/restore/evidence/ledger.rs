@@ -10,7 +10,7 @@ use conclave_recovery::{Kind, LedgerState, Source, SourceId};
 use conclave_storage::erasure::LEDGER_FILE;
 use std::collections::btree_map::Entry;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 impl Gathered {
@@ -24,8 +24,13 @@ impl Gathered {
         let name = path.display().to_string();
         let file = read_large(path).map_err(|error| unusable(&name, &error))?;
 
-        let own = survivor.and_then(|directory| fs::read(directory.path.join(LEDGER_FILE)).ok());
-        if own.is_some_and(|own| is_copy_of(&file, &own)) {
+        let is_own = |own: PathBuf| {
+            path.canonicalize().is_ok_and(|given| given == own)
+                || fs::read(&own).is_ok_and(|original| is_copy_of(&file, &original))
+        };
+        let own =
+            survivor.and_then(|directory| directory.path.join(LEDGER_FILE).canonicalize().ok());
+        if own.is_some_and(is_own) {
             self.warn(format!("{name} is this node's own ledger, which shows nothing that the node has missed, so it is not used"));
             return Ok(None);
         }
@@ -80,10 +85,14 @@ impl Gathered {
     }
 }
 
-/// Whether `file` was copied from `original`, which may have grown since. Each node writes time marks of its own.
+/// Whether `file` was copied from `original`, which may have grown since. Only the periodic time marks, which repeat
+/// an index, differ between nodes. Before the first of them, the ledgers of two nodes can be identical.
 fn is_copy_of(file: &[u8], original: &[u8]) -> bool {
     let copy = words(file);
-    !copy.is_empty() && words(original).starts_with(&copy)
+    let indexes: Vec<_> = copy.split(" at ").skip(1).map(|mark| mark.split(' ').next()).collect();
+    let has_periodic_mark = indexes.windows(2).any(|pair| pair[0] == pair[1]);
+
+    has_periodic_mark && words(original).starts_with(&copy)
 }
 
 fn cluster_of(file: &[u8]) -> Option<Uuid> {
@@ -106,12 +115,19 @@ mod tests {
 
     #[test]
     fn an_earlier_or_mailed_copy_of_a_ledger_is_recognized() {
-        let own = b"conclave-ledger-v3 id\nat 7 1000\nat 7 2000\n";
+        let own = b"conclave-ledger-v3 id\nat 7 500\nat 7 1000\nat 7 2000\n";
 
         assert!(is_copy_of(own, own));
-        assert!(is_copy_of(b"Here it is:\r\n> conclave-ledger-v3 id\r\n> at 7 1000\r\n", own));
-        assert!(!is_copy_of(b"conclave-ledger-v3 id\nat 7 1001\n", own));
-        assert!(!is_copy_of(b"conclave-ledger-v3 id\nat 7 1000\nat 7 2000\nat 8 2500\n", own));
+        assert!(is_copy_of(
+            b"Here it is:\r\n> conclave-ledger-v3 id\r\n> at 7 500\r\n> at 7 1000\r\n",
+            own
+        ));
+        assert!(!is_copy_of(b"conclave-ledger-v3 id\nat 7 500\nat 7 1001\n", own));
+        assert!(!is_copy_of(
+            b"conclave-ledger-v3 id\nat 7 500\nat 7 1000\nat 7 2000\nat 8 2500\n",
+            own
+        ));
+        assert!(!is_copy_of(b"conclave-ledger-v3 id\nat 7 500\n", own));
         assert!(!is_copy_of(b"something else", own));
     }
 }
