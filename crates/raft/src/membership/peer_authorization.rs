@@ -38,7 +38,7 @@ fn caller_address(from: &PeerHeader, member: &Member) -> String {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerAuthLevel {
     /// Any peer whose certificate names a node of this cluster.
-    Stranger,
+    AnyNode,
     /// A known node, under any member id. While this member has no leader, any node that presents the cluster id also
     /// qualifies, because the local membership may be too old to include the leader. Raft itself decides whether the
     /// caller is the leader.
@@ -65,11 +65,11 @@ impl PeerTracker {
     /// and, between the initial members during bootstrap, for `Report`.
     pub(crate) fn needed_for(&self, from: &PeerHeader, request: &PeerRequest) -> PeerAuthLevel {
         match request {
-            PeerRequest::Hello(_) | PeerRequest::Survey => PeerAuthLevel::Stranger,
+            PeerRequest::Hello(_) | PeerRequest::Survey => PeerAuthLevel::AnyNode,
             PeerRequest::Report(..) => {
                 let forming = from.cluster_id.is_none() || self.local.cluster_id.load().is_none();
                 if forming && self.knows_node(from.node_id) {
-                    PeerAuthLevel::Stranger
+                    PeerAuthLevel::AnyNode
                 } else {
                     PeerAuthLevel::Node
                 }
@@ -104,7 +104,7 @@ impl PeerTracker {
                 MemberId(self.local.id())
             ));
         }
-        if needed == PeerAuthLevel::Stranger {
+        if needed == PeerAuthLevel::AnyNode {
             return Ok(());
         }
         if from.cluster_id.is_none() || from.cluster_id != self.local.cluster_id() {

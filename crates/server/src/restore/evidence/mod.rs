@@ -38,7 +38,7 @@ pub(crate) struct Gathered {
 /// Says which ledgers of a bucket a command trusts.
 #[derive(Clone, Copy, Default)]
 pub(super) struct LedgerTrust {
-    /// The command key of a state that is not from the bucket. Whoever can write to a bucket can sign a backup and a ledger
+    /// The command key of a state that is not from the bucket. Anyone who can write to a bucket can sign a backup and a ledger
     /// that agree with each other.
     pub(super) command_key: Option<[u8; 32]>,
     /// What the operator has chosen for a ledger that cannot be verified.
