@@ -89,7 +89,10 @@ fn logs_with_every_command() -> Vec<TestLog> {
     logs.extend(TestLog::workloads_with(others.collect()));
 
     for commands in examples::commands().chunks(20) {
-        logs.push(TestLog::scripted("examples", ScriptedCluster::unsealed(), commands.to_vec()));
+        let mut cluster = ScriptedCluster::unsealed();
+        cluster.add("root", &[Role::Administrator]);
+        cluster.by("root").send(bind(grant(Role::Operator, "admin"), None)).unwrap();
+        logs.push(TestLog::scripted("examples", cluster, commands.to_vec()));
     }
     logs
 }
