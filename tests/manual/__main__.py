@@ -25,6 +25,7 @@ class Result:
     passed: bool
     ran: int = 0
     substituted: int = 0
+    approved: int = 0
 
 
 def main() -> int:
@@ -33,6 +34,7 @@ def main() -> int:
     parser.add_argument("--examples", type=Path, default=CLONE / "target/debug/examples", help="built SDK examples")
     parser.add_argument("--packages", type=Path, default=CLONE / "target/dist", help="from deploy/package/build.py")
     parser.add_argument("--systemd", type=Path, metavar="ROOT", help="boot the hosts from this Debian root")
+    parser.add_argument("--policy", choices=["dual-control"], help="give each cluster this signed approval policy")
     parser.add_argument("--jobs", type=int, default=3, help="pages that run at the same time")
     parser.add_argument("--verbose", action="store_true", help="print every command and its output")
     parser.add_argument("pages", nargs="*", type=Path, help="default: every tracked page with commands")
@@ -48,6 +50,9 @@ def main() -> int:
         print(*problems, sep="\n")
         return 1
     pages = options.pages or tracked_pages()
+    if options.policy and not options.pages:
+        pages = with_cluster(pages)
+
     with ThreadPoolExecutor(options.jobs) as pool:
         try:
             results = list(pool.map(lambda path: run_page(path, options), pages))
@@ -90,6 +95,16 @@ def tracked_pages() -> list[Path]:
     return sorted(pages, key=lambda it: (not is_online(it), environment_of(it) != "hosts"))
 
 
+def with_cluster(pages: list[Path]) -> list[Path]:
+    """Returns the pages on which a policy can be set, and prints why the others are left out."""
+    reasons = {path: "it starts no cluster" for path in pages if not page.has_cluster(path, path.read_text())}
+    reasons |= {path: "`.ci/run kubernetes systemd` runs it" for path in tracked_files() if needs_more(path)}
+
+    for path, reason in reasons.items():
+        print(f"note   {name_of(path)}: left out: {reason}")
+    return [path for path in pages if path not in reasons]
+
+
 def environment_of(path: Path) -> str:
     return page.first_environment(path, path.read_text())
 
@@ -118,6 +133,7 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
     command += [str(CLONE / "tests/manual/sandbox.sh"), str(options.bin.resolve()), str(options.examples.resolve())]
     command += [str(options.packages.resolve()), sys.executable, "-B", "-m", "tests.manual.runner", name]
     command += ["--verbose"] if options.verbose else []
+    command += ["--policy", options.policy] if options.policy else []
     cgroup = new_cgroup() if options.systemd else None
     command += ["--systemd", str(options.systemd.resolve()), str(cgroup)] if cgroup else []
     started = time.monotonic()
@@ -131,7 +147,8 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
     finally:
         if cgroup:
             subprocess.run(["find", cgroup, "-depth", "-type", "d", "-delete"], check=False)
-    counts = f"{result.ran} ran, {result.substituted} substituted, {time.monotonic() - started:.1f} s"
+    requests = f"{result.approved} requests, " if options.policy else ""
+    counts = f"{result.ran} ran, {result.substituted} substituted, {requests}{time.monotonic() - started:.1f} s"
     print(f"{report}{'ok    ' if result.passed else 'FAILED'} {name} ({counts})\n", end="", flush=True)
     return result
 

@@ -103,6 +103,13 @@ def first_environment(path: Path, text: str) -> str:
     return first_environment(earlier, earlier.read_text()) if earlier else environment(text)[0]
 
 
+def has_cluster(path: Path, text: str) -> bool:
+    """Whether the page's environment has a cluster, or the page connects to one of its own."""
+    if first_environment(path, text) != "empty":
+        return True
+    return any(isinstance(element, Command) and "conclave-dev/env" in element.text for element in parse(text))
+
+
 def has_commands(text: str) -> bool:
     return re.search(r"^ *`{3,}(sh|console)\b", text, re.MULTILINE) is not None
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from . import machines, page
 from .page import Element, Heading, PageError
+from .policy.session import PolicySession
 from .session import Session
 
 INSTALL_PAGE = "docs/operations/install.md"
@@ -35,16 +36,20 @@ def main(name: str, *flags: str) -> int:
     else:
         available = machines.hosts()
     is_slow = is_online or page.is_for_full_scale(text)
-    session = Session(available, SLOW_TIMEOUT_S if is_slow else COMMAND_TIMEOUT_S, "--verbose" in flags)
+    settings = (available, SLOW_TIMEOUT_S if is_slow else COMMAND_TIMEOUT_S, "--verbose" in flags)
+    preset = flags[flags.index("--policy") + 1] if "--policy" in flags else None
+    session = PolicySession(*settings, preset) if preset else Session(*settings)
+
     try:
         elements = list(page.parse(text))
         set_up(session, name, *page.environment(text))
         session.play(name, elements)
+        session.finish()
     except PageError as error:
         print(f"{name}:{error.line}: {error}", file=sys.stderr)
         return 1
     finally:
-        print(json.dumps({"ran": session.ran, "substituted": session.substituted}))
+        print(json.dumps({"ran": session.ran, "substituted": session.substituted, "approved": session.approved}))
     return 0
 
 

@@ -10,7 +10,7 @@ from .coverage import is_covered
 from .machines import CLONE, TOOLS, WORKSTATION, Machine
 from .matching import mismatch
 from .page import Command, Element, File, PageError, Step
-from .shell import Shell
+from .shell import Outcome, Shell
 from .stand_ins import substitute
 
 # `conclave dev` keeps running; the reader continues in another terminal.
@@ -24,6 +24,7 @@ class Treatment:
     answers: list[str] | None = None
     status: int | None = None
     background_until: str | None = None
+    waits: bool = False
 
 
 class Session:
@@ -33,7 +34,7 @@ class Session:
         self.machines, self.timeout_s, self.is_verbose = machines, timeout_s, is_verbose
         self.shells: dict[str, Shell] = {}
         self.next = Treatment()
-        self.ran = self.substituted = 0
+        self.ran = self.substituted = self.approved = 0
         # The written files that the page still has to read, by host and absolute path.
         self.unread: dict[tuple[str, str], File] = {}
 
@@ -43,16 +44,22 @@ class Session:
         if steps.exists():
             self.check(1, f". {steps}")
         for element in elements:
-            match element:
-                case Command():
-                    self.run_command(element)
-                    self.forget_read_files()
-                case Step():
-                    self.run_step(element)
-                case File():
-                    self.write_file(element, must_be_read=is_covered(name))
+            self.play_element(name, element)
         for file in self.unread.values():
             raise PageError(file.line, f"no command has read {file.path}")
+
+    def play_element(self, name: str, element: Element) -> None:
+        match element:
+            case Command():
+                self.run_command(element)
+                self.forget_read_files()
+            case Step():
+                self.run_step(element)
+            case File():
+                self.write_file(element, must_be_read=is_covered(name))
+
+    def finish(self) -> None:
+        """Checks what the last page has left behind. Only a run under a policy has such checks."""
 
     def run_command(self, command: Command) -> None:
         treatment, self.next = self.next, Treatment()
@@ -64,14 +71,19 @@ class Session:
         if until is not None:
             text = f"in-background {shlex.quote(until)} {shlex.quote(text)}"
         for host in command.hosts or [WORKSTATION]:
-            # Where the page shows the output, that output is the check, and the command runs as in a reader's shell.
-            is_strict = not command.expected or "error[" in command.expected
-            outcome = self.shell(command.line, host).run(text, is_strict, treatment.answers)
-            self.log(f"{host}$ {text}\n{outcome.output}")
-            if problem := mismatch(command.expected, treatment.status, outcome):
+            outcome, problem = self.execute(command, host, text, treatment)
+            if problem:
                 raise PageError(command.line, report(problem, host, command.text, command.expected, outcome.output))
         self.substituted += bool(stand_in)
         self.ran += not stand_in
+
+    def execute(self, command: Command, host: str, text: str, treatment: Treatment) -> tuple[Outcome, str | None]:
+        """Runs `text` for the command. Returns the outcome, and how it differs from the page."""
+        # Where the page shows the output, that output is the check, and the command runs as in a reader's shell.
+        is_strict = not command.expected or "error[" in command.expected
+        outcome = self.shell(command.line, host).run(text, is_strict, treatment.answers)
+        self.log(f"{host}$ {text}\n{outcome.output}")
+        return outcome, mismatch(command.expected, treatment.status, outcome)
 
     def run_step(self, step: Step) -> None:
         name, _, arguments = step.text.partition(" ")
@@ -84,6 +96,8 @@ class Session:
                 self.type([self.check(step.line, f"cat {arguments}").strip()])
             case "exits" if arguments.isdigit():
                 self.next.status = int(arguments)
+            case "waits":
+                self.next.waits = True
             case "background":
                 self.next.background_until = arguments
             case _:

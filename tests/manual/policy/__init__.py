@@ -1,0 +1,1 @@
+"""Runs pages under a signed approval policy of the cluster."""
