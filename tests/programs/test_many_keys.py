@@ -1,9 +1,13 @@
 """`key disable`, `enable` and `rotate` for a ring or a label."""
 
+import json
 import signal
 import subprocess
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
-from support import CONCLAVE, wait
+import pytest
+from support import CONCLAVE, FULL, wait
 from test_python_sdk import client_of
 
 from conclave import v1
@@ -60,3 +64,85 @@ def test_a_repeat_opens_no_second_approval_request(site):
     first, second = (site.json("key", "rotate", "--ring", "default", "--yes", check=False)["waiting"] for _ in range(2))
     assert len(first) == 1
     assert first == second
+
+
+def request_for(site, command, count):
+    """Runs a bulk command, whose `count` keys must all wait for the same request."""
+    done = site.run("-o", "json", "key", *command.split(), "--label", "team=x", "--yes", check=False)
+    assert done.returncode == 4, done.stderr or done.stdout[:2000]
+    waiting = json.loads(done.stdout)["waiting"]
+    assert len(waiting) == count
+    [request] = {key["approval"] for key in waiting}
+    return request
+
+
+def create_keys(client, count):
+    with ThreadPoolExecutor(8) as threads:
+        return sorted(threads.map(lambda _: client.keys.create_key(labels={"team": "x"}).key_id, range(count)))
+
+
+def test_one_signature_from_each_approver_enables_all_keys(site):
+    count = 10_000 if FULL else 105
+    site.cluster()
+    site.principal("mary", "cluster", "Manager")
+    for name in ("admin", "mary"):
+        site.execute("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", name)
+        site.run("principal", "credential", "add", name, "--signing-key", f"{name}.pub")
+        with (site.directory / "trusted").open("a") as trusted:
+            trusted.write(f"{name} {(site.directory / f'{name}.pub').read_text()}")
+    site.run("policy", "set", "cluster", "--preset", "dual-control", "--signed", "--yes")
+    client = client_of(site)
+    keys = create_keys(client, count)
+
+    assert len(site.json("key", "disable", "--label", "team=x", "--yes")["disabled"]) == count
+    request = request_for(site, "enable", count)
+    assert request_for(site, "enable", count) == request
+    listed = site.run("approval", "show", request).stdout
+    assert set(keys) <= set(listed.split())
+
+    client.keys.add_alias(key=keys[7], alias="changed")
+    site.run("approval", "approve", request, "--sign-key", "admin")
+    approved = site.json("--token-file", "mary.token", "approval", "approve", request, "--sign-key", "mary")
+    result = approved["approval_request"]
+    assert (result["state"], result["bulk"]) == ("executed", {"total": count, "changed": count - 1, "skipped": 1})
+    assert [key["alias"] for key in result["keys"] if key["result"] == "skipped"] == ["changed"]
+    assert [key.id for key in client.list_keys(states=[v1.KeyState.DISABLED])] == [keys[7]]
+    assert client.approvals.list_approval_keys(id=request).keys[7].reason == "KEY_STATE"
+
+    site.run("approval", "show", request, "--bundle", "bundle")
+    verify = ["approval", "verify", "bundle", "--trust", "trusted"]
+    assert site.json(*verify)["keys"] == keys
+    bundle = site.directory / "bundle"
+    bundle.write_text(bundle.read_text().replace(keys[0], request))
+    assert "not the one that was signed" in site.run(*verify, check=False).stderr
+
+
+@pytest.mark.skipif(not FULL, reason="needs 10,001 keys")
+def test_the_largest_rotation_survives_a_crash_a_seal_and_a_rekey(site):
+    site.cluster(3)
+    mary = client_of(site, token_file=site.principal("mary", "cluster", "Manager"))
+    site.run("policy", "set", "cluster", "--operations", "RotateKey", "--approvers", 2, "--yes")
+    create_keys(mary, 10_001)
+
+    refused = site.run("key", "rotate", "--label", "team=x", "--yes", check=False)
+    assert "add --limit 10000" in refused.stderr
+    assert site.json("approval", "list")["requests"] == []
+    request = request_for(site, "rotate --limit 10000", 10_000)
+
+    def changed():
+        return mary.approvals.get_approval(id=request).approval.bulk.changed
+
+    leader = site.json("status", check=False)["cluster"]["leader"]
+    mary.approvals.approve(id=request)
+    wait("the rotation has started", changed)
+    site.start(leader)
+    before = changed()
+    wait("another node continues", lambda: changed() > before)
+    site.run("operator", "seal", "--yes")
+    assert changed() < 10_000
+
+    site.unseal_all()
+    site.replace_root_and_wrapping_keys()
+    wait("all keys are rotated", lambda: changed() == 10_000, 600)
+    versions = Counter(key.primary_version for key in mary.list_keys() if key.labels)
+    assert versions == {2: 10_000, 1: 1}

@@ -6,16 +6,17 @@ use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::table;
 use conclave_client::{Error, Reason, v1};
+use conclave_core::approvals::bulk::model::KeyListDigest;
 use conclave_core::approvals::description::{NameResolver, describe};
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
 use conclave_core::codec;
-use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
+use conclave_core::ids::{ApprovalId, KeyId, KeyspaceId, PrincipalId};
 use conclave_core::machine::command::Command;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::trust_file;
+use super::{key_list, trust_file};
 use crate::io::text_file;
 use conclave_formats::values::time::UtcTime;
 use data_encoding::{BASE64, HEXLOWER};
@@ -40,6 +41,9 @@ struct ApprovalBundle {
     /// Hex digest of the key state and policies that the approvals depend on.
     basis: String,
     signatures: Vec<BundleSignature>,
+    /// For a request on many keys, their IDs. The command holds the digest of this list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    keys: Vec<Uuid>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -88,7 +92,7 @@ pub(super) fn missing_statement_error() -> Error {
 }
 
 /// Writes the signed approvals of a request to a file.
-pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
+pub(super) fn write(approval: &v1::Approval, keys: &[KeyId], path: &Path) -> Result<(), CliError> {
     let statement = statement(approval).ok_or_else(missing_statement_error)?;
     let signed = approval.agreements.iter().filter_map(|agreement| {
         let signature = agreement.signature.as_ref()?;
@@ -109,6 +113,7 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
         expires_at_ms: statement.expires_at_ms,
         basis: HEXLOWER.encode(&statement.basis),
         signatures: signed.collect(),
+        keys: keys.iter().map(|key| key.0).collect(),
     };
     let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
     let file = OutputFile::create(path, OverwritePolicy::Replace)?;
@@ -155,19 +160,29 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
             "wait for the remaining approvals, then create the bundle again",
         ));
     }
+
+    let keys: Vec<KeyId> = bundle.keys.iter().copied().map(KeyId).collect();
+    if key_list::signed_digest(&statement) != (!keys.is_empty()).then(|| KeyListDigest::of(&keys)) {
+        let text = "the list of keys in the bundle is not the one that was signed".to_owned();
+        return Err(refused(text, "do not trust this bundle"));
+    }
+
     let command = command(&statement).ok_or_else(damaged)?;
     let name = codec::decode::<Command>(&statement.command).map_err(|_| damaged())?.name();
     let names: Vec<_> = approvers.into_iter().collect();
-    let text = table::fields(&[
-        ("command", command.clone()),
-        ("signed by", names.join(", ")),
-        ("keyspace", statement.keyspace.to_string()),
-    ]);
+    let listed: String = keys.iter().map(|key| format!("key {key}\n")).collect();
+    let text = listed
+        + &table::fields(&[
+            ("command", command.clone()),
+            ("signed by", names.join(", ")),
+            ("keyspace", statement.keyspace.to_string()),
+        ]);
     let digest = HEXLOWER.encode(&statement.digest());
     let (approval, keyspace) = (bundle.approval, bundle.keyspace);
     let json = json!({
         "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
         "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
+        "keys": bundle.keys,
     });
     Ok(CommandOutput::new(json, text))
 }
@@ -200,7 +215,6 @@ fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSign
 #[cfg(test)]
 mod tests {
     use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
-    use conclave_core::ids::KeyId;
     use conclave_core::machine::command::DeleteKey;
     use ssh_key::PublicKey;
     use ssh_key::public::{Ed25519PublicKey, KeyData};
@@ -255,7 +269,7 @@ mod tests {
         let (bundle, trust) = (dir.path().join("bundle.json"), dir.path().join("trust"));
         let team = [line("mary", 1), line("max", 2), line("mary", 3)].concat();
         let code = |signers: &[u8], trusted: &str, change: (&str, &str)| {
-            write(&signed(signers), &bundle).unwrap();
+            write(&signed(signers), &[], &bundle).unwrap();
             let text = std::fs::read_to_string(&bundle).unwrap();
             assert!(text.contains(change.0));
             std::fs::write(&bundle, text.replace(change.0, change.1)).unwrap();

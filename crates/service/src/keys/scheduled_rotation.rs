@@ -93,6 +93,16 @@ impl KeyRotationScheduler {
             !record.algorithm.is_slow_to_generate() || self.due(point).contains(&key)
         };
         let Some(record) = record.filter(is_wanted) else { return Ok(false) };
+        let rotation = self.next_version(&record).await?;
+        let command = Command::ScheduledRotation(ScheduledRotation(rotation));
+        let Applied { outcome, .. } =
+            self.mutations.propose_own(Caller::Cluster, command, ROTATION_TIMEOUT).await?;
+        Ok(matches!(outcome, Outcome::Done(_)))
+    }
+
+    /// Generates and wraps the material of a key's next version.
+    pub(crate) async fn next_version(&self, record: &KeyRecord) -> Result<RotateKey, ApiError> {
+        let key = record.id;
         let version = record.next_version();
         let material = self
             .key_use
@@ -100,7 +110,8 @@ impl KeyRotationScheduler {
             .await?
             .sized_for(&*self.key_use.entropy, record.transit().features);
         let material = self.key_use.wrap(&self.ctx.local(), key, version, &material)?;
-        let rotation = RotateKey {
+
+        Ok(RotateKey {
             key,
             version,
             material,
@@ -108,10 +119,6 @@ impl KeyRotationScheduler {
             wrapped_import: None,
             terms: None,
             part: None,
-        };
-        let command = Command::ScheduledRotation(ScheduledRotation(rotation));
-        let Applied { outcome, .. } =
-            self.mutations.propose_own(Caller::Cluster, command, ROTATION_TIMEOUT).await?;
-        Ok(matches!(outcome, Outcome::Done(_)))
+        })
     }
 }

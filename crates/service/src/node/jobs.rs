@@ -2,6 +2,7 @@
 
 use super::Services;
 use super::supervisor::Job;
+use crate::approvals::bulk_runner::BulkRunner;
 use crate::erasure::OtherFiles;
 use conclave_core::health::alarms::Alarms;
 use conclave_core::mutants::Mutant;
@@ -25,6 +26,9 @@ impl Services {
 
         let mut jobs = vec![
             self.rotation_job(),
+            Job::new("bulk-requests", async {
+                BulkRunner(self.0.rotations()).keep_running().await
+            }),
             Job::new("peer-assisted-unseal", self.run_peer_assisted_unseal()),
             Job::new("usage-reports", self.keep_reporting_uses()),
             Job::new("ceremonies", self.keep_advancing_ceremonies()),

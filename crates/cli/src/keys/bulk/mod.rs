@@ -1,7 +1,8 @@
-//! `conclave key disable|enable|rotate` for many keys. Each key gets a call of its own, with its own permission check,
-//! approvals and audit record. Keys that need no change are left out, so a repeated command continues where it stopped.
+//! `conclave key disable|enable|rotate` for many keys. The keys that need approval share a request, and each of the others
+//! gets a call of its own. Keys that need no change are left out, so a repeated command continues where it stopped.
 
 mod report;
+mod requests;
 mod selection;
 
 use super::{KeySubcommand, state_name};
@@ -100,29 +101,41 @@ impl BulkChange {
     }
 
     async fn apply(self, client: &Client, key: String) -> KeyResult {
-        let mut retries = 0..RATE_LIMIT_RETRIES;
-        loop {
+        let call = || {
             // The request ID is left empty, so the client generates one for each key.
             let request = v1::KeyRequest { key: key.clone(), ..Default::default() };
-            let answer = match self {
-                Self::Disable => client.disable_key(request).await,
-                Self::Enable => client.enable_key(request).await,
-                Self::Rotate { .. } => client.rotate_key(request).await,
-            };
-            match answer {
-                Ok(_) => return KeyResult::Changed,
-                Err(error) if error.reason == Reason::RateLimited && retries.next().is_some() => {
-                    tokio::time::sleep(RATE_LIMIT_PAUSE).await
+            async move {
+                match self {
+                    Self::Disable => client.disable_key(request).await,
+                    Self::Enable => client.enable_key(request).await,
+                    Self::Rotate { .. } => client.rotate_key(request).await,
                 }
-                Err(error) if error.reason == Reason::ApprovalRequired => {
-                    return KeyResult::Waiting(
-                        error.metadata.get("approval").cloned().unwrap_or_default(),
-                    );
-                }
-                Err(error) => return KeyResult::Failed(error),
             }
+        };
+
+        match within_rate_limit(call).await {
+            Ok(_) => KeyResult::Changed,
+            Err(error) if error.reason == Reason::ApprovalRequired => {
+                KeyResult::Waiting(error.metadata.get("approval").cloned().unwrap_or_default())
+            }
+            Err(error) => KeyResult::Failed(error),
         }
     }
+}
+
+/// Repeats a call while it exceeds a rate limit.
+async fn within_rate_limit<T, F: Future<Output = Result<T, Error>>>(
+    call: impl Fn() -> F,
+) -> Result<T, Error> {
+    for _ in 0..RATE_LIMIT_RETRIES {
+        match call().await {
+            Err(error) if error.reason == Reason::RateLimited => {
+                tokio::time::sleep(RATE_LIMIT_PAUSE).await
+            }
+            result => return result,
+        }
+    }
+    call().await
 }
 
 /// Changes all selected keys. If one key is refused, the remaining keys are still tried.
@@ -138,15 +151,25 @@ pub(super) async fn run(
     if let BulkChange::Rotate { .. } = change {
         note_requested_rotations(&mut keys, client).await?;
     }
-    if !selection.dry_run && keys.iter().any(SelectedKey::is_planned) {
+    selection.apply_limit(&mut keys);
+    if selection.dry_run {
+        return Ok(report::output(change, &keys, true, &[]));
+    }
+
+    let client_in = |instance: &str| {
+        if selection.is_all() { globals.client_in(instance) } else { Ok(client.clone()) }
+    };
+    let guarded = requests::find_guarded(change, &mut keys, &client_in).await?;
+    if keys.iter().any(SelectedKey::is_planned) {
         question.ask(&report::question(change, &keys)).await?;
+        requests::open(change, &guarded, &mut keys, &client_in).await?;
         apply_all(change, &mut keys, client).await;
     }
-    Ok(report::output(change, &keys, selection.dry_run))
+    Ok(report::output(change, &keys, false, &requests::next_steps(&keys, client).await))
 }
 
-/// Marks the keys whose rotation already waits for approval. The cluster recognizes other repeated requests itself, but each
-/// rotation has new key material.
+/// Marks the keys whose rotation already waits for approval. Below feature level 15 the cluster does not recognize a
+/// repeated rotation, because each has new key material.
 async fn note_requested_rotations(keys: &mut [SelectedKey], client: &Client) -> Result<(), Error> {
     let page = async |cursor| {
         let page = client

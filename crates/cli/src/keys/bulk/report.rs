@@ -44,7 +44,12 @@ pub(super) fn question(change: BulkChange, keys: &[SelectedKey]) -> String {
     format!("{text}{} will {effect}.", counted(keys.len() as u64, noun))
 }
 
-pub(super) fn output(change: BulkChange, keys: &[SelectedKey], is_dry_run: bool) -> CommandOutput {
+pub(super) fn output(
+    change: BulkChange,
+    keys: &[SelectedKey],
+    is_dry_run: bool,
+    next: &[String],
+) -> CommandOutput {
     let done = format!("{}d", change.verb());
     let mut lists = BTreeMap::from(
         [&*done, "planned", "unchanged", "waiting", "failed", "skipped"]
@@ -92,6 +97,10 @@ pub(super) fn output(change: BulkChange, keys: &[SelectedKey], is_dry_run: bool)
             summary += &format!(", {} {words}", count(list));
         }
     }
+    for step in next {
+        summary += &format!("\nnext: {step}");
+    }
+
     let text = match keys {
         [] => "no disabled keys".to_owned(),
         _ => table::table(["INSTANCE", "ID", "ALIASES", "RESULT"], rows) + &summary,

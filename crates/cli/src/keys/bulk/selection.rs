@@ -26,6 +26,9 @@ pub struct KeySelection {
     /// Select all keys with exactly this label. With several labels, or with --ring, a key must match all
     #[arg(long, value_name = "NAME=VALUE", group = "selection", conflicts_with = "key", value_parser = parse_label)]
     label: Vec<(String, String)>,
+    /// Change at most this many keys. One approval request can have 10000
+    #[arg(long, value_name = "N", conflicts_with = "key", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
     /// List the selected keys, and change nothing
     #[arg(long, conflicts_with = "key")]
     pub(super) dry_run: bool,
@@ -37,6 +40,7 @@ pub struct KeySelection {
 pub(super) struct SelectedKey {
     pub(super) id: String,
     pub(super) instance: String,
+    pub(super) ring: String,
     pub(super) aliases: Vec<String>,
     pub(super) result: KeyResult,
 }
@@ -48,7 +52,7 @@ impl SelectedKey {
 }
 
 impl KeySelection {
-    fn is_all(&self) -> bool {
+    pub(super) fn is_all(&self) -> bool {
         self.ring.is_none() && self.label.is_empty()
     }
 
@@ -57,6 +61,13 @@ impl KeySelection {
             Some(_) => "--ring",
             None if self.is_all() => "--all",
             None => "--label",
+        }
+    }
+
+    pub(super) fn apply_limit(&self, keys: &mut [SelectedKey]) {
+        let Some(limit) = self.limit else { return };
+        for key in keys.iter_mut().filter(|key| key.is_planned()).skip(limit as usize) {
+            key.result = KeyResult::Unchanged(format!("beyond --limit {limit}"));
         }
     }
 
@@ -117,7 +128,13 @@ impl KeySelection {
         };
         let select = |key: v1::Key| {
             let result = change.exclusion(&key).map_or(KeyResult::Planned, KeyResult::Unchanged);
-            SelectedKey { id: key.id, instance: key.instance, aliases: key.aliases, result }
+            SelectedKey {
+                id: key.id,
+                instance: key.instance,
+                ring: key.ring,
+                aliases: key.aliases,
+                result,
+            }
         };
         let page = async |cursor| {
             let states = Vec::from_iter(self.is_all().then_some(v1::KeyState::Disabled.into()));

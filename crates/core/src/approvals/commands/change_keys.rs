@@ -1,0 +1,84 @@
+//! Requesting the same change to many keys.
+
+use super::ChangeKeys;
+use crate::approvals::PrivilegeImpact;
+use crate::approvals::bulk::model::KeyListDigest;
+use crate::approvals::policy::ApprovalPolicy;
+use crate::codec::hex;
+use crate::instances::check_open;
+use crate::limits;
+use crate::machine::prelude::*;
+use conclave_formats::values::counted;
+
+impl ChangeKeys {
+    /// The key ring or instance in which the requester and the approvers need their roles.
+    pub fn scope(&self) -> Scope {
+        self.ring.map_or(Scope::Instance(self.instance), |ring| Scope::Ring(self.instance, ring))
+    }
+}
+
+impl CommandRules for ChangeKeys {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(CommandName::ChangeKeys, self.action.action(), self.scope())
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::ListedKeys(self.policies.clone())
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let KeyListDigest { count, hash } = self.keys.digest();
+        AuditFacts::one("instance", self.instance)
+            .and("change", self.action.verb())
+            .and("keys", count)
+            .and("list_digest", hex(&hash))
+    }
+
+    /// Only checks the request. `ContinueKeyChanges` changes the keys.
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let count = self.keys.digest().count as usize;
+        let instance = step.read().instance(self.instance);
+        let instance = instance.ok_or(Refusal::NotFound { what: ObjectKind::Instance })?;
+        if count == 0 {
+            return Err(Refusal::NotFound { what: ObjectKind::Key });
+        }
+        check_open::is_open(instance.closing)?;
+        LimitKind::KeysPerRequest.check(count, limits::KEYS_PER_REQUEST)?;
+
+        // The policy was removed after the node selected the keys, so there is no request to work through.
+        if step.approved_by.is_empty() {
+            return Err(Refusal::Superseded);
+        }
+        Ok(Effect::Instance(self.instance))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { action, instance: _, ring: _, keys, unchanged_since, policies } = self;
+        let KeyListDigest { count, hash } = keys.digest();
+        let required = |policy: &ApprovalPolicy| {
+            let signed = if policy.signed { "signed " } else { "" };
+            let quorum = policy.quorum.get();
+            format!(
+                "; key policies require {quorum} {signed}approvals (approver role: {})",
+                policy.role
+            )
+        };
+
+        format!(
+            "{} {} in {} (list {}), except any that changed after log index {unchanged_since}{}",
+            action.verb(),
+            counted(count.into(), "key"),
+            words.scope(&self.scope()),
+            hex(&hash),
+            policies.iter().map(required).collect::<String>(),
+        )
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Voided
+    }
+}
