@@ -93,7 +93,47 @@ fn key_protects_dual_authorization() -> Result<()> {
     ensure(by_both, || history.to_string())?;
 
     one_manager_is_one(&cluster, &mary, &max)?;
-    nobody_makes_an_approver_alone(&cluster, &admin, &mary)
+    nobody_makes_an_approver_alone(&cluster, &admin, &mary)?;
+    a_repeated_command_keeps_its_secret(&cluster, &mary)
+}
+
+fn a_repeated_command_keeps_its_secret(cluster: &Cluster, mary: &CliRunner) -> Result<()> {
+    let admin = cluster.cli();
+    let actions = "ManagePrincipals,ManageMembers";
+    admin.ok(&[
+        "policy",
+        "set",
+        "cluster",
+        "--operations",
+        actions,
+        "--approvers",
+        "2",
+        "--yes",
+    ])?;
+
+    for (command, file) in [
+        ("token create wendy --token-out", "kept.token"),
+        ("access-key create wendy --out", "kept.credentials"),
+        ("operator members add 4 --token-out", "kept.join"),
+    ] {
+        let words =
+            |file: &'static str| Vec::from_iter(command.split(' ').chain([file, "-o", "json"]));
+        let id = waits(&admin.run(&words(file))?)?["id"].clone();
+        for output in [file, "unwritten"] {
+            let request = waits(&admin.run(&words(output))?)?;
+            ensure(request["id"] == id, || format!("{command} has asked again: {request}"))?;
+        }
+        ensure(!cluster.dir().join("unwritten").exists(), || {
+            format!("{command} wrote a useless file")
+        })?;
+
+        decide(mary, "approve", id.as_str().unwrap_or_default(), "executed")?;
+        admin.ok(&words(file))?;
+    }
+
+    cluster.cli().token(&cluster.dir().join("kept.token")).ok(&["key", "list"])?;
+    let for_max = admin.ok(&["token", "create", "max", "--token-out", "kept.token"]);
+    ensure(for_max.is_err(), || "wendy's token has passed for max's".to_owned())
 }
 
 /// A key use can require approval like any other command, and each approval permits exactly one use.

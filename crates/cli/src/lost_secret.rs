@@ -6,7 +6,7 @@ use conclave_client::{Error, RequestId};
 use crate::globals::GlobalArgs;
 
 /// The note for a retried request that is waiting for approval.
-pub(crate) const PENDING_WITHOUT_SECRET: &str = "This request was made before, and its secret is shown only once. If you lack it, withdraw the request.";
+pub(crate) const PENDING_WITHOUT_SECRET: &str = "This request was made before, and its secret is shown only once, so no file was written. Use the file of the earlier run. If you lack it, withdraw the request.";
 
 /// How many new requests may follow the first one.
 const MAX_REPLACEMENTS: usize = 3;

@@ -227,7 +227,7 @@ impl AccessService {
                 let permits =
                     it.rights().permits(action) && it.rights().condition(action).is_none_or(meets);
                 if let Some(source) =
-                    it.grant.source.filter(|_| permits && on.is_in(it.grant.scope))
+                    it.grant.source.filter(|_| allowed && permits && on.is_in(it.grant.scope))
                 {
                     because += &format!("; {} allows it", source.document);
                 }
@@ -249,6 +249,9 @@ impl AccessService {
             return Err(unexpected_effect());
         };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
+        // A repeated call leaves the binding as it was approved.
+        let stored = State(&*snapshot).binding(&grant).filter(|stored| stored.id == id);
+        let until_ms = stored.map_or(until_ms, |stored| stored.until_ms);
         let binding = BindingRecord { id, grant, until_ms, since: None, restriction };
         Ok(v1::BindingAnswer {
             binding: Some(render::binding(&State(&*snapshot), &self.ctx.view.load(), &binding)),
@@ -285,6 +288,7 @@ fn verdict(action: Action, judged: Result<Authorized, Refusal>) -> (bool, String
             false,
             format!("{action} is permitted only with an encryption context that has {condition}"),
         ),
+        Err(Refusal::Suspended { .. }) => (false, "the principal is suspended".to_owned()),
         _ => (false, format!("none of the principal's roles permits {action}")),
     }
 }

@@ -19,8 +19,10 @@ use uuid::Uuid;
 /// A grant or an access policy as the caller gave it.
 pub(crate) struct NewDocument {
     kind: DocumentKind,
-    /// Tells grants with equal contents apart: the grant's name, or else a random text.
+    /// Tells grants with equal contents apart.
     name: String,
+    /// The ID of a grant without a name.
+    random_id: Option<Uuid>,
     text: String,
     allowances: Vec<NewAllowance>,
     retirers: Vec<PrincipalSelector>,
@@ -40,6 +42,7 @@ impl NewDocument {
         Ok(Self {
             kind: DocumentKind::Policy,
             name: String::new(),
+            random_id: None,
             text: given.text.clone(),
             allowances: given.allowances.iter().map(allowance).collect::<Result<_, _>>()?,
             retirers: Vec::new(),
@@ -54,7 +57,8 @@ impl NewDocument {
         retirers.extend(given.grantee_may_retire.then(|| allowance.principal.clone()));
         Ok(Self {
             kind: DocumentKind::Grant,
-            name: if given.name.is_empty() { random.to_string() } else { given.name.clone() },
+            name: given.name.clone(),
+            random_id: given.name.is_empty().then_some(random),
             text: given.text.clone(),
             allowances: vec![allowance],
             retirers,
@@ -72,14 +76,17 @@ impl NewDocument {
             it.principal.resolve(state).map(|principal| Allowance { principal, actions, context })
         };
         let document = AccessDocument {
-            id: DocumentId { kind: self.kind, id: Uuid::nil() },
+            id: DocumentId { kind: self.kind, id: self.random_id.unwrap_or_default() },
             text: self.text.clone(),
             allowances: self.allowances.iter().map(resolved).collect::<Result<_, _>>()?,
             retirers: self.retirers.iter().map(|it| it.resolve(state)).collect::<Result<_, _>>()?,
         };
         // An oversized document must not reach the log, whose audit record would repeat its allowances.
         document.check()?;
-        Ok(document.with_derived_id(key, &self.name))
+        Ok(match self.random_id {
+            Some(_) => document,
+            None => document.with_derived_id(key, &self.name),
+        })
     }
 
     /// Like `resolve`, for a caller that is only known to be allowed to create `key` in `ring`.

@@ -225,7 +225,7 @@ impl KeysService {
         Ok(v1::KeyAnswer {
             key,
             log_index: done.index,
-            replayed: done.replayed && made != Some(id),
+            replayed: made.map_or(done.replayed, |made| made != id),
             key_id: id.to_string(),
         })
     }

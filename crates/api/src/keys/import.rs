@@ -56,6 +56,7 @@ impl KeysService {
                     is_literal,
                     names_algorithm,
                     mac_key: None,
+                    has_generated_mac_key: false,
                     file: None,
                 })
             }
@@ -156,6 +157,7 @@ impl KeysService {
                     is_literal,
                     names_algorithm,
                     mac_key: None,
+                    has_generated_mac_key: false,
                     file: Some(file),
                 }
             }

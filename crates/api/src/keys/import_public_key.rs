@@ -43,7 +43,10 @@ impl KeysService {
             let own = || public_import::algorithm_of(&found.spki).map_err(refused);
             request.algorithm = found.algorithm.map_or_else(own, Ok)?.name().to_owned();
         }
-        let given = GivenMaterial::of_public_key(SecretBytes::copy_from(&found.spki), mac_key);
+        let given = GivenMaterial {
+            has_generated_mac_key: given_mac_key.is_empty(),
+            ..GivenMaterial::of_public_key(SecretBytes::copy_from(&found.spki), mac_key)
+        };
         let target = v1::ImportKeyRequest {
             alias: request.alias,
             algorithm: request.algorithm,

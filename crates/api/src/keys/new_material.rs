@@ -1,17 +1,19 @@
 //! The material of a new key version, generated or imported.
 
+use super::repeated_import::ImportPlan;
 use super::{KeysService, import_public_key};
 use conclave_core::access::Resource;
 use conclave_core::feature_levels;
 use conclave_core::ids::InstanceId;
 use conclave_core::keys::wrapped_import::WrappedImport;
 use conclave_core::machine::command::Command;
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_crypto::hierarchy::MAC_KEY_LEN;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::MAX_KEY_FILE;
 use conclave_formats::text::{ForeignKeyFormat, InputError, InputText};
-use conclave_formats::{Algorithm, ImportedLen, KeyKind};
+use conclave_formats::{Algorithm, ImportedLen, KeyKind, Reason};
 use conclave_key_file::{Key, KeyFileError, PrivateKey, raw_private_key};
 use conclave_service::error::ApiError;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, PrepareContext};
@@ -27,6 +29,8 @@ pub(super) struct GivenMaterial {
     /// Whether the request names the algorithm. Only then can 32 bytes be the seed of a key pair, and not a misplaced AES key.
     pub(super) names_algorithm: bool,
     pub(super) mac_key: Option<MacKey>,
+    /// Whether the node has generated `mac_key`, because a public key came without one.
+    pub(super) has_generated_mac_key: bool,
     /// Identifies the wrapped file, if the bytes arrived in one.
     pub(super) file: Option<WrappedImport>,
 }
@@ -54,8 +58,10 @@ impl KeysService {
         let mut ready: Option<KeyMaterial> = None;
         loop {
             let mut missing = None;
+            let mut imported_before = None;
             let mut attempt = |basis: &PrepareContext<'_>| {
                 missing = None;
+                imported_before = None;
                 let mut material = |algorithm: Algorithm| match (
                     ready.as_ref().filter(|it| it.algorithm() == algorithm),
                     given,
@@ -74,9 +80,25 @@ impl KeysService {
                         Err(ApiError::no_quorum("the key material is not ready"))
                     }
                 };
-                prepare(basis, &mut material)
+                let command = prepare(basis, &mut material)?;
+                let Some(given) = given else { return Ok(command) };
+
+                match self.plan_import(basis, command, given, &mut material)? {
+                    ImportPlan::Propose(command) => Ok(*command),
+                    // After an error, the pipeline looks again behind a read barrier, and proposes nothing.
+                    ImportPlan::Done(done) => {
+                        imported_before = Some(done);
+                        Err(Refusal::AlreadyExists { what: ObjectKind::Version }.into())
+                    }
+                }
             };
             let done = self.mutations.run_or_wait(Mutation { ..mutation }, &mut attempt).await;
+            if let Some(earlier) = imported_before
+                && done.as_ref().is_err_and(|error| error.reason() == Some(Reason::AlreadyExists))
+            {
+                return Ok(earlier);
+            }
+
             let Some((instance, algorithm)) = missing else {
                 let plain = given.filter(|it| it.file.is_none() && !it.is_public);
                 return self.accept_result(mutation.call, done?, plain, version).await;
@@ -115,6 +137,7 @@ impl GivenMaterial {
             is_literal: true,
             names_algorithm: true,
             mac_key: None,
+            has_generated_mac_key: false,
             file: None,
         }
     }
@@ -126,6 +149,7 @@ impl GivenMaterial {
             is_literal: true,
             names_algorithm: false,
             mac_key: Some(mac_key),
+            has_generated_mac_key: false,
             file: None,
         }
     }

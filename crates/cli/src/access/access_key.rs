@@ -1,5 +1,6 @@
 //! `conclave access-key …`.
 
+use super::saved_secret::{self, SavedSecret};
 use crate::approvals;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
@@ -8,6 +9,7 @@ use crate::io::table;
 use crate::io::value_formats::{parse_duration, time_json, time_or_empty};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::machine::command::CreateToken;
 use conclave_formats::access_key::AccessKeyId;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -101,6 +103,20 @@ pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliR
 }
 
 async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let instance = globals.instance.as_deref().unwrap_or(conclave_core::instances::DEFAULT);
+    let is_wanted = |saved: &CreateToken| {
+        saved.access_key.is_some() && saved.ttl_ms / 1_000 == args.ttl.as_secs()
+    };
+    match saved_secret::find(&args.out, &args.principal, is_wanted, client).await? {
+        Some(SavedSecret::Waiting(id)) => {
+            return saved_secret::show_waiting("access key", &args.out, &id, globals).await;
+        }
+        Some(SavedSecret::Approved(key, index)) if key.instance == instance => {
+            return Ok(answer_of(&key, Some(&args.out.display().to_string()), index, true));
+        }
+        _ => {}
+    }
+
     let file = OutputFile::create_to_keep(&args.out, OverwritePolicy::Keep)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client
@@ -136,9 +152,8 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         if answer.approval.is_empty() {
             return Ok(answer_of(&key, Some(&path), answer.log_index, answer.replayed));
         }
-        output::note(&format!(
-            "The access key is in {path}; it will work once the request is approved"
-        ));
+        return saved_secret::show_waiting("access key", &args.out, &answer.approval, globals)
+            .await;
     }
     approvals::show_waiting(&answer.approval, globals).await
 }

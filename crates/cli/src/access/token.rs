@@ -1,9 +1,11 @@
 //! `conclave token …`.
 
 use super::certificate;
+use super::saved_secret::{self, SavedSecret};
 use crate::approvals;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::lockout::LockoutArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file};
 use crate::io::pagination::{self, PageArgs};
@@ -11,6 +13,7 @@ use crate::io::table;
 use crate::io::value_formats::{parse_duration, text_json, time_json, time_text};
 use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::machine::command::CreateToken;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -36,9 +39,13 @@ pub enum TokenSubcommand {
         page: PageArgs,
     },
     /// Revoke a token immediately
+    ///
+    /// You need no role and no approval to revoke a token of your own.
     Revoke {
         /// ID of the token; for a Vault login, its accessor
         token_id: String,
+        #[command(flatten)]
+        lockout: LockoutArgs,
     },
 }
 
@@ -90,9 +97,9 @@ pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResul
             let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
             Ok(pagination::answer("tokens", &shown, list_text(&tokens), next))
         }
-        TokenSubcommand::Revoke { token_id } => {
+        TokenSubcommand::Revoke { token_id, lockout } => {
             let request = v1::RevokeTokenRequest { request_id: globals.request_id(), token_id };
-            let answer = client.revoke_token(request).await?;
+            let answer = lockout.change(&client, request, Client::revoke_token).await?;
             let token = answer.token.unwrap_or_default();
             Ok(answer_of(&token, None, answer.log_index, answer.replayed))
         }
@@ -104,6 +111,23 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
+
+    let is_wanted = |saved: &CreateToken| {
+        saved.access_key.is_none()
+            && args.ttl.is_none_or(|ttl| ttl.as_secs() == saved.ttl_ms / 1_000)
+            && args.max_ttl == saved.max_ttl_ms.map(Duration::from_millis)
+            && saved.bound_certificate.iter().flatten().eq(&bind_certificate_sha256)
+    };
+    match saved_secret::find(&args.token_out, &args.principal, is_wanted, client).await? {
+        Some(SavedSecret::Waiting(id)) => {
+            return saved_secret::show_waiting("token", &args.token_out, &id, globals).await;
+        }
+        Some(SavedSecret::Approved(token, index)) => {
+            return Ok(answer_of(&token, Some(&args.token_out), index, true));
+        }
+        None => {}
+    }
+
     let file = OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?;
     let (request_id, principal) = (globals.request_id(), args.principal);
     let ttl_s = args.ttl.map_or(0, |it| it.as_secs());
@@ -140,12 +164,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
     }
     let path = file.finish_with_line(&secret, OverwritePolicy::Keep)?;
     if !answer.approval.is_empty() {
-        // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
-        output::note(&format!(
-            "The token is in {}; it will work once the request is approved",
-            path.display()
-        ));
-        return approvals::show_waiting(&answer.approval, globals).await;
+        return saved_secret::show_waiting("token", &path, &answer.approval, globals).await;
     }
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }

@@ -94,6 +94,16 @@ async fn invite(
     globals: &GlobalArgs,
     client: &Client,
 ) -> CliResult {
+    if let Some(SavedToken::Valid { approval }) = requested_token(path, node, client).await {
+        let kept = format!("Kept the join token for node {node}: {}", path.display());
+        let Some(id) = approval else {
+            let member = json!({"id": node, "token_file": path.display().to_string()});
+            return Ok(CommandOutput::new(json!({"member": member, "replayed": true}), kept));
+        };
+        output::note(&format!("{kept}; it will work once the request is approved"));
+        return approvals::show_waiting(&id, globals).await;
+    }
+
     let file = OutputFile::create_to_keep(path, OverwritePolicy::Keep)?;
     let answer = request_token(node, is_witness, globals, client).await?;
     let token = Zeroizing::new(answer.token);
@@ -173,6 +183,15 @@ async fn invite_all(
         );
     }
     member_batch::finish(json!({"members": members}), text, &approvals, globals).await
+}
+
+/// Judges the file of an earlier run whose token needed approval. Returns `None` for any other file.
+async fn requested_token(path: &Path, node: u32, client: &Client) -> Option<SavedToken> {
+    let text = path.is_file().then(|| InputText::read(path))?.ok()?;
+    JoinToken::find(&text).ok()?.directions?.approval?;
+
+    let status = client.status(None).await.ok()?;
+    saved_token(path, node, &status, client).await.ok()
 }
 
 /// Judges an existing token file. Fails if the file may hold anything but a join token of this node.

@@ -93,6 +93,13 @@ pub enum DocumentKind {
     Policy = 1,
 }
 
+impl DocumentId {
+    /// Whether this is the ID of a grant without a name. Any other ID is a hash of its document.
+    pub(crate) fn is_random(self) -> bool {
+        self.kind == DocumentKind::Grant && self.id.get_version() == Some(uuid::Version::Random)
+    }
+}
+
 impl fmt::Display for DocumentId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {

@@ -58,7 +58,7 @@ pub struct Proposal {
 
 impl Proposal {
     /// The request id for audit records and key histories.
-    pub(crate) fn recorded_request(&self) -> RequestId {
+    pub fn recorded_request(&self) -> RequestId {
         self.client_request.as_ref().map_or(self.request, |it| it.id)
     }
 

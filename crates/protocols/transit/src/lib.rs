@@ -11,6 +11,7 @@ mod known_params;
 pub mod limits;
 mod mounts;
 mod operations;
+mod own_requests;
 mod params;
 pub mod portable;
 mod request;

@@ -6,9 +6,13 @@ use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
+use crate::approvals::lockout;
 use crate::error::ApiError;
 use crate::limits::PREPARE_ATTEMPTS;
+use conclave_core::access::Authenticated;
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::removal::authority;
+use conclave_core::approvals::repeated;
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
@@ -87,7 +91,8 @@ impl PrepareContext<'_> {
 pub struct AppliedMutation {
     /// Log index of the entry that had the effect.
     pub index: u64,
-    /// Whether this result was replayed from the idempotency table for a retried request.
+    /// Whether this result was replayed from the idempotency table, or names the approval request of an earlier call. A secret
+    /// that this call has generated will then never work.
     pub replayed: bool,
     /// The result of the command.
     pub effect: Effect,
@@ -114,6 +119,36 @@ fn stored_result(
         Outcome::Done(effect) => Ok(AppliedMutation { index: first.index, replayed: true, effect }),
         Outcome::Refused(refusal) => Err(refusal.into()),
     })
+}
+
+/// Prepares the command of a caller whose roles do not permit it. Returns `None` unless [`authority`] covers the command.
+/// An instance's network rules then do not apply, or its Manager could shut out those who want to remove that Manager.
+fn prepared_without_role(
+    mutation: &Mutation<'_>,
+    basis: &PrepareContext<'_>,
+    prepare: &mut PrepareCommand<'_>,
+) -> Option<Result<(Authenticated, Command), ApiError>> {
+    let PrepareContext { call, point, state } = basis;
+    if !authority::can_cover(mutation.action) {
+        return None;
+    }
+
+    let now_ms = point.now.rights_ms();
+    let who = point.authenticate(call).ok()?;
+    let is_approver = authority::approver_role(state, &who, now_ms).is_some();
+    if !is_approver && mutation.action != Action::ManagePrincipals {
+        return None;
+    }
+    let command = match prepare(basis) {
+        Ok(command) => command,
+        // The error can reveal which names exist.
+        Err(error) => return is_approver.then_some(Err(error)),
+    };
+
+    // After the first attempt, the state no longer shows that a revoked credential was the caller's.
+    let is_retry = matches!(command, Command::RevokeCredential(_))
+        && stored_result(state, who.caller(), mutation.asked).is_some();
+    (is_retry || authority::covers(state, &who, &command, now_ms)).then_some(Ok((who, command)))
 }
 
 /// Authorizes, signs and proposes commands that change the replicated state.
@@ -256,14 +291,17 @@ impl MutationPipeline {
         prepare: &mut PrepareCommand<'_>,
     ) -> Result<(Caller, Command), ApiError> {
         let state = mutation.call.visible_state(self.ctx.replica().state());
-        let who = point.authorize_to_request(
-            mutation.call,
-            mutation.action,
-            &State(&*state),
-            mutation.on,
-        )?;
-        let command =
-            prepare(&PrepareContext { call: mutation.call, point, state: State(&*state) })?;
+        let Mutation { call, action, on, .. } = *mutation;
+        let basis = PrepareContext { call, point, state: State(&*state) };
+
+        let (who, command) = match point.authorize_to_request(call, action, &basis.state, on) {
+            Ok(who) => (who, prepare(&basis)?),
+            Err(denial) => prepared_without_role(mutation, &basis, prepare).ok_or(denial)??,
+        };
+        if call.keeps_approvers {
+            lockout::check(&basis.state, point, &who, &command)?;
+        }
+
         debug_assert_eq!(
             command.action(),
             Some(mutation.action),
@@ -298,8 +336,16 @@ impl MutationPipeline {
             reason: self.reason(call),
             client_request: self.client_request(call, request),
         };
-        let answer = self.give(proposal, call.deadline.remaining()).await;
+        let recorded_request = proposal.recorded_request();
+        let mut answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
+
+        if let Ok(applied) = &mut answer
+            && let Outcome::Done(Effect::Waits { approval }) = applied.outcome
+        {
+            applied.replayed |= !repeated::was_opened_by(approval, applied.index, recorded_request);
+        }
+
         answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::from(error).with("request_id", request.to_string()),
             ProposeError::Unavailable(_) => error.into(),

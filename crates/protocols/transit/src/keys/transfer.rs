@@ -3,21 +3,23 @@
 use super::describe::{selected_versions, was_imported};
 use super::{NamedKey, check_period, is_transit_key, request_deletion};
 use crate::limits::MAX_RESTORE_BYTES;
-use crate::mounts;
 use crate::portable::{
     PortableKey, PortableVersion, Remark, backup, public_key_import, supported_period_s, type_of,
 };
 use crate::request::{Client, TransitRequest};
 use crate::response::{Failure, Reply, TransitResult};
+use crate::{mounts, own_requests};
 use conclave_core::access::roles::Action;
+use conclave_core::keys::result_form::VersionPart;
+use conclave_core::machine::command::Command;
 use conclave_crypto::algorithm::rsa_oaep::OaepHash;
 use conclave_crypto::key_pair::public_key::pem;
 use conclave_crypto::transit::encoding;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::rpc;
+use conclave_proto::v1;
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::v1::key_change::Request as Change;
-use conclave_proto::v1::{self, TransitOperation};
 use data_encoding::BASE64;
 use http::StatusCode;
 use serde_json::{Map, json};
@@ -134,10 +136,7 @@ impl NamedKey<'_> {
                 "invalid export type; use encryption-key, signing-key, hmac-key, public-key or certificate-chain",
             ));
         }
-        let (action, operation) = match part {
-            "public-key" => (Action::Verify, TransitOperation::PublicKey),
-            _ => (Action::ExportKey, TransitOperation::Export),
-        };
+        let action = if part == "public-key" { Action::Verify } else { Action::ExportKey };
         let key = self.get_all_versions_for(action).await?;
         let algorithm = self.portable(&key)?.algorithm;
         let has_part = match part {
@@ -163,8 +162,15 @@ impl NamedKey<'_> {
         ) {
             return Err(Failure::bad("format: must be raw, or der or pem for a key pair"));
         }
+
+        let disclosed = match part {
+            "public-key" => VersionPart::PublicKey,
+            // The HMAC key of a key for MACs is its material.
+            "hmac-key" if algorithm.spec().kind != KeyKind::Mac => VersionPart::HmacKey,
+            _ => VersionPart::Material,
+        };
         let mut keys = Map::new();
-        for output in self.on_versions(&key, operation, &versions).await? {
+        for output in self.on_versions(&key, disclosed, &versions).await? {
             let output = output?;
             let text = exported_text(algorithm, part, &format, &output)
                 .ok_or_else(|| Failure::bad("the key has no such form; use format=der"))?;
@@ -194,7 +200,7 @@ impl NamedKey<'_> {
         let oldest = key.transit.unwrap_or_default().min_available_version;
         let versions: Vec<_> = key.versions.iter().filter(|it| it.version >= oldest).collect();
         let outputs: Vec<_> = self
-            .on_versions(&key, TransitOperation::Export, &versions)
+            .on_versions(&key, VersionPart::Material, &versions)
             .await?
             .into_iter()
             .collect::<Result<_, _>>()?;
@@ -344,9 +350,30 @@ async fn check_restore(
         return Err(needs("SetKeyPolicy"));
     }
     match give_name(&dry_run, &id, &named.alias, replaced).await {
-        Err(failure) if failure.reason != Some(Reason::ApprovalRequired) => Err(failure),
-        _ => Ok(()),
+        Err(failure) if failure.reason == Some(Reason::ApprovalRequired) => {
+            check_no_restore_waits(named, replaced).await
+        }
+        result => result,
     }
+}
+
+/// Refuses to import another key while an earlier one waits to replace the same key. Only one of them could succeed.
+async fn check_no_restore_waits(
+    named: &NamedKey<'_>,
+    replaced: Option<&v1::Key>,
+) -> TransitResult<()> {
+    let Some(replaced) = replaced else { return Ok(()) };
+    let replaces_it = |command| matches!(command, Command::ReplaceKey(replace) if replace.key.to_string() == replaced.id);
+    let Some(id) = own_requests::find(named.request, "open", &replaces_it).await? else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "APPROVAL_REQUIRED: your earlier restore of {} is still waiting, so this backup was not imported; \
+         withdraw that request, or ask the approvers to run: conclave approval approve {id}",
+        named.name
+    );
+    Err(Failure::new(StatusCode::FORBIDDEN, message).because(Reason::ApprovalRequired))
 }
 
 /// Explains the failure of a dry run in which a step needs approval. The approval would not cover the other steps.

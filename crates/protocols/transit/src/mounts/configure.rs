@@ -5,9 +5,11 @@ use super::{
     Annotations, DEFAULT_INSTANCE, PATH, UNMOUNTED, all, annotate, annotation, get, is_set, named,
     no_mount, path_of, require,
 };
+use crate::own_requests;
 use crate::portable::DISABLE_UPSERT;
 use crate::request::{TransitRequest, Verb};
 use crate::response::{Failure, Reply, TransitResult};
+use conclave_core::machine::command::Command;
 use conclave_formats::Reason;
 use conclave_formats::names::instance_of_mount;
 use conclave_proto::{rpc, v1};
@@ -37,7 +39,11 @@ pub(crate) async fn enable(request: &mut TransitRequest, mount: &[&str]) -> Tran
             warnings.extend(enable_default(request, &instance, &settings).await?);
         }
         Some(instance) => {
-            return Err(Failure::bad(format!("path is already in use at {}/", path_of(&instance))));
+            let present = path_of(&instance);
+            let is_same = present == path.1 && settings == MountSettings::of(&instance);
+            if !is_same || !was_mounted_for_caller(request, &instance).await? {
+                return Err(Failure::bad(format!("path is already in use at {present}/")));
+            }
         }
         None => {
             let mut annotations = settings.annotations(&v1::Instance::default());
@@ -49,6 +55,27 @@ pub(crate) async fn enable(request: &mut TransitRequest, mount: &[&str]) -> Tran
     }
     request.warnings = warnings;
     Ok(if request.warnings.is_empty() { Reply::Empty } else { Reply::data(&Value::Null) })
+}
+
+/// Whether an approved request of the caller has mounted `instance` at its present path, or moved it there. Terraform then
+/// mounts the path again, and could not recover from an error.
+async fn was_mounted_for_caller(
+    request: &TransitRequest,
+    instance: &v1::Instance,
+) -> TransitResult<bool> {
+    let gives_path = |command| {
+        let (id, annotations) = match command {
+            Command::CreateInstance(create) => (create.id, create.annotations.unwrap_or_default()),
+            Command::SetInstancePolicy(set) => {
+                (set.instance, set.extras.unwrap_or_default().annotations)
+            }
+            _ => return false,
+        };
+        id.to_string() == instance.id
+            && annotations.get(PATH).is_some_and(|path| path == path_of(instance))
+    };
+
+    Ok(own_requests::find(request, "executed", &gives_path).await?.is_some())
 }
 
 /// The mount `transit` exists from the start, and setup scripts enable it anyway, also with a token that cannot change it.

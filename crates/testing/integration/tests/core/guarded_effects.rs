@@ -15,8 +15,10 @@ use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::timers;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::Caller;
+use conclave_core::machine::model::BackupSchedule;
 use conclave_core::machine::outcome::{Effect, Outcome};
-use conclave_core::state::State;
+use conclave_core::state::record_store::Table;
+use conclave_core::state::{MACHINE, State};
 use std::collections::{BTreeMap, BTreeSet};
 
 const STEPS: usize = 2_000;
@@ -106,7 +108,9 @@ impl Oracle {
             let step = workload.step();
             let votes = self.count_votes(&step, &workload.state());
             let after = Snapshot::of(&workload.state());
-            if let Some((votes, command)) = votes.zip(step.executed.as_ref()) {
+            if let Some((votes, command)) = votes.zip(step.executed.as_ref())
+                && !before.is_exempt(&after, &step)
+            {
                 for (what, guard, own) in before.changes(&after, command) {
                     let policies = [(own, true), (before.cluster_policy.clone(), false)];
                     for (policy, is_own) in policies {
@@ -148,6 +152,10 @@ impl Oracle {
                 votes.signed.extend(vote.signature.map(|_| caller));
                 votes.clone()
             }
+            (Command::ContinueKeyChanges(batch), Outcome::Done(_)) => {
+                let is_recovered = state.approval(batch.approval)?.recovered_at_ms.is_some();
+                return (!is_recovered).then(|| self.requests[&batch.approval].clone());
+            }
             (Command::UseKey(_), Outcome::Done(_)) => {
                 let used = (caller, conclave_core::codec::encode(&proposal.command));
                 return Some(self.grants.get_mut(&used).and_then(Vec::pop).unwrap_or(alone));
@@ -170,6 +178,8 @@ impl Oracle {
 /// The part of the state that policies guard.
 struct Snapshot {
     now_ms: u64,
+    /// The settings in the machine record, which every entry writes.
+    settings: (Option<ApprovalPolicy>, u64, Option<BackupSchedule>),
     cluster_policy: Option<ApprovalPolicy>,
     instances: BTreeMap<InstanceId, InstanceRecord>,
     keys: BTreeMap<KeyId, (KeyRecord, Vec<VersionRecord>)>,
@@ -183,9 +193,45 @@ impl Snapshot {
         let keys = state.keys(None, usize::MAX).into_iter();
         Self {
             now_ms: state.machine().cluster_time_ms,
+            settings: (
+                state.approval_policy(),
+                state.machine().deletion_floor_ms,
+                state.machine().backups,
+            ),
             cluster_policy: state.approval_policy(),
             instances: state.instances().into_iter().map(|it| (it.id, it)).collect(),
             keys: keys.map(|key| (key.id, (key.clone(), state.versions(key.id)))).collect(),
+        }
+    }
+
+    /// Whether the entry has only handed out a public key, scheduled the rotation of its caller's new key, or changed nothing.
+    fn is_exempt(&self, after: &Self, step: &Step) -> bool {
+        let proposal = &step.entry.proposal;
+        let [old, new] = [self, after].map(|of| Some(&of.keys.get(&proposal.command.key()?)?.0));
+        let is_first_schedule = old.zip(new).is_some_and(|(old, new)| {
+            let settings = |key: &KeyRecord| {
+                (
+                    key.policy.clone(),
+                    key.approvals.clone(),
+                    key.usage_limit,
+                    key.transit(),
+                    key.origin,
+                )
+            };
+            (old.revision, old.created_by) == (1, proposal.caller.principal())
+                && after.now_ms <= old.created_at_ms + 600_000
+                && new.rotation.is_some()
+                && settings(old) == settings(new)
+        });
+
+        match proposal.command {
+            Command::CreateImportParams(_) | Command::TakeImportParams(_) => true,
+            Command::SetKeyPolicy(_) if is_first_schedule => true,
+            Command::UseKey(_) | Command::Approve(_) => false,
+            _ => {
+                self.settings == after.settings
+                    && step.touched.iter().all(|record| is_bookkeeping(record.table, &record.key))
+            }
         }
     }
 
@@ -238,6 +284,17 @@ impl Snapshot {
             changes.extend(of_key.into_iter().map(|(what, it)| (what, it, old.approvals.clone())));
         }
         changes
+    }
+}
+
+/// Whether a record is one of those that note that a call was made.
+fn is_bookkeeping(table: Table, key: &[u8]) -> bool {
+    use Table::*;
+    match table {
+        Meta => key == MACHINE,
+        Audit | Changes | ChangeSegments | Approvals | ApprovalsOf | ApprovalEnds => true,
+        Requests | RequestOrder | OrderedRequests | RequestSegments | Memories | MemoryEnds => true,
+        _ => false,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of `service` that need whole nodes. They call the in-memory cluster of `conclave_api::testing`.
 
+mod bulk_requests;
 mod call_context;
 mod credential_audit;
 mod journal_writer;
@@ -8,5 +9,6 @@ mod member_reports;
 mod mutation;
 mod proposal_signer;
 mod quota;
+mod repeated_calls;
 mod shared_logins;
 mod visibility;

@@ -1,6 +1,7 @@
 //! The Vault transit front end. `tests/programs` compares it with OpenBao, and runs its clients.
 
 mod access;
+mod approvals;
 mod export_locks;
 mod home_rings;
 mod imports;
