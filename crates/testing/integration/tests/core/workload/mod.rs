@@ -6,6 +6,7 @@
 mod access;
 mod access_documents;
 mod approvals;
+mod bulk_requests;
 mod ceremonies;
 mod cluster;
 mod commands;
@@ -147,8 +148,18 @@ impl Workload {
 
     /// Applies one command of this kind, or one that prepares for it.
     pub fn run(&mut self, kind: CommandKind) -> Step {
+        let (caller, command) = self.generate(kind);
+        self.apply(caller, command)
+    }
+
+    /// Returns the command that [`Self::run`] would apply, with its caller.
+    pub fn generate(&mut self, kind: CommandKind) -> (Caller, Command) {
         self.cluster.wait_ms(SECOND);
-        let (caller, command) = (commands::row(kind).generate)(self);
+        (commands::row(kind).generate)(self)
+    }
+
+    /// Applies any command.
+    pub fn apply(&mut self, caller: Caller, command: Command) -> Step {
         let mut stamp = EntryTime::at(self.now_ms());
         if matches!(command, Command::AcceptTime(_) | Command::SettleTime(_)) {
             stamp = stamp.seen_at(stamp.unscaled_ms + 2 * HOUR);
@@ -176,7 +187,8 @@ impl Workload {
 
     fn executed_by(&self, id: ApprovalId) -> Option<Command> {
         let request = self.state().approval(id)?;
-        matches!(request.state, ApprovalState::Executed { .. }).then(|| request.command())
+        (request.is_running() || matches!(request.state, ApprovalState::Executed { .. }))
+            .then(|| request.command())
     }
 
     fn proposal(&mut self, caller: Caller, command: Command) -> Proposal {
@@ -240,7 +252,7 @@ impl Workload {
 }
 
 /// The caller that presents the token with the principal's own name.
-fn caller_named(name: &str) -> Caller {
+pub fn caller_named(name: &str) -> Caller {
     let credential = CredentialRef::Token(token_id(name));
     Caller::Principal { principal: principal_id(name), credential }
 }
