@@ -94,7 +94,49 @@ fn approvers_see_what_they_approve() -> Result<()> {
     })?;
     let (code, screen) = answer(&shop.mary, &["approval", "approve", &id], "yes")?;
     contains_all("the question", &screen, &[REASON])?;
-    ensure(code == 0 && shop.request(&id)?["state"] == "executed", || screen)
+    ensure(code == 0 && shop.request(&id)?["state"] == "executed", || screen)?;
+
+    losing_a_needed_approver_is_announced(&shop)?;
+    two_managers_remove_the_administrator(&shop)
+}
+
+fn losing_a_needed_approver_is_announced(shop: &ApprovalReviewFixture) -> Result<()> {
+    const WARNING: &str = "policy in the scope instance:shop needs 2 and will have 1";
+
+    let (code, screen) = answer(&shop.admin, &["principal", "disable", "mary"], "no")?;
+    contains_all("the question", &screen, &[WARNING])?;
+    ensure(code == 2, || screen)?;
+    shop.mary.ok(&["key", "list"])?;
+
+    let in_script = shop.admin.ok(&["principal", "disable", "mary"])?;
+    contains_all("the warning", &in_script.stderr, &[WARNING])?;
+    shop.mary.refused(&["key", "list"], 1, "UNAUTHENTICATED").map(drop)
+}
+
+fn two_managers_remove_the_administrator(shop: &ApprovalReviewFixture) -> Result<()> {
+    let ann = tenant(&shop.cluster, "ann", "Viewer", "shop")?;
+    let bob = tenant(&shop.cluster, "bob", "Viewer", "shop")?;
+    for name in ["ann", "bob"] {
+        shop.admin.ok(&["role", "bind", "Manager", "--principal", name])?;
+    }
+    shop.admin.ok(&["policy", "set", "cluster", "--preset", "dual-control"])?;
+    let request_to_disable = |name: &str| -> Result<String> {
+        Ok(text(&waits(&ann.run(&["principal", "disable", name, "-o", "json"])?)?["id"]))
+    };
+
+    for name in ["ann", "bob"] {
+        shop.admin.ok(&["principal", "suspend", name])?;
+    }
+    ann.ok(&["principal", "suspend", "admin"])?;
+    shop.admin.refused(&["operator", "seal", "--yes"], 1, "PERMISSION_DENIED")?;
+
+    let id = request_to_disable("admin")?;
+    shop.admin.refused(&["approval", "reject", &id], 1, "SAME_PRINCIPAL")?;
+    bob.ok(&["approval", "approve", &id, "--yes"])?;
+    shop.admin.refused(&["key", "list"], 1, "UNAUTHENTICATED")?;
+
+    let shown = bob.ok(&["approval", "show", &request_to_disable("bob")?])?.text();
+    contains_all("approval show", &shown, &["too few approvers"])
 }
 
 fn a_terminal_asks_first(shop: &ApprovalReviewFixture, id: &str) -> Result<()> {

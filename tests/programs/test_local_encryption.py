@@ -184,6 +184,7 @@ def test_every_kind_of_revocation_reaches_the_clients(site):
         "delete": ("key delete {0} --yes", "KEY_STATE", "KEY_STATE"),
         "unbind": ("role unbind Reader --principal {0} --scope key:{0}", "PERMISSION_DENIED", "PERMISSION_DENIED"),
         "principal": ("principal disable {0}", "UNAUTHENTICATED", "UNAUTHENTICATED"),
+        "suspend": ("principal suspend {0}", "PERMISSION_DENIED", "PERMISSION_DENIED"),
         "off": ("key policy {0} --max-cache-age off", "KEY_KIND", TEXT),
         "limit": ("key policy {0} --max-uses 1000", "KEY_KIND", TEXT),
         "approval": ("policy set key:{0} --operations Decrypt --approvers 2 --yes", "KEY_KIND", "APPROVAL_REQUIRED"),
@@ -211,9 +212,20 @@ def test_every_kind_of_revocation_reaches_the_clients(site):
             longest = max(pool.map(delay, calls, [result for result in expected for _ in DRIVERS]))
         print(f"{key}: {longest:.2f} s")
         assert longest <= WITHDRAWAL_S, key
+        if key == "approval":
+            check_approver_learns_of_branch_key(site, messages[0])
 
     for name, case in cases.items():
         check(name, *case)
+
+
+def check_approver_learns_of_branch_key(site, message):
+    (site.directory / "message").write_bytes(message)
+    [request] = json.loads(site.run("approval", "list", "-o", "json").stdout)["requests"]
+
+    shown = site.run("approval", "show", request["id"], "--ciphertext", "message")
+    assert "opens every message under that branch key" in shown.stdout
+    assert "every message that has the same branch key" in shown.stderr
 
 
 def test_a_cached_key_serves_only_its_own_credential_context_and_action(site):

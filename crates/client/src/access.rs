@@ -16,6 +16,14 @@ impl Client {
         /// `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_principal(CreatePrincipalRequest) -> PrincipalAnswer = change(CreatePrincipal);
 
+        /// Creates a principal together with its credentials, groups, home ring and roles. One approval request covers all
+        /// of them, and the call succeeds if it is repeated afterwards.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS`, `NOT_FOUND`, `APPROVAL_REQUIRED`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
+        fn onboard_principal(OnboardPrincipalRequest) -> PrincipalAnswer = change(OnboardPrincipal);
+
         /// Lists one page of principals.
         ///
         /// # Errors
@@ -33,6 +41,18 @@ impl Client {
         /// # Errors
         /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn disable_principal(PrincipalRequest) -> PrincipalAnswer = change(DisablePrincipal);
+
+        /// Suspends another principal, so that its roles count only for approvals.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `SAME_PRINCIPAL`, or a [common error](crate#common-errors).
+        fn suspend_principal(PrincipalRequest) -> PrincipalAnswer = change(SuspendPrincipal);
+
+        /// Ends the suspension of a principal.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn resume_principal(PrincipalRequest) -> PrincipalAnswer = change(ResumePrincipal);
 
         /// Adds a principal to a group.
         ///

@@ -21,6 +21,7 @@ use crate::transport::node::NodeEndpoint;
 pub struct Client {
     pub(crate) inner: Arc<ClientState>,
     pub(crate) approval_reason: Option<HeaderValue>,
+    pub(crate) keeps_approvers: bool,
     pub(crate) audit_request_id: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
     pub(crate) context: Vec<u8>,
@@ -55,6 +56,7 @@ impl Client {
             }),
             timeout,
             approval_reason: None,
+            keeps_approvers: false,
             audit_request_id: None,
             context: Vec::new(),
         }
@@ -71,6 +73,13 @@ impl Client {
         })?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
         Ok(Client { approval_reason: Some(value), ..self.clone() })
+    }
+
+    /// Returns a client whose changes fail with `POLICY_INVALID` if they would leave an approval policy with too few
+    /// approvers. Nodes of release 0.2.0 make no such check. The client shares the connections of this one.
+    #[must_use]
+    pub fn keeping_approvers(&self) -> Client {
+        Client { keeps_approvers: true, ..self.clone() }
     }
 
     /// Returns a client whose key uses and refused reads have this request ID in their audit records. A change has the

@@ -6,6 +6,8 @@ pub const MIN_INDEX: &str = "x-conclave-min-index";
 pub const INSTANCE: &str = "x-conclave-instance";
 /// Request header with a UUID for the audit records of a call that has no request id in its message.
 pub const REQUEST_ID: &str = "x-conclave-request-id";
+/// Request header that makes a node refuse a change which would leave an approval policy with too few approvers.
+pub const KEEP_APPROVERS: &str = "x-conclave-keep-approvers";
 /// Response header with the node's applied log index.
 pub const INDEX: &str = "x-conclave-index";
 
@@ -13,3 +15,5 @@ pub const INDEX: &str = "x-conclave-index";
 pub const DOMAIN: &str = "conclave";
 /// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
 pub const NEXT: &str = "next";
+/// The key of the `ErrorInfo` metadata entry with the number of policies for which [`KEEP_APPROVERS`] refused a change.
+pub const UNSATISFIABLE_POLICIES: &str = "unsatisfiable_policies";

@@ -84,6 +84,10 @@ class Client:
         """Returns a client whose requests give approvers this justification."""
         return self._with_header("x-conclave-reason", urllib.parse.quote(reason))
 
+    def keeping_approvers(self) -> Self:
+        """Returns a client whose changes fail if they would leave an approval policy with too few approvers."""
+        return self._with_header("x-conclave-keep-approvers", "true")
+
     def _with_header(self, name: str, value: str) -> Self:
         other = copy.copy(self)
         other._attach(dataclasses.replace(self._caller, headers=self._caller.headers | {name: value}))

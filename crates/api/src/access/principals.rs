@@ -6,7 +6,7 @@ use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::PrincipalId;
 use conclave_core::machine::command::{
-    Command, CreatePrincipal, DisablePrincipal, SetGroupMember, SetMail,
+    Command, CreatePrincipal, DisablePrincipal, SetGroupMember, SetMail, SetSuspension,
 };
 use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::random_uuid;
@@ -79,6 +79,45 @@ impl AccessService {
                 Ok(Command::DisablePrincipal(DisablePrincipal {
                     principal: selector.resolve(&basis.state)?,
                 }))
+            })
+            .await?;
+        self.principal_answer(call, done, None).await
+    }
+
+    pub(super) async fn suspend_principal(
+        &self,
+        call: &CallContext,
+        request: &v1::PrincipalRequest,
+    ) -> Result<v1::PrincipalAnswer, ApiError> {
+        let asked = call.asked::<rpc::SuspendPrincipal>(request)?;
+        self.set_suspension(call, asked, request, true).await
+    }
+
+    pub(super) async fn resume_principal(
+        &self,
+        call: &CallContext,
+        request: &v1::PrincipalRequest,
+    ) -> Result<v1::PrincipalAnswer, ApiError> {
+        let asked = call.asked::<rpc::ResumePrincipal>(request)?;
+        self.set_suspension(call, asked, request, false).await
+    }
+
+    async fn set_suspension(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: &v1::PrincipalRequest,
+        suspended: bool,
+    ) -> Result<v1::PrincipalAnswer, ApiError> {
+        let selector = validate::principal(&request.principal)?;
+
+        let mutation =
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
+        let done = self
+            .mutations
+            .run(mutation, &mut |basis| {
+                let principal = selector.resolve(&basis.state)?;
+                Ok(Command::SetSuspension(SetSuspension { principal, suspended }))
             })
             .await?;
         self.principal_answer(call, done, None).await

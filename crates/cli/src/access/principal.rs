@@ -1,8 +1,9 @@
 //! `conclave principal …`.
 
-use super::{ed25519_key_file, home_ring};
+use super::{create_principal, ed25519_key_file, home_ring, public_credentials};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::lockout::LockoutArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_text};
 use crate::io::{pagination, table};
@@ -19,19 +20,15 @@ const PAGE: u32 = 1000;
 /// Verbs of `principal`. A principal is given by name or id.
 #[derive(Debug, Subcommand)]
 pub enum PrincipalSubcommand {
-    /// Create a principal
-    Create {
-        /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -
-        name: String,
-        /// Let client certificates with this subject alternative name (SAN) authenticate as the principal. The URI has
-        /// the form `conclave://CLUSTER/principal/NAME`
-        #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
-        cert_san: String,
-        /// Email address for notifications: state changes of keys on which the principal has a role, and approval
-        /// requests
-        #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
-        email: String,
-    },
+    /// Create a principal, optionally with its credentials, groups and roles
+    ///
+    /// All parts take effect together, and need only one approval request.
+    Create(Box<create_principal::CreateArgs>),
+    /// Make your own token before you have a principal, so that nobody else ever holds it
+    ///
+    /// This command needs no cluster. The token works once an Administrator has passed your public credentials to
+    /// `conclave principal create`, or custodians have passed them to `conclave operator recover start`.
+    Prepare(public_credentials::PrepareArgs),
     /// Change the email address of a principal
     Update {
         /// Name or ID
@@ -45,7 +42,21 @@ pub enum PrincipalSubcommand {
     /// Show a principal with its groups and credentials
     Show(PrincipalNameArg),
     /// Disable a principal permanently, so that all of its credentials are rejected
-    Disable(PrincipalNameArg),
+    Disable {
+        /// Name or ID
+        name: String,
+        #[command(flatten)]
+        lockout: LockoutArgs,
+    },
+    /// Suspend another principal, so that its roles count only for approvals
+    ///
+    /// A suspended principal can use no key and change nothing, but it can still log in, approve and reject. Under the
+    /// preset dual-control, any cluster-wide approver can suspend another approver at once.
+    Suspend(PrincipalNameArg),
+    /// End the suspension of a principal
+    ///
+    /// Under the preset dual-control, this needs approval. Any cluster-wide approver can request it, even a suspended one.
+    Resume(PrincipalNameArg),
     /// Show, set or clear a principal's home ring, into which its new keys go
     ///
     /// Vault and AWS clients cannot name a key ring when they create a key. If such a client has a role on only one
@@ -73,7 +84,12 @@ pub enum GroupMemberSubcommand {
     /// Add a principal to a group
     Add(GroupMembershipArgs),
     /// Remove a principal from a group
-    Remove(GroupMembershipArgs),
+    Remove {
+        #[command(flatten)]
+        membership: GroupMembershipArgs,
+        #[command(flatten)]
+        lockout: LockoutArgs,
+    },
 }
 
 /// Verbs of `principal credential`.
@@ -89,6 +105,8 @@ pub enum CredentialSubcommand {
     Revoke {
         /// ID of the credential, from `principal credential list`
         credential_id: String,
+        #[command(flatten)]
+        lockout: LockoutArgs,
     },
 }
 
@@ -122,44 +140,61 @@ pub struct GroupMembershipArgs {
 }
 
 pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliResult {
-    let client = globals.client()?;
+    // `prepare` works without a cluster.
+    let connect = || globals.client();
     let request_id = globals.request_id();
     let answer = match verb {
-        PrincipalSubcommand::List => return list(&client).await,
-        PrincipalSubcommand::Home(args) => return home_ring::run(args, request_id, &client).await,
-        PrincipalSubcommand::Create { name, cert_san, email } => {
-            let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
-            client.create_principal(request).await?
+        PrincipalSubcommand::List => return list(&connect()?).await,
+        PrincipalSubcommand::Home(args) => {
+            return home_ring::run(args, request_id, &connect()?).await;
+        }
+        PrincipalSubcommand::Prepare(args) => return public_credentials::prepare(&args),
+        PrincipalSubcommand::Create(args) => {
+            create_principal::run(*args, request_id, &connect()?).await?
         }
         PrincipalSubcommand::Update { name, email } => {
             let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };
-            client.update_principal(request).await?
+            connect()?.update_principal(request).await?
         }
-        PrincipalSubcommand::Show(args) => client.get_principal(&args.name).await?,
-        PrincipalSubcommand::Disable(args) => {
-            client
-                .disable_principal(v1::PrincipalRequest { request_id, principal: args.name })
+        PrincipalSubcommand::Show(args) => connect()?.get_principal(&args.name).await?,
+        PrincipalSubcommand::Disable { name, lockout } => {
+            let request = v1::PrincipalRequest { request_id, principal: name };
+            lockout.change(&connect()?, request, Client::disable_principal).await?
+        }
+        PrincipalSubcommand::Suspend(PrincipalNameArg { name }) => {
+            connect()?
+                .suspend_principal(v1::PrincipalRequest { request_id, principal: name })
+                .await?
+        }
+        PrincipalSubcommand::Resume(PrincipalNameArg { name }) => {
+            connect()?
+                .resume_principal(v1::PrincipalRequest { request_id, principal: name })
                 .await?
         }
         PrincipalSubcommand::Credential(CredentialSubcommand::Add(args)) => {
             let request = credential_request(request_id, args)?;
-            client.add_credential(request).await?
+            connect()?.add_credential(request).await?
         }
         PrincipalSubcommand::Credential(CredentialSubcommand::List(args)) => {
-            let found = client.get_principal(&args.name).await?;
+            let found = connect()?.get_principal(&args.name).await?;
             let credentials = found.principal.unwrap_or_default().credentials;
             let json = credentials.iter().map(credential_json).collect::<Vec<_>>();
             let text = credentials.iter().map(credential_text).collect::<String>();
             return Ok(CommandOutput::new(json!({ "credentials": json }), text));
         }
-        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke { credential_id }) => {
-            revoke(&client, request_id, credential_id).await?
+        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke {
+            credential_id,
+            lockout,
+        }) => {
+            let request = v1::RevokeCredentialRequest { request_id, id: credential_id };
+            lockout.change(&connect()?, request, revoke).await?
         }
         PrincipalSubcommand::Group(GroupMemberSubcommand::Add(args)) => {
-            client.add_to_group(group_request(request_id, args)).await?
+            connect()?.add_to_group(group_request(request_id, args)).await?
         }
-        PrincipalSubcommand::Group(GroupMemberSubcommand::Remove(args)) => {
-            client.remove_from_group(group_request(request_id, args)).await?
+        PrincipalSubcommand::Group(GroupMemberSubcommand::Remove { membership, lockout }) => {
+            let request = group_request(request_id, membership);
+            lockout.change(&connect()?, request, Client::remove_from_group).await?
         }
     };
     let principal = answer.principal.unwrap_or_default();
@@ -188,18 +223,22 @@ fn credential_request(
 /// Revokes a credential of any kind. An id that is a UUID identifies a token.
 async fn revoke(
     client: &Client,
-    request_id: String,
-    id: String,
+    request: v1::RevokeCredentialRequest,
 ) -> Result<v1::PrincipalAnswer, Error> {
-    if uuid::Uuid::try_parse(&id).is_err() {
-        return client.revoke_credential(v1::RevokeCredentialRequest { request_id, id }).await;
+    if uuid::Uuid::try_parse(&request.id).is_err() {
+        return client.revoke_credential(request).await;
     }
-    let request = v1::RevokeTokenRequest { request_id, token_id: id };
-    let revoked = client.revoke_token(request).await?;
-    let token = revoked.token.unwrap_or_default();
-    let found = client.get_principal(&token.principal).await?;
-    let (log_index, replayed) = (revoked.log_index, revoked.replayed);
-    Ok(v1::PrincipalAnswer { principal: found.principal, log_index, replayed })
+
+    let request = v1::RevokeTokenRequest { request_id: request.request_id, token_id: request.id };
+    let v1::TokenAnswer { token, log_index, replayed } = client.revoke_token(request).await?;
+
+    // A caller that has revoked its own token may be unable to read its principal. The revocation has still succeeded.
+    let name = token.unwrap_or_default().principal;
+    let principal = match client.get_principal(&name).await {
+        Ok(found) => found.principal,
+        Err(_) => Some(v1::Principal { name, ..Default::default() }),
+    };
+    Ok(v1::PrincipalAnswer { principal, log_index, replayed })
 }
 
 fn group_request(request_id: String, args: GroupMembershipArgs) -> v1::GroupRequest {
@@ -218,7 +257,7 @@ pub(crate) async fn all(client: &Client) -> Result<Vec<v1::Principal>, conclave_
 async fn list(client: &Client) -> CliResult {
     let principals = all(client).await?;
     let rows = principals.iter().map(|principal| {
-        let state = if principal.disabled { "disabled" } else { "active" };
+        let state = state_text(principal);
         let credentials = principal.credentials.len().to_string();
         [
             principal.name.clone(),
@@ -240,6 +279,7 @@ fn principal_json(principal: &v1::Principal) -> Value {
         "id": principal.id,
         "name": principal.name,
         "disabled": principal.disabled,
+        "suspended": principal.suspended,
         "groups": principal.groups,
         "credentials": principal.credentials.iter().map(credential_json).collect::<Vec<_>>(),
         "email": text_json(&principal.email),
@@ -251,7 +291,7 @@ fn principal_text(principal: &v1::Principal) -> String {
     let mut text = table::fields(&[
         ("name", principal.name.clone()),
         ("id", principal.id.clone()),
-        ("state", if principal.disabled { "disabled" } else { "active" }.to_owned()),
+        ("state", state_text(principal).to_owned()),
         ("groups", principal.groups.join(", ")),
         ("email", principal.email.clone()),
         (
@@ -261,6 +301,16 @@ fn principal_text(principal: &v1::Principal) -> String {
     ]);
     text.extend(principal.credentials.iter().map(credential_text));
     text
+}
+
+fn state_text(principal: &v1::Principal) -> &'static str {
+    match (principal.disabled, principal.suspended) {
+        // Only the name is known.
+        _ if principal.id.is_empty() => "",
+        (true, _) => "disabled",
+        (false, true) => "suspended",
+        (false, false) => "active",
+    }
 }
 
 fn credential_json(credential: &v1::Credential) -> Value {
@@ -290,6 +340,7 @@ mod tests {
             id: "7b".to_owned(),
             name: "app".to_owned(),
             disabled: false,
+            suspended: false,
             groups: vec!["services".to_owned()],
             credentials: vec![v1::Credential {
                 kind: "token".to_owned(),
@@ -307,7 +358,7 @@ mod tests {
         };
         assert_eq!(
             principal_json(&principal),
-            json!({"id": "7b", "name": "app", "disabled": false, "groups": ["services"],
+            json!({"id": "7b", "name": "app", "disabled": false, "suspended": false, "groups": ["services"],
             "credentials": [
                 {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z",
                     "last_used_at": "2026-11-21T09:00:00Z"}

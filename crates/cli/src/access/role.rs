@@ -3,12 +3,13 @@
 use super::role_suggestion;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
+use crate::io::lockout::LockoutArgs;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
 use crate::io::value_formats::{parse_label, parse_time, time_json, time_or_empty};
 use clap::{Args, Subcommand};
-use conclave_client::v1;
+use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
 const ROLES: [&str; 15] = [
@@ -108,6 +109,8 @@ pub struct RoleSubjectScopeArgs {
     /// name. ring:NAME and key:NAME are looked up in the instance that --instance selects
     #[arg(long, default_value = "cluster")]
     scope: String,
+    #[command(flatten)]
+    lockout: LockoutArgs,
 }
 
 #[derive(Debug, Args)]
@@ -125,13 +128,12 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
     let (client, request_id) = (globals.client()?, globals.request_id());
     match verb {
         RoleSubcommand::Bind { binding, until, only, context } => {
-            let RoleSubjectScopeArgs { role, subject, scope } = binding;
+            let RoleSubjectScopeArgs { role, subject, scope, lockout } = binding;
             let answer = if only.is_empty() && context.is_empty() {
                 use v1::bind_role_request::Subject::{Group, Principal};
                 let subject = subject.principal.map(Principal).or(subject.group.map(Group));
-                client
-                    .bind_role(v1::BindRoleRequest { request_id, role, subject, scope, until })
-                    .await?
+                let request = v1::BindRoleRequest { request_id, role, subject, scope, until };
+                lockout.change(&client, request, Client::bind_role).await?
             } else {
                 use v1::bind_narrowed_role_request::Subject::{Group, Principal};
                 let subject = subject.principal.map(Principal).or(subject.group.map(Group));
@@ -145,7 +147,7 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
                     until,
                     restriction,
                 };
-                client.bind_narrowed_role(request).await?
+                lockout.change(&client, request, Client::bind_narrowed_role).await?
             };
             if answer.loosened {
                 output::warn(
@@ -154,7 +156,7 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             }
             Ok(binding_answer(answer, bindings_text))
         }
-        RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {
+        RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope, lockout }) => {
             use v1::unbind_role_request::Subject::{Group, Principal};
             let name = subject.principal.clone().or(subject.group.clone()).unwrap_or_default();
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
@@ -163,7 +165,8 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
                 "Removed the {} role from {name} in scope {}.",
                 request.role, request.scope
             );
-            Ok(binding_answer(client.unbind_role(request).await?, |_| text))
+            let answer = lockout.change(&client, request, Client::unbind_role).await?;
+            Ok(binding_answer(answer, |_| text))
         }
         RoleSubcommand::Revoke { source, key } => {
             let request = |id| v1::AccessDocumentRequest { request_id, key: key.clone(), id };

@@ -5,6 +5,7 @@ pub(crate) mod choice;
 pub(crate) mod confirm;
 pub(crate) mod input;
 pub(crate) mod key_file;
+pub(crate) mod lockout;
 pub(crate) mod output;
 pub(crate) mod output_file;
 pub(crate) mod pagination;

@@ -232,6 +232,10 @@ impl AttemptSender {
         if let Some(reason) = &call.reason {
             headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
         }
+        if call.keeps_approvers {
+            let value = HeaderValue::from_static("true");
+            headers.insert(conclave_formats::metadata::KEEP_APPROVERS, value);
+        }
         if let Some(id) = &call.audit_request_id {
             headers.insert(conclave_formats::metadata::REQUEST_ID, id.clone());
         }

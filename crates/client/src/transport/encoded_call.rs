@@ -17,6 +17,8 @@ pub(crate) struct EncodedCall {
     pub(crate) request: Bytes,
     /// See [`crate::Client::with_approval_reason`].
     pub(crate) reason: Option<HeaderValue>,
+    /// See [`crate::Client::keeping_approvers`].
+    pub(crate) keeps_approvers: bool,
     /// See [`crate::Client::with_audit_request_id`].
     pub(crate) audit_request_id: Option<HeaderValue>,
     pub(crate) decode: fn(Bytes) -> Result<AnyResponse, Status>,
@@ -34,6 +36,7 @@ impl EncodedCall {
             path,
             request: request.encode_to_vec().into(),
             reason: None,
+            keeps_approvers: false,
             audit_request_id: None,
             decode,
         }

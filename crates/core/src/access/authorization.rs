@@ -5,7 +5,7 @@ use super::grant::{Scope, Subject};
 use super::model::BindingRecord;
 use super::restriction::{ContextCondition, Restriction, Rights};
 use super::roles::{Action, Role};
-use super::{AccessLookup, Authenticated, Resource};
+use super::{AccessLookup, Authenticated, Resource, RightsInEffect};
 use crate::ids::PrincipalId;
 use crate::machine::outcome::{Refusal, RestrictionProblem};
 use std::collections::BTreeSet;
@@ -43,6 +43,9 @@ impl Authorized {
 
 /// Says whether the encryption context of a call meets a condition.
 pub type ContextCheck<'a> = &'a dyn Fn(&ContextCondition) -> bool;
+
+/// The actions that a suspended principal keeps, if its roles permit them. It needs them to review and request removals.
+const KEPT_IN_SUSPENSION: [Action; 2] = [Action::Status, Action::ListAccess];
 
 /// For a call that has no encryption context.
 const NO_CONTEXT: ContextCheck<'static> = &|_| false;
@@ -92,6 +95,9 @@ pub fn authorize_in_context(
     };
     if action == Action::Random {
         return free(None);
+    }
+    if who.rights != RightsInEffect::Bound {
+        return HeldRoles::of(facts, who, now_ms).permit_in_context(action, on, meets);
     }
     let mut check = PermissionCheck::of(action, on, meets);
     let subjects = || subjects(principal, who.groups());
@@ -181,11 +187,27 @@ impl<'a> PermissionCheck<'a> {
 
 /// The role bindings that a principal holds at one moment, directly or through its groups.
 #[derive(Clone, Debug)]
-pub struct HeldRoles(BTreeSet<(Role, Scope, Option<Box<Restriction>>)>);
+pub struct HeldRoles {
+    bindings: BTreeSet<(Role, Scope, Option<Box<Restriction>>)>,
+    /// Whether a suspension has narrowed the bindings.
+    is_suspended: bool,
+}
 
 impl HeldRoles {
     /// The roles that `principal` holds at `now_ms`.
     pub fn by(
+        facts: &dyn AccessLookup,
+        principal: PrincipalId,
+        groups: &BTreeSet<String>,
+        now_ms: u64,
+    ) -> Self {
+        let bound = Self::bound_to(facts, principal, groups, now_ms);
+        let is_suspended = facts.principal(principal).is_some_and(|found| found.is_suspended());
+        if is_suspended { bound.suspended() } else { bound }
+    }
+
+    /// Like [`Self::by`], but ignores a suspension, as approvals do.
+    pub(crate) fn bound_to(
         facts: &dyn AccessLookup,
         principal: PrincipalId,
         groups: &BTreeSet<String>,
@@ -199,12 +221,30 @@ impl HeldRoles {
                 }
             });
         }
-        Self(held)
+        Self { bindings: held, is_suspended: false }
     }
 
     /// The roles that a caller holds at `now_ms`.
     pub fn of(facts: &dyn AccessLookup, who: &Authenticated, now_ms: u64) -> Self {
-        Self::by(facts, who.caller().principal(), who.groups(), now_ms)
+        let mut bound = Self::bound_to(facts, who.caller().principal(), who.groups(), now_ms);
+        match who.rights {
+            RightsInEffect::Bound => bound,
+            RightsInEffect::Suspended => bound.suspended(),
+            RightsInEffect::Administrator => {
+                bound.bindings.insert((Role::Administrator, Scope::Cluster, None));
+                bound
+            }
+        }
+    }
+
+    /// Narrows each binding to the actions that a suspended principal keeps.
+    fn suspended(&self) -> Self {
+        let narrowed = self.all().map(|(rights, scope)| {
+            let kept = KEPT_IN_SUSPENSION.into_iter().filter(|action| rights.permits(*action));
+            let restriction = Restriction { actions: Some(kept.collect()), context: None };
+            (rights.role, scope, Some(Box::new(restriction)))
+        });
+        Self { bindings: narrowed.collect(), is_suspended: true }
     }
 
     /// Checks that one of the bindings permits `action` on a resource, see [`authorize`].
@@ -227,7 +267,11 @@ impl HeldRoles {
     ) -> Result<Authorized, Refusal> {
         let mut check = PermissionCheck::of(action, on, meets);
         self.all().for_each(|(rights, scope)| check.see(rights, scope));
-        check.verdict()
+
+        match check.verdict() {
+            Err(_) if self.is_suspended => Err(Refusal::Suspended { action }),
+            verdict => verdict,
+        }
     }
 
     /// Checks that a binding without a restriction permits `action` on a resource. Commands that can widen rights in
@@ -274,12 +318,12 @@ impl HeldRoles {
 
     /// Whether the principal holds no role.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.bindings.is_empty()
     }
 
     /// The rights of each binding, with its scope.
     pub fn all(&self) -> impl Iterator<Item = (Rights<'_>, Scope)> {
-        self.0.iter().map(|(role, scope, restriction)| {
+        self.bindings.iter().map(|(role, scope, restriction)| {
             (Rights { role: *role, restriction: restriction.as_deref() }, *scope)
         })
     }

@@ -1,6 +1,8 @@
 //! A caller's own roles, which the service reports to a front end so that it offers only what they permit.
 
+use super::roles::Role;
 use super::{Authenticated, HeldRoles, Resource};
+use crate::approvals::removal::authority;
 use crate::ids::{InstanceId, KeyId, RingId};
 use crate::state::State;
 use crate::state::view::StateView;
@@ -13,6 +15,10 @@ use std::sync::{Arc, OnceLock};
 pub struct CallerRoles {
     /// The bindings, held directly or through a group.
     pub held: HeldRoles,
+    /// Whether the caller is suspended.
+    pub is_suspended: bool,
+    /// See [`authority::approver_role`].
+    pub approver_role: Option<Role>,
     /// The caller's groups, including those that its JWT asserts.
     pub groups: BTreeSet<String>,
     /// The issuers whose JWTs the caller can log in with.
@@ -85,6 +91,13 @@ impl CallerRoles {
                 issuers.extend(credential.issuer().map(str::to_owned));
             }
         }
-        Self { held, groups: who.groups().clone(), issuers, instances }
+        Self {
+            held,
+            is_suspended: who.is_suspended(),
+            approver_role: authority::approver_role(state, who, now_ms),
+            groups: who.groups().clone(),
+            issuers,
+            instances,
+        }
     }
 }

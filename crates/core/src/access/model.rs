@@ -54,6 +54,9 @@ pub struct PrincipalRecord {
     /// The instance of its first home ring, for a protocol that cannot name an instance.
     #[n(12)]
     pub home_instance: Option<InstanceId>,
+    /// Set while the principal is suspended, so that its roles count only for approvals.
+    #[n(13)]
+    pub suspended: Option<bool>,
 }
 
 impl Encodable for PrincipalRecord {}
@@ -62,6 +65,11 @@ impl Encodable for PrincipalRecord {}
 pub type HomeRings = BTreeMap<InstanceId, RingId>;
 
 impl PrincipalRecord {
+    /// Whether the principal is suspended.
+    pub fn is_suspended(&self) -> bool {
+        self.suspended == Some(true)
+    }
+
     /// The principal's home ring in an instance, if one was set.
     pub fn home_ring(&self, instance: InstanceId) -> Option<RingId> {
         self.home_rings.as_ref()?.get(&instance).copied()

@@ -74,7 +74,10 @@ impl<'a> ApproverRoster<'a> {
 
     /// The bindings that make their holders approvers.
     fn holders(&self, need: &PolicyInForce) -> Vec<(&PrincipalRecord, &BindingRecord)> {
-        let scopes = BTreeSet::from([Scope::Cluster, need.place]);
+        let mut scopes = BTreeSet::from([Scope::Cluster, need.place]);
+        if let Scope::Ring(instance, _) = need.place {
+            scopes.insert(Scope::Instance(instance));
+        }
         let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
         let approving = bound.filter(|(_, binding)| need.policy.is_full_approver(binding.rights()));
         approving.filter_map(|(id, binding)| Some((self.principals.get(id)?, binding))).collect()
@@ -184,7 +187,7 @@ pub(crate) fn dependent_on_issuer(state: &State<'_>, issuer: &str, now_ms: u64) 
 }
 
 /// The policies of the cluster, of its open instances and of their keys.
-fn all_policies(state: &State<'_>) -> impl Iterator<Item = PolicyInForce> {
+pub(super) fn all_policies(state: &State<'_>) -> impl Iterator<Item = PolicyInForce> {
     let open = state.instances().into_iter().filter(|it| it.closing.is_none());
     let scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
     // A key's policy also guards the role bindings of its instance, so it needs its approvers there.

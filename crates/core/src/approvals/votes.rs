@@ -2,6 +2,7 @@
 
 use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
+use super::removal::authority;
 use super::requirements::{ApprovalPolicySource, PolicyInForce, bindings_with_groups};
 use super::statement::ApproverSignature;
 use super::{Approval, ApprovalRecord, can_request, may_request};
@@ -77,10 +78,13 @@ impl ApprovalVote<'_> {
             return VoteValidity::Counts;
         }
         let on = Resource::of_scope(self.state, self.request.scope);
+        let asks_as_approver =
+            authority::covers_request(self.state, self.request, self.now.rights_ms());
         // A narrowed binding must also permit the implied actions that this policy guards.
         let counts = |rights: Rights<'_>| {
             let mut implied = self.request.implied.iter().flatten().map(|it| it.action);
-            can_request(rights, self.request.action)
+            let is_approver = asks_as_approver && need.policy.is_full_approver(rights);
+            (is_approver || can_request(rights, self.request.action))
                 && implied.all(|action| !need.policy.covers(action) || rights.counts_for(action))
         };
         self.through(need, |it| on.is_in(it.grant.scope) && counts(it.rights()))
@@ -280,7 +284,9 @@ pub(crate) fn awaits_requester(step: &ApplyContext, request: &ApprovalRecord) ->
 
 /// Whether the requester is authorized without the groups that its JWT asserts, which an issuer could forge.
 fn has_own_role(state: &State<'_>, now: EntryTime, request: &ApprovalRecord) -> bool {
-    if request.credential.asserted().is_empty() {
+    if request.credential.asserted().is_empty()
+        || authority::covers_request(state, request, now.rights_ms())
+    {
         return true;
     }
     let on = Resource::of_scope(state, request.scope);

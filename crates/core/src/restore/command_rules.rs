@@ -42,6 +42,7 @@ super::described_enum::described_enum! {
     DeletionFloor = "deletion_floor": "deletion floor raised",
     ApprovalPolicies = "approval_policies": "approval policies set or tightened",
     DisabledPrincipals = "disabled_principals": "principals disabled",
+    SuspendedPrincipals = "suspended_principals": "principals suspended",
     Groups = "groups": "principals removed from groups",
     Roles = "roles": "roles unbound or shortened",
     Tokens = "tokens": "tokens revoked, renewed or signed out",

@@ -118,6 +118,8 @@ pub(super) enum LedgerFact {
         mail: Option<String>,
         #[n(4)]
         home_rings: Option<HomeRings>,
+        #[n(5)]
+        suspended: Option<bool>,
     },
     /// A token's status. A renewal, which replaces the secret, is detected by a change in the two times.
     #[n(11)]
@@ -325,8 +327,15 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         Table::Principals => |_, value| {
             let principal: PrincipalRecord = decode_record(value);
             let credentials = principal.credentials().map(|it| it.id()).collect();
-            let PrincipalRecord { disabled, groups, mail, home_rings, .. } = principal;
-            Some(LedgerFact::Principal { disabled, groups, credentials, mail, home_rings })
+            let PrincipalRecord { disabled, groups, mail, home_rings, suspended, .. } = principal;
+            Some(LedgerFact::Principal {
+                disabled,
+                groups,
+                credentials,
+                mail,
+                home_rings,
+                suspended,
+            })
         },
         Table::Tokens => |_, value| Some(token(&decode_record(value))),
         Table::Bindings => |_, value| {
@@ -339,6 +348,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         }
         // A restore voids all pending approval requests, regardless of their later outcome.
         Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
+        Table::BulkKeys | Table::BulkQueue => return None,
         // A restore starts a new lineage, which ends all logins, whether they were revoked or not.
         Table::LoginRevocations | Table::LoginRevocationEnds => return None,
         // Indexes of the tables above.

@@ -25,6 +25,10 @@ pub(super) fn cluster(step: &mut ApplyContext, merge: &mut RestoreContext) {
     {
         let floor_ms = step.machine.deletion_floor_ms.max(deletion_floor_ms);
         merge.set(ReappliedChange::DeletionFloor, &mut step.machine.deletion_floor_ms, floor_ms);
+        if approvals.as_ref().is_some_and(|policy| policy.is_dual_control()) {
+            // An earlier release could not read the preset. No old members remain, so the level can be raised.
+            raise_level(step, feature_levels::DUAL_CONTROL);
+        }
         let mut policy = step.machine.approvals.clone();
         merge.tighten(step, &mut policy, approvals);
         step.machine.approvals = policy;
@@ -145,11 +149,22 @@ pub(super) fn principal(
     value: &[u8],
 ) {
     let mut principal: PrincipalRecord = decode_record(value);
-    if let Some(LedgerFact::Principal { disabled, groups, credentials, mail, home_rings }) =
-        merge.fact(Table::Principals, key)
+    if let Some(LedgerFact::Principal {
+        disabled,
+        groups,
+        credentials,
+        mail,
+        home_rings,
+        suspended,
+    }) = merge.fact(Table::Principals, key)
     {
         let (disabled, groups) = (principal.disabled || disabled, &principal.groups & &groups);
         merge.set(ReappliedChange::DisabledPrincipals, &mut principal.disabled, disabled);
+        if suspended == Some(true) {
+            // An earlier release would ignore the suspension. No old members remain, so the level can be raised.
+            raise_level(step, feature_levels::APPROVER_REMOVAL);
+            merge.set(ReappliedChange::SuspendedPrincipals, &mut principal.suspended, suspended);
+        }
         merge.set(ReappliedChange::Groups, &mut principal.groups, groups);
         if let Some(joined) = &mut principal.joined {
             joined.retain(|group, _| principal.groups.contains(group));

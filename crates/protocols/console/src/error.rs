@@ -26,11 +26,13 @@ pub(crate) struct PageError {
     pub(crate) message: String,
     /// Advice on what to do next; may be empty.
     pub(crate) next: String,
+    /// Whether the change was held back only because it leaves too few approvers, so that the user can confirm it.
+    pub(crate) is_lockout: bool,
 }
 
 impl PageError {
     fn new(status: StatusCode, message: &str, next: &str) -> PageError {
-        PageError { status, message: message.to_owned(), next: next.to_owned() }
+        PageError { status, message: message.to_owned(), next: next.to_owned(), is_lockout: false }
     }
 
     pub(crate) fn nothing_here() -> PageError {
@@ -89,7 +91,10 @@ impl From<CallError> for PageError {
             Code::FailedPrecondition | Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.next())))
+        PageError {
+            is_lockout: error.is_lockout(),
+            ..PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.next())))
+        }
     }
 }
 

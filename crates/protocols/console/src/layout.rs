@@ -13,6 +13,7 @@ pub(crate) struct PageLayout {
     pub(crate) sections: Vec<Section>,
     /// The name of the signed-in principal.
     pub(crate) person: String,
+    pub(crate) is_suspended: bool,
     /// The signed-in principal's permissions at cluster scope.
     pub(crate) may: UserPermissions,
     /// The URL of this page, to which a form can return.
@@ -42,6 +43,7 @@ impl PageLayout {
             place: None,
             sections: viewer.map(Viewer::sections).unwrap_or_default(),
             person: viewer.map(|it| it.name.clone()).unwrap_or_default(),
+            is_suspended: viewer.is_some_and(Viewer::is_suspended),
             may: viewer.map(Viewer::on_cluster).unwrap_or_default(),
             url: visit.url_with(&[]),
             said: FlashMessage::of(visit),
@@ -111,6 +113,8 @@ impl FlashMessage {
         ("credential-revoked", "The credential was revoked."),
         ("principal-created", "The principal was created. It has no role and no credential yet."),
         ("principal-disabled", "The principal was disabled. Its credentials no longer work."),
+        ("principal-suspended", "The principal was suspended."),
+        ("principal-resumed", "The principal was resumed. Its roles apply again."),
         ("email-set", "The email address was saved."),
         ("joined", "The principal was added to the group."),
         ("left", "The principal was removed from the group."),

@@ -9,7 +9,7 @@ use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::token::{Token, find_bearer};
-use conclave_formats::{Reason, approval_reason};
+use conclave_formats::{Reason, approval_reason, metadata};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
 use conclave_proto::rpc::{Change, Rpc};
@@ -71,6 +71,9 @@ impl ConsoleRequest {
         // The request id comes from the form, so submitting the form twice has only one effect.
         let id = form.get("request_id").map_or("", |id| id.trim()).to_owned();
         client.derive_request_ids(move |_, _| id.clone());
+        if !form.contains_key("accept_lockout") {
+            client = client.with(metadata::KEEP_APPROVERS, HeaderValue::from_static("true"));
+        }
         ConsoleRequest {
             method,
             path: path_segments(uri.path().strip_prefix(ROOT).unwrap_or_default()),
@@ -116,6 +119,11 @@ impl ConsoleRequest {
     /// Like [`Self::form`], with the spaces around the value.
     pub(crate) fn exact_form(&self, name: &str) -> &str {
         self.form.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns all submitted fields, so that a page can submit them again.
+    pub(crate) fn form_fields(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.form.iter()
     }
 
     /// Returns a form field, or else the query parameter of the same name.

@@ -193,6 +193,28 @@ impl Viewer {
             && self.roles.held.permit_grant(rights, self.resource(place)).is_ok()
     }
 
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.roles.is_suspended
+    }
+
+    /// Whether the principal can suspend or disable the holder of `bindings`: as an Administrator, or because both are
+    /// approvers under dual control.
+    pub(crate) fn may_stop(&self, bindings: &[v1::Binding]) -> bool {
+        let approves = |binding: &v1::Binding| {
+            let roles = binding.role.parse::<Role>().ok().zip(self.roles.approver_role);
+            roles.is_some_and(|(bound, needed)| bound.includes(needed))
+                && binding.restriction.is_none()
+                && matches!(Place::of_scope(&binding.scope), Place::Cluster | Place::Instance(_))
+        };
+        self.may(Action::ManagePrincipals, Place::Cluster) || bindings.iter().any(approves)
+    }
+
+    /// Whether the principal can end a suspension, or request that.
+    pub(crate) fn may_resume(&self) -> bool {
+        self.may_widen(Action::ManagePrincipals, Place::Cluster)
+            || self.roles.approver_role.is_some()
+    }
+
     /// Returns the permissions on the cluster as a whole.
     pub(crate) fn on_cluster(&self) -> UserPermissions {
         self.permissions(&self.cluster, Place::Cluster)

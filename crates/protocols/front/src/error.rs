@@ -21,11 +21,21 @@ impl From<Status> for CallError {
     fn from(status: Status) -> Self {
         let info = status.get_details_error_info();
         let reason = info.as_ref().and_then(|info| parse_reason(&info.reason));
-        Self { status, reason, facts: info.map(|info| info.metadata).unwrap_or_default() }
+        let mut facts = info.map(|info| info.metadata).unwrap_or_default();
+
+        if let Some(next) = facts.get_mut("next") {
+            *next = Self::for_other_protocols(next);
+        }
+        Self { status, reason, facts }
     }
 }
 
 impl CallError {
+    /// Makes advice name the command that approves a request, because only the native API has a call for that.
+    pub fn for_other_protocols(next: &str) -> String {
+        next.replace("`Approve`", "conclave approval approve")
+    }
+
     /// The gRPC code.
     pub fn code(&self) -> Code {
         self.status.code()
@@ -66,6 +76,11 @@ impl CallError {
         self.reason == Some(Reason::PermissionDenied) && self.fact("action").is_some()
     }
 
+    /// Whether the change was refused only because it would leave an approval policy with too few approvers.
+    pub fn is_lockout(&self) -> bool {
+        self.fact(conclave_formats::metadata::UNSATISFIABLE_POLICIES).is_some()
+    }
+
     /// The id of the approval request that the call waits for.
     pub fn pending_approval(&self) -> Option<&str> {
         self.fact("approval").filter(|_| self.reason == Some(Reason::ApprovalRequired))
@@ -102,6 +117,11 @@ impl CallError {
     /// Whether the call failed because the key is not an object.
     pub fn is_no_object(&self) -> bool {
         self.reason == Some(Reason::KeyKind) && self.fact("problem") == Some("NoObject")
+    }
+
+    /// Whether the call failed because its object is hidden from its client.
+    pub fn is_hidden_object(&self) -> bool {
+        self.reason == Some(Reason::KeyState) && self.fact("hidden").is_some()
     }
 
     /// Whether the call failed because it would exceed a limit on the number of objects.

@@ -50,6 +50,7 @@ pub fn principal(
         id: record.id.to_string(),
         name: record.name,
         disabled: record.disabled,
+        suspended: record.suspended.unwrap_or_default(),
         groups: record.groups.into_iter().collect(),
         credentials: credentials.into_iter().chain(own).collect(),
         email: record.mail.unwrap_or_default(),

@@ -26,6 +26,7 @@ use conclave_core::audit::journal::DataPlaneRecord;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::keys::material_expiry::ImportTerms;
+use conclave_core::keys::result_form::PromisedResult;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::{AppliedStateRecords, Replica};
@@ -34,6 +35,7 @@ use conclave_formats::Reason;
 use conclave_formats::approval_reason;
 pub use conclave_formats::metadata::INDEX;
 pub(crate) use conclave_formats::metadata::INSTANCE;
+use conclave_formats::metadata::KEEP_APPROVERS;
 pub(crate) use conclave_formats::metadata::MIN_INDEX;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
@@ -72,6 +74,8 @@ pub struct CallContext {
     pub instance: Option<InstanceSelector>,
     /// The caller's justification for the request, shown to approvers.
     pub(crate) reason: Option<String>,
+    /// See [`KEEP_APPROVERS`].
+    pub(crate) keeps_approvers: bool,
     /// The read barrier batcher of the runtime that serves this call.
     pub(crate) rounds: Arc<ReadBarrierBatcher>,
     /// Verifies JWTs against the keys of the trusted issuers.
@@ -86,6 +90,8 @@ pub struct CallContext {
     pub(crate) dry_run: Option<DryRun>,
     /// Set if a front end reads a key for another operation.
     pub lookup_purpose: Option<Box<LookupPurpose>>,
+    /// Set if a front end gives its client the result of a key use in another form.
+    pub(crate) promised_result: Option<PromisedResult>,
     /// Set if a front end imports material that can expire.
     pub import_terms: Option<Box<ImportTerms>>,
     /// Set if a front end asks for the caller's roles.
@@ -186,6 +192,7 @@ impl CallContext {
                 (None, _) => instance(headers)?,
             },
             reason: reason(headers)?,
+            keeps_approvers: headers.contains_key(KEEP_APPROVERS),
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers: node.issuers.clone(),
             wrapping_keys: (has_login || signature.is_some()).then(|| node.wrapping_keys.clone()),
@@ -193,6 +200,7 @@ impl CallContext {
             attempt: attempt.cloned(),
             dry_run: extensions.get().cloned(),
             lookup_purpose: extensions.get().cloned().map(Box::new),
+            promised_result: extensions.get().cloned(),
             import_terms: extensions.get().copied().map(Box::new),
             roles_slot: extensions.get().cloned(),
             expected_refusals: extensions.get::<ExpectedRefusals>().map_or(&[], |it| it.0),
@@ -215,6 +223,7 @@ impl CallContext {
             min_index: self.min_index,
             instance: self.instance.clone(),
             reason: self.reason.clone(),
+            keeps_approvers: self.keeps_approvers,
             rounds: self.rounds.clone(),
             issuers: self.issuers.clone(),
             wrapping_keys: self.wrapping_keys.clone(),
@@ -222,6 +231,7 @@ impl CallContext {
             attempt: self.attempt.clone(),
             dry_run: self.dry_run.clone(),
             lookup_purpose: self.lookup_purpose.clone(),
+            promised_result: self.promised_result.clone(),
             import_terms: None,
             roles_slot: None,
             expected_refusals: self.expected_refusals,

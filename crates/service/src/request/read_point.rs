@@ -352,7 +352,7 @@ impl ViewAndTime {
                         && instance.is_some()
                         && Resource::of_scope(state, *scope).instance() == instance
                 });
-                if let Some((Rights { role, .. }, _)) = narrowed {
+                if let Some((Rights { role, .. }, _)) = narrowed.filter(|_| !who.is_suspended()) {
                     here.note(call, place);
                     return Err(
                         Refusal::from(RestrictionProblem::ActionExcluded { role, action }).into()

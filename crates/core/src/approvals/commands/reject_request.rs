@@ -1,6 +1,7 @@
 //! Rejecting an approval request.
 
 use super::RejectApproval;
+use crate::approvals::removal::veto;
 use crate::approvals::{self, ApprovalState};
 use crate::machine::prelude::*;
 
@@ -22,6 +23,8 @@ impl CommandRules for RejectApproval {
         let record = approvals::open(step, who, self.approval)?;
         approvals::check_approver(step, who, &record, None)?;
         let by = step.principal;
+        veto::check(step, who, &record)?;
+
         approvals::end(step, record, ApprovalState::Rejected { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }

@@ -1,6 +1,7 @@
 //! Withdrawing an approval request.
 
 use super::WithdrawApproval;
+use crate::approvals::removal::veto;
 use crate::approvals::{self, ApprovalState};
 use crate::machine::prelude::*;
 
@@ -28,6 +29,8 @@ impl CommandRules for WithdrawApproval {
             let on = crate::access::Resource::of_scope(&step.read(), record.scope);
             approvals::may_request(&step.read(), who, record.action, on, step.time.rights_ms())?;
         }
+        veto::check(step, who, &record)?;
+
         approvals::end(step, record, ApprovalState::Withdrawn { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }

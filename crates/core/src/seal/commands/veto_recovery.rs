@@ -3,6 +3,7 @@
 use super::StopRecovery;
 use crate::access::roles::Role;
 use crate::access::{HeldRoles, Resource};
+use crate::approvals::removal::veto;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::recovery_model::RecoveryGoal;
@@ -25,15 +26,23 @@ impl CommandRules for StopRecovery {
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let (state, now_ms) = (step.read(), step.time.rights_ms());
-        let goal = custodian_recovery::find(&mut seal, self.recovery, now_ms)?.goal;
+        let recovery = custodian_recovery::find(&mut seal, self.recovery, now_ms)?;
+        let goal = recovery.goal;
+
         let mut places = vec![Scope::Cluster];
+        if let Some(appointment) = &recovery.appointment {
+            veto::check_appointment(step, appointment)?;
+            places.extend(appointment.scope(&state).ok());
+        }
         if let RecoveryGoal::Approval(id) = goal
             && let Some(request) = state.approval(id)
         {
+            veto::check_recovery(step, who, &request)?;
             places.push(request.scope);
             places.extend(request.needs(&state).iter().map(|need| need.place));
         }
-        let held = HeldRoles::of(&state, who, now_ms);
+        // One person can suspend every Manager, so a suspension must not remove the veto.
+        let held = HeldRoles::bound_to(&state, step.principal, who.groups(), now_ms);
         let mut roles = places.into_iter().flat_map(|it| held.on(Resource::of_scope(&state, it)));
         if !roles.any(|it| it.role == Role::Manager && it.is_unrestricted()) {
             return Err(CeremonyProblem::NoManager.into());

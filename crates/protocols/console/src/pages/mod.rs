@@ -34,6 +34,14 @@ struct ErrorPage {
     frame: PageLayout,
 }
 
+/// Asks the user to confirm a change that leaves an approval policy with too few approvers.
+#[derive(Template)]
+#[template(path = "lockout.html")]
+struct LockoutPage<'a> {
+    frame: PageLayout,
+    visit: &'a ConsoleRequest,
+}
+
 /// Responds to a request with its page, a redirect or an error page.
 pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
     let refused = match route(&visit).await {
@@ -48,12 +56,19 @@ pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
     if let Some(reason) = reason_of_status(status) {
         visit.caller.record_refusal(reason).await;
     }
+    let is_lockout = refused.is_lockout;
     visit.refuse(refused);
     // If a form submission is rejected, show the form's page again with the error.
-    if was_change && let Ok(page) = route(&visit).await {
+    if was_change
+        && !is_lockout
+        && let Ok(page) = route(&visit).await
+    {
         return page.with_status(status);
     }
     let frame = PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
+    if is_lockout {
+        return ConsoleResponse::page(&LockoutPage { frame, visit: &visit }).with_status(status);
+    }
     ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
 }
 
@@ -113,6 +128,8 @@ conclave_front::routes! {
         CreateRing as CreateKeyRing: (["instances", name], _) => instances::create_ring(visit, name).await,
         CreatePrincipal as CreatePrincipal: (["access", "new-principal"], _) => access::principals::create(visit).await,
         DisablePrincipal as DisablePrincipal: (["access", "disable"], _) => access::principal::disable(visit).await,
+        SuspendPrincipal as SuspendPrincipal: (["access", "principal"], "suspend") => access::principal::suspend(visit).await,
+        ResumePrincipal as ResumePrincipal: (["access", "principal"], "resume") => access::principal::resume(visit).await,
         SetEmail as UpdatePrincipal: (["access", "principal"], "email") => access::principal::set_email(visit).await,
         AddToGroup as AddToGroup: (["access", "principal"], "join") => access::principal::join(visit).await,
         RemoveFromGroup as RemoveFromGroup: (["access", "principal"], "leave") => access::principal::leave(visit).await,

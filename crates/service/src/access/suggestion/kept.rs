@@ -132,7 +132,7 @@ fn is_last_manager(state: &State<'_>, binding: &BindingRecord, now_ms: u64) -> b
     };
     let is_other = |it: &BindingRecord| match it.grant.subject {
         Subject::Principal(id) if it.id != binding.id => {
-            state.principal(id).is_some_and(|who| !who.disabled)
+            state.principal(id).is_some_and(|who| !who.disabled && !who.is_suspended())
         }
         _ => false,
     };

@@ -109,7 +109,10 @@ impl Principals<'_> {
                 Subject::Principal(id) => *id == who.id,
                 Subject::Group(name) => who.groups.contains(name),
             };
-            let holders = self.all.values().filter(|(it, _)| it.until_ms.is_none() && holds(it));
+            let holders = self
+                .all
+                .values()
+                .filter(|(who, _)| who.until_ms.is_none() && !who.is_suspended() && holds(who));
             for login in holders.flat_map(|(who, tokens)| self.logins(who, tokens)) {
                 has_unseen |= login.is_none();
                 last = last.max(login.map(|login| login.min(role.clone())));

@@ -215,7 +215,7 @@ impl Rights {
             for binding in
                 subjects.flat_map(|it| state.bindings_of(&it)).filter(|it| it.is_current(now_ms))
             {
-                let of_binding = permitted(&binding);
+                let of_binding = permitted(&binding) & calls_in_effect(principal.is_suspended());
                 for (object, _) in resources.iter().filter(|(_, it)| it.is_in(binding.grant.scope))
                 {
                     *calls.entry((principal.id, *object)).or_default() |= of_binding;
@@ -258,4 +258,13 @@ impl Rights {
             }
         }
     }
+}
+
+/// The calls that a principal's bindings can permit.
+fn calls_in_effect(is_suspended: bool) -> Calls {
+    let is_kept = |action: Action| {
+        !is_suspended || action == Action::ListAccess || action.is_for_every_binding()
+    };
+    let kept = sample_calls().filter(|(_, action, _)| is_kept(*action));
+    kept.fold(0, |calls, (bit, ..)| calls | bit)
 }

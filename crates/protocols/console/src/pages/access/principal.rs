@@ -1,4 +1,4 @@
-//! The page of one principal, and the forms that change or disable it.
+//! The page of one principal, and the forms that change, suspend or disable it.
 
 use super::bindings::{self, BindingRow};
 use super::credentials::CredentialRow;
@@ -29,6 +29,9 @@ struct PrincipalPage<'a> {
     joins_groups: bool,
     leaves_groups: bool,
     grants_roles: bool,
+    disables: bool,
+    suspends: bool,
+    resumes: bool,
     /// Has the submitted values, which are shown again if the submission was rejected.
     visit: &'a ConsoleRequest,
 }
@@ -70,6 +73,9 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     Ok(ConsoleResponse::page(&PrincipalPage {
         frame: PageLayout::new(visit, &viewer, "/access"),
         query: query_string(&[("principal", &principal.name)]),
+        disables: !principal.disabled && viewer.may_stop(&bindings),
+        suspends: is_active && !principal.suspended && viewer.may_stop(&bindings),
+        resumes: !principal.disabled && principal.suspended && viewer.may_resume(),
         bindings: BindingRow::all(&viewer, bindings, None, visit.clock.wall_ms()),
         credentials,
         joins_groups: is_active && viewer.may_widen(Action::ManagePrincipals, Place::Cluster),
@@ -100,6 +106,7 @@ pub(super) async fn ask_to_disable(visit: &ConsoleRequest) -> PageResult {
                 && is_current(time(it.expires_at.as_ref()))
         };
         !who.disabled
+            && !who.suspended
             && who.credentials.iter().any(signs_in)
             && bindings.iter().filter(is_full).any(|it| applies_to(it, who))
     };
@@ -116,6 +123,18 @@ pub(in crate::pages) async fn disable(visit: &ConsoleRequest) -> PageResult {
     }
     let request = v1::PrincipalRequest { principal, ..Default::default() };
     Ok(done(visit.change::<rpc::DisablePrincipal>(request).await?, "principal-disabled"))
+}
+
+pub(in crate::pages) async fn suspend(visit: &ConsoleRequest) -> PageResult {
+    let principal = visit.given("principal").to_owned();
+    let request = v1::PrincipalRequest { principal, ..Default::default() };
+    Ok(done(visit.change::<rpc::SuspendPrincipal>(request).await?, "principal-suspended"))
+}
+
+pub(in crate::pages) async fn resume(visit: &ConsoleRequest) -> PageResult {
+    let principal = visit.given("principal").to_owned();
+    let request = v1::PrincipalRequest { principal, ..Default::default() };
+    Ok(done(visit.change::<rpc::ResumePrincipal>(request).await?, "principal-resumed"))
 }
 
 pub(in crate::pages) async fn set_email(visit: &ConsoleRequest) -> PageResult {

@@ -1,0 +1,64 @@
+//! Suspending and resuming a principal.
+
+use super::SetSuspension;
+use crate::access::grant::Subject;
+use crate::access::principal_helpers;
+use crate::approvals::PrivilegeImpact;
+use crate::machine::prelude::*;
+use crate::seal;
+
+impl CommandRules for SetSuspension {
+    fn about(&self) -> CommandSpec {
+        let name = match self.suspended {
+            true => CommandName::SuspendPrincipal,
+            false => CommandName::ResumePrincipal,
+        };
+        CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        match self.suspended {
+            true => PrivilegeImpact::Nothing,
+            false => PrivilegeImpact::As(Subject::Principal(self.principal)),
+        }
+    }
+
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        !self.suspended
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("principal", self.principal)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        // The last Administrator would leave nobody who can resume it.
+        if self.suspended && self.principal == step.principal {
+            return Err(Refusal::SelfGrant);
+        }
+        seal::confirmed(step.state)?;
+        let mut record = principal_helpers::find(step.state, self.principal)?;
+
+        record.suspended = self.suspended.then_some(true);
+        step.state.put_principal(&record);
+        Ok(Effect::Principal(self.principal))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let Self { principal, suspended } = self;
+        let principal = words.principal(principal);
+
+        match suspended {
+            true => format!("suspend {principal}, so that its roles count only for approvals"),
+            false => format!("resume {principal}, so that all its roles apply again"),
+        }
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Holds(&[ReappliedChange::SuspendedPrincipals])
+    }
+}
