@@ -144,6 +144,40 @@ fn a_later_start_leaves_a_guarded_role_to_the_approvers_and_does_not_need_admin(
     Ok(())
 }
 
+#[test]
+fn a_cluster_starts_under_signed_dual_control_and_restarts_without_a_request() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let dir = work.path().join("d");
+    let start = || -> Result<DevClusterProcess> {
+        let args = ["--nodes", "1", "--policy", "dual-control", "--signed"];
+        let mut dev = DevClusterProcess::spawn(&binary()?, &dir, &args)?;
+        dev.wait_ready()?;
+        Ok(dev)
+    };
+    start()?.terminate()?;
+    let dev = start()?;
+    let admin = dev.cli(work.path())?;
+
+    let on_instance = ["policy", "set", "instance:default", "--preset", "dual-control"];
+    let error = admin.refused(&on_instance, 1, "INVALID_ARGUMENT")?.to_string();
+    ensure(error.contains("use the scope cluster"), || error.clone())?;
+
+    admin.ok(&["key", "disable", "demo", "--yes"])?;
+    admin.run(&["key", "enable", "demo"])?;
+    let requests = admin.json(&["approval", "list"])?["requests"].take();
+    ensure(requests.as_array().is_some_and(|all| all.len() == 1), || requests.to_string())?;
+
+    let id = requests[0]["id"].as_str().unwrap_or_default();
+    for (name, expected) in [("approver-1", "Disabled"), ("admin", "Enabled")] {
+        let approver = admin.clone().token(&dir.join(format!("{name}.token")));
+        let key = format!("d/{name}.sign-key");
+        approver.run(&["approval", "approve", id, "--sign-key", &key, "--yes"])?;
+        let shown = admin.json(&["key", "show", "demo"])?;
+        ensure(shown["key"]["state"] == expected, || format!("after {name}: {shown}"))?;
+    }
+    Ok(())
+}
+
 /// Starts a one-node cluster with the principals that release d65ea7e5 created.
 fn start_without_manager_and_auditor(dir: &Path) -> Result<DevClusterProcess> {
     // `dev` takes a folder with a lock file for its own, and skips a principal whose token file exists.

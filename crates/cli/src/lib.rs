@@ -37,6 +37,8 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub use access::ed25519_key_file::generate_signing_key;
+pub use approvals::policy::approval_presets;
 pub use command::CliCommand;
 pub use command_line::parse;
 pub use globals::GlobalArgs;

@@ -185,3 +185,24 @@ pub const REHEARSALS: u32 = 15;
 
 /// From this level on, the state names the bucket, and retention, recipients and the end of all uploads have alarms.
 pub const TRACKED_UPLOADS: u32 = 15;
+
+/// From this level on, the cluster's approval policy can be the preset `dual-control`.
+pub const DUAL_CONTROL: u32 = 15;
+
+/// From this level on, a request to use a key names the form and the destination of the result.
+pub const RESULT_FORMS: u32 = 15;
+
+/// From this level on, one approval request can change many keys.
+pub const BULK_REQUESTS: u32 = 15;
+
+/// From this level on, a principal can be suspended, can revoke its own credentials, and cannot veto its own removal.
+pub const APPROVER_REMOVAL: u32 = 15;
+
+/// From this level on, one command onboards a principal, and a recovery can appoint approvers.
+pub const ONBOARDING: u32 = 15;
+
+/// From this level on, the state has a copy of Raft's members, and a request's preconditions are checked again later.
+pub const RECHECKS: u32 = 15;
+
+/// From this level on, a call that changes nothing needs no approval, and a repeated call finds its earlier request.
+pub const REPEATED_CALLS: u32 = 15;

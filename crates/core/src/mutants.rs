@@ -78,6 +78,12 @@ crate::named_enum::named_enum! {
     SamePrincipal => "same_principal",
     /// An approved command is executed again with each further approval.
     DoneAgain => "done_again",
+    /// The subject of a removal can reject, withdraw or void the request, and stop its recovery.
+    SubjectVetoes => "subject_vetoes",
+    /// Under `dual-control`, one Administrator creates a token for another principal.
+    OneIssuesTokens => "one_issues_tokens",
+    /// Under `dual-control`, one principal extends or widens an existing binding.
+    OneWidensBindings => "one_widens_bindings",
     /// A member that lost its state accepts a snapshot older than the start of its log.
     StateOfAnyAge => "state_of_any_age",
     /// A member that lost its log continues as if it had never voted.
@@ -158,6 +164,10 @@ crate::named_enum::named_enum! {
     ClearsAnyClaim => "clears_any_claim",
     /// A node with a join token founds a cluster with the other initial members.
     JoinerFoundsCluster => "joiner_founds_cluster",
+    /// The leader changes the members without checking again who is unsealed and which sites can be lost.
+    LeaderSkipsChecks => "leader_skips_checks",
+    /// The state machine trusts the checks that a handler made when a command was requested.
+    TrustsOldChecks => "trusts_old_checks",
 }
 
 impl Mutant {

@@ -113,6 +113,13 @@ impl ApprovalsService {
                     "applies only to an instance's policy",
                 ));
             }
+            if policy.as_ref().is_some_and(|policy| !policy.fits(scope)) {
+                let problem =
+                    "dual-control guards cluster-wide commands, so only the cluster can have it";
+                let next = "use the scope cluster, or the preset dual-delete or dual-destructive";
+                return Err(ApiError::field("preset", problem).with_next(next));
+            }
+
             let policy = policy.clone();
             Ok(Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys }))
         };
@@ -173,10 +180,15 @@ impl ApprovalsService {
 fn answer(point: &ViewAndTime, state: &State<'_>, scope: Scope) -> v1::ApprovalPolicyAnswer {
     let (found, has_objects) = (stored(state, scope), state.serves_objects(scope));
     let warning = found.as_ref().and_then(|it| it.covered.object_warning()).filter(|_| has_objects);
+    let of_branch_keys = found
+        .as_ref()
+        .and_then(|policy| approvals::local_encryption::warning(state, scope, policy));
+    let warnings: Vec<_> = warning.into_iter().chain(of_branch_keys).collect();
+
     v1::ApprovalPolicyAnswer {
         policy: found.map(|it| approvals::render::policy(state, &point.view, scope, &it)),
         has_objects,
-        warning: warning.unwrap_or_default().to_owned(),
+        warning: warnings.join("\n"),
         ..Default::default()
     }
 }

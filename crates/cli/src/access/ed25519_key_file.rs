@@ -1,4 +1,4 @@
-//! Reads the Ed25519 keys with which approvers sign.
+//! Reads and generates the Ed25519 keys with which approvers sign.
 
 use crate::error::CliError;
 use crate::io::key_file::KeyFile;
@@ -6,11 +6,13 @@ use crate::io::text_file;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use aws_lc_rs::signature::Ed25519KeyPair;
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_formats::text::{InputError, InputText, find_marker, unwrap_fixed};
 use conclave_key_file::KeyFileError;
-use ssh_key::PublicKey;
+use ssh_key::private::{Ed25519Keypair, Ed25519PrivateKey};
 use ssh_key::public::Ed25519PublicKey;
+use ssh_key::{LineEnding, PrivateKey, PublicKey};
+use zeroize::Zeroizing;
 
 /// The DER `SubjectPublicKeyInfo` prefix that precedes the 32 bytes of an Ed25519 public key (RFC 8410).
 const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -77,6 +79,18 @@ pub(crate) fn to_openssh(key: &[u8; 32]) -> String {
 pub(crate) async fn private_key(file: KeyFile<'_>) -> Result<Ed25519KeyPair, CliError> {
     let der = file.key_pair().await?;
     Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der).map_err(|_| not_ed25519(file.path))
+}
+
+/// Generates a key, and returns its OpenSSH private key file with its public key; `None` if the random generator fails.
+pub fn generate_signing_key() -> Option<(Zeroizing<String>, [u8; 32])> {
+    let mut seed = Zeroizing::new([0; 32]);
+    aws_lc_rs::rand::fill(&mut *seed).ok()?;
+    let signer = Ed25519KeyPair::from_seed_unchecked(&*seed).ok()?;
+    let public: [u8; 32] = signer.public_key().as_ref().try_into().ok()?;
+
+    let private = Ed25519PrivateKey::from_bytes(&seed);
+    let pair = Ed25519Keypair { public: Ed25519PublicKey(public), private };
+    Some((PrivateKey::from(pair).to_openssh(LineEnding::LF).ok()?, public))
 }
 
 fn not_ed25519(path: &Path) -> CliError {

@@ -16,6 +16,8 @@ pub(crate) struct DocumentChange {
     replaced: Option<DocumentRecord>,
     record: DocumentRecord,
     bindings: Vec<BindingRecord>,
+    /// Whether the document allows anything that the replaced one did not.
+    pub(crate) widens: bool,
 }
 
 impl DocumentChange {
@@ -56,7 +58,8 @@ impl DocumentChange {
         {
             principal_helpers::find(step.state, *principal)?;
         }
-        if key.has_locked_grants() && !bindings.iter().all(adds_nothing) {
+        let widens = !bindings.iter().all(adds_nothing);
+        if key.has_locked_grants() && widens {
             return Err(Refusal::GrantsLocked);
         }
         binding_limits_and_gc::check_room_to_replace(&state, key.instance, &former, &bindings)?;
@@ -66,7 +69,7 @@ impl DocumentChange {
             document: document.clone(),
             created_at_ms: step.now_ms,
         };
-        Ok(Self { replaced, record, bindings })
+        Ok(Self { replaced, record, bindings, widens })
     }
 
     /// Stores the document and its bindings. The key must be stored.

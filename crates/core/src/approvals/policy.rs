@@ -1,5 +1,6 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
+use crate::access::grant::Scope;
 use crate::access::restriction::Rights;
 use crate::access::roles::{Action, Role};
 use crate::annotations::AnnotationValues;
@@ -61,16 +62,31 @@ pub enum ApprovalPreset {
     /// Every action that destroys keys or weakens the protection against their destruction.
     #[n(1)]
     DualDestructive,
+    /// Every command that gives access or destroys, and none that stops; see [`super::dual_control`]. Only the cluster's
+    /// policy can have this preset.
+    #[n(2)]
+    DualControl,
 }
 
 impl ApprovalPreset {
     /// All presets.
-    pub const ALL: [Self; 2] = [Self::DualDelete, Self::DualDestructive];
+    pub const ALL: [Self; 3] = [Self::DualDelete, Self::DualDestructive, Self::DualControl];
 
-    fn covers(self, action: Action) -> bool {
+    pub(super) fn covers(self, action: Action) -> bool {
         match self {
             Self::DualDelete => action == Action::DeleteKey,
             Self::DualDestructive => action.is_destructive(),
+            // For the other actions, the verdict depends on the command.
+            Self::DualControl => matches!(
+                action,
+                Action::DeleteKey
+                    | Action::PurgeKey
+                    | Action::DeleteInstance
+                    | Action::ExportKey
+                    | Action::EnableKey
+                    | Action::RestoreKey
+                    | Action::SetApprovalPolicy
+            ),
         }
     }
 }
@@ -80,6 +96,7 @@ impl fmt::Display for ApprovalPreset {
         f.pad(match self {
             Self::DualDelete => "dual-delete",
             Self::DualDestructive => "dual-destructive",
+            Self::DualControl => "dual-control",
         })
     }
 }
@@ -130,12 +147,17 @@ pub struct ApprovalPolicy {
 impl Encodable for ApprovalPolicy {}
 
 impl CoveredActions {
+    /// Whether this is the preset `dual-control`, which judges commands instead of actions.
+    pub fn is_dual_control(&self) -> bool {
+        *self == Self::Preset(ApprovalPreset::DualControl)
+    }
+
     /// Returns the warning for a policy with these actions in a scope that has objects, if it needs one.
     pub fn object_warning(&self) -> Option<&'static str> {
-        self.covers(Action::ExportKey).then_some(
-"under this approval policy, KMIP clients need approval to fetch their keys, so their machines and databases will not \
-             start; keep their objects in an instance whose policy covers neither ExportKey, Decrypt nor Sign, such as dual-delete",
-)
+        (self.covers(Action::ExportKey) && !self.is_dual_control()).then_some(
+            "under this approval policy, KMIP clients need approval to fetch their keys, so their machines and databases will \
+             not start; use dual-control on the cluster instead, or a policy that covers neither ExportKey, Decrypt nor Sign",
+        )
     }
 
     fn covers(&self, action: Action) -> bool {
@@ -170,6 +192,17 @@ impl ApprovalPolicy {
         self.covered.covers(action)
     }
 
+    /// Whether the policy has the preset `dual-control`.
+    pub fn is_dual_control(&self) -> bool {
+        self.covered.is_dual_control()
+    }
+
+    /// Whether the policy's preset can be set in `scope`. A tenant's policy cannot delay cluster-wide commands, so it could
+    /// not keep the promise of `dual-control`.
+    pub fn fits(&self, scope: Scope) -> bool {
+        scope == Scope::Cluster || !self.is_dual_control()
+    }
+
     /// Whether the policy covers an operation that anybody who knows the key material could perform without approval.
     pub(crate) fn needs_secret_material(&self) -> bool {
         self.covered.needs_secret_material()
@@ -182,7 +215,7 @@ impl ApprovalPolicy {
 
     /// Whether this policy is at least as strict as `other`, for the actions known at feature level `level`.
     pub fn includes(&self, other: &Self, level: u32) -> bool {
-        Action::known_at(level).all(|action| self.covers(action) || !other.covers(action))
+        self.guards_all_of(other, level)
             && self.quorum >= other.quorum
             && self.role.includes(other.role)
             && self.signed >= other.signed
@@ -191,13 +224,30 @@ impl ApprovalPolicy {
     /// Merges two policies, taking the stricter settings. Uses only actions known at `level`, so all members agree.
     #[must_use]
     pub fn with(&self, other: &Self, level: u32) -> Self {
-        let covered = Action::known_at(level).filter(|it| self.covers(*it) || other.covers(*it));
+        let prevails = |one: &Self, two| one.is_dual_control() && one.guards_all_of(two, level);
+        let covered = if prevails(self, other) || prevails(other, self) {
+            CoveredActions::Preset(ApprovalPreset::DualControl)
+        } else {
+            let is_guarded = |action: &Action| self.guards(*action) || other.guards(*action);
+            CoveredActions::Actions(Action::known_at(level).filter(is_guarded).collect())
+        };
+
         Self {
-            covered: CoveredActions::Actions(covered.collect()),
+            covered,
             quorum: self.quorum.max(other.quorum),
             signed: self.signed | other.signed,
             ..self.clone()
         }
+    }
+
+    fn guards_all_of(&self, other: &Self, level: u32) -> bool {
+        Action::known_at(level).all(|action| self.guards(action) || !other.guards(action))
+    }
+
+    /// Whether the policy stands for `action` when policies are compared. `dual-control` judges every change, so it supersedes
+    /// any list of changes, and only the list of all changes replaces it.
+    fn guards(&self, action: Action) -> bool {
+        self.covers(action) || (self.is_dual_control() && action.is_change())
     }
 
     /// Whether a holder of `role` can count towards the quorum, as an approver or as the requester.

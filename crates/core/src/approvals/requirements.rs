@@ -1,6 +1,6 @@
 //! Determines which approval policies a command must satisfy.
 
-use super::policy::{ApprovalPolicy, CoveredActions};
+use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use super::{ApprovalCheckInput, ImpliedAction, PrivilegeImpact, accepted_approvers};
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::BindingRecord;
@@ -47,10 +47,9 @@ impl PolicyInForce {
 /// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
 /// [`PrivilegeImpact`] of a command can require more.
 pub fn approvers(state: &State<'_>, action: Action, scope: Scope) -> u8 {
-    let needs = needs(
-        state,
-        ApprovalCheckInput { action, scope, stake: &PrivilegeImpact::Nothing, implied: &[] },
-    );
+    let stake = &PrivilegeImpact::Nothing;
+    let takes_two = ApprovalPreset::DualControl.covers(action);
+    let needs = needs(state, ApprovalCheckInput { action, scope, stake, implied: &[], takes_two });
     needs.iter().map(|need| need.policy.quorum.get()).max().unwrap_or_default()
 }
 
@@ -59,7 +58,7 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
     if Mutant::NobodyIsAsked.active() {
         return Vec::new();
     }
-    let ApprovalCheckInput { action, scope, stake, implied } = command;
+    let ApprovalCheckInput { action, scope, stake, implied, takes_two } = command;
     let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
     needs.retain(|need| need.policy.covers(action) || evades(stake, need));
     for ImpliedAction { key, action } in implied {
@@ -76,6 +75,17 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         | PrivilegeImpact::Like(_)
         | PrivilegeImpact::RolesOnNewKey(_)
         | PrivilegeImpact::Promise => {}
+        PrivilegeImpact::ListedKeys(policies) => {
+            // The instance's policy guards only the keys that have copied it.
+            needs.retain(|need| need.source == ApprovalPolicySource::Cluster);
+            needs.extend(policies.iter().map(|policy| PolicyInForce::of(scope, policy.clone())));
+        }
+        PrivilegeImpact::Parts(parts) => {
+            for &super::PartImpact { action, scope, ref stake } in parts {
+                let part = ApprovalCheckInput { action, scope, stake, ..command };
+                needs.extend(self::needs(state, part));
+            }
+        }
         PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
         PrivilegeImpact::MovedRoles { roles, to, .. } => {
             needs.extend(roles.iter().flat_map(|role| counting(*role, Scope::Key(*to))));
@@ -98,6 +108,14 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         let policy = ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
         needs.push(PolicyInForce { policy, place: scope, source: ApprovalPolicySource::BuiltIn });
     }
+
+    // The preset has judged the command itself, so actions and impacts only add places in which approvers need their role.
+    if takes_two {
+        needs.extend(of_cluster(state, scope).filter(|need| need.policy.is_dual_control()));
+    } else {
+        needs.retain(|need| !need.policy.is_dual_control());
+    }
+
     needs.sort();
     needs.dedup();
     needs

@@ -110,6 +110,23 @@ impl InstanceRules {
         }
     }
 
+    /// Whether this change admits an address or a kind of key that `present` refuses.
+    pub(crate) fn loosens(&self, present: &Self) -> bool {
+        let allowed = present.networks.as_deref().unwrap_or_default();
+        let is_allowed = |new: &Network| allowed.iter().any(|outer| outer.contains(*new));
+        let adds_addresses = self.networks.as_ref().is_some_and(|new| {
+            !allowed.is_empty() && (new.is_empty() || !new.iter().all(is_allowed))
+        });
+
+        let forbidden = present.admission.unwrap_or_default().forbidden();
+        let adds_kinds = self
+            .admission
+            .is_some_and(|new| forbidden.iter().any(|kind| !new.forbidden().contains(kind)));
+
+        let goes_public = present.private_only == Some(true) && self.private_only == Some(false);
+        adds_addresses || adds_kinds || goes_public
+    }
+
     /// Adds the restrictions of `later` to these rules, for a restore.
     pub(crate) fn tightened(self, later: Self) -> Self {
         let (a, b) = (self.admission.unwrap_or_default(), later.admission.unwrap_or_default());

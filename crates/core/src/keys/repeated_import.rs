@@ -7,9 +7,11 @@
 use super::model::KeyRecord;
 use super::wrapped_import::{FirstImport, ImportFingerprint, WrappedImport};
 use crate::access::roles::Action;
+use crate::ids::KeyId;
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{KeyKindProblem, ObjectKind, Refusal};
+use crate::state::State;
 use crate::state::record_store::Table;
 
 /// The expired fingerprints that one import removes. It adds at most two, so expired ones cannot accumulate.
@@ -48,6 +50,12 @@ impl WrappedImport {
             step.state.move_instant(Table::ImportFingerprints, id, Some(at_ms), None);
         }
         Ok(())
+    }
+
+    /// Whether the material first went to another key than `key`.
+    pub(crate) fn is_copy(&self, state: &State<'_>, key: KeyId) -> bool {
+        let first = state.read(Table::ImportFingerprints, &self.place(self.material));
+        matches!(first, Some(FirstImport::Key(first)) if first != key)
     }
 
     /// Returns the table key of a fingerprint, which has the layout of a deadline.

@@ -1,27 +1,25 @@
 //! The one function that mutates replicated state.
 
+use super::approval_gate::{execute_approved, wait};
 use super::command::Command;
 use super::context::ApplyContext;
 use super::entry::{Caller, Entry, EntryTime};
 use super::model::UnconfirmedClockJump;
-use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
+use super::outcome::{Applied, Effect, Outcome, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use super::{command_signature, idempotency};
 use crate::access::caller::CredentialRef;
 use crate::access::{self, Authenticated, HeldRoles, Resource};
-use crate::approvals::{
-    self, ApprovalCheckInput, ApprovalRecord, ApprovalState, ImpliedAction, accepted_approvers,
-    justification,
-};
+use crate::approvals::removal::authority;
+use crate::approvals::{self, bulk, justification};
 use crate::audit::attributes::AuditFacts;
 use crate::audit::caller_credential::CallerCredential;
 use crate::audit::{self, AuditRecordDraft};
-use crate::ids::{ApprovalId, PrincipalId, RequestId};
-use crate::seal::rewrap;
+use crate::ids::{PrincipalId, RequestId};
 use crate::state::digest::{DigestTrackingRecords, StateDigest, TouchedRecordKey};
 use crate::state::record_store::{Records, Table};
 use crate::state::{MEMBERSHIP, StateMut};
-use crate::{codec, feature_levels, keys, limits};
+use crate::{feature_levels, limits};
 use conclave_formats::Reason;
 
 /// The side effects of applying an entry, apart from its outcome.
@@ -92,9 +90,23 @@ pub(super) fn execute_unrecorded(
     caller: &Caller,
     command: &Command,
 ) -> Result<Effect, Refusal> {
+    in_dry_run(records, index, time, caller, &|step| {
+        command.check_level(step.machine.feature_level())?;
+        let who = access::authenticate(&step.read(), caller, step.time.rights_ms())?;
+        execute(step, &who, command)
+    })
+}
+
+/// Calls `run` with the context of an entry that never enters the log.
+pub(crate) fn in_dry_run(
+    records: &mut dyn Records,
+    index: u64,
+    time: EntryTime,
+    caller: &Caller,
+    run: &dyn Fn(&mut ApplyContext) -> Result<Effect, Refusal>,
+) -> Result<Effect, Refusal> {
     let mut state = StateMut(records);
     let mut machine = state.read().machine();
-    command.check_level(machine.feature_level())?;
     let time = time.max(machine.time());
     machine.reach(time);
     let mut step = ApplyContext {
@@ -110,8 +122,7 @@ pub(super) fn execute_unrecorded(
         held_event: None,
         held_history: None,
     };
-    let who = access::authenticate(&step.read(), caller, time.rights_ms())?;
-    execute(&mut step, &who, command)
+    run(&mut step)
 }
 
 /// Stores the hash of the new Raft membership. The state digest then covers the membership, so a peer cannot present
@@ -173,7 +184,7 @@ fn judge(step: &mut ApplyContext, entry: &Entry) -> Applied {
     applied
 }
 
-fn audits_credentials(step: &ApplyContext) -> bool {
+pub(super) fn audits_credentials(step: &ApplyContext) -> bool {
     step.machine.feature_level() >= feature_levels::CREDENTIALS_AUDITED
 }
 
@@ -210,7 +221,7 @@ fn authenticate(step: &ApplyContext, entry: &Entry) -> Result<Authenticated, Ref
 
 /// Executes a command if the caller is authorized and any required approvals are present. Every proposed command passes
 /// through here, so its key's due timers always run and its permission is always checked.
-fn execute(
+pub(crate) fn execute(
     step: &mut ApplyContext,
     who: &Authenticated,
     command: &Command,
@@ -218,12 +229,20 @@ fn execute(
     let rules = command.rules();
     // Timers that are due at the time of the entry take effect before the command.
     step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
+
+    let is_covered = authority::covers(&step.read(), who, command, step.time.rights_ms());
+    let as_administrator = is_covered.then(|| who.acting_as_administrator());
+    let who = as_administrator.as_ref().unwrap_or(who);
+
     let permitted = permit(step, who, rules);
     if permitted.is_ok() {
         permit_widening(step, who, rules)?;
     }
-    if let Some(approval) = wait(step, who, command, &permitted)? {
-        return Ok(Effect::Waits { approval });
+    if let Some(effect) = wait(step, who, &bulk::without_list(command), &permitted)? {
+        if let Effect::Waits { approval } = effect {
+            bulk::store_list(step, approval, command);
+        }
+        return Ok(effect);
     }
     permitted?;
     match rules.apply(step, who)? {
@@ -232,131 +251,8 @@ fn execute(
     }
 }
 
-/// If the command needs approvals, creates an approval request for it and returns the request's id.
-fn wait(
-    step: &mut ApplyContext,
-    who: &Authenticated,
-    command: &Command,
-    permitted: &Result<(), Refusal>,
-) -> Result<Option<ApprovalId>, Refusal> {
-    let rules = command.rules();
-    let CommandSpec { name, given_by: RequiredCaller::Principal(action), acts_on } = rules.about()
-    else {
-        return Ok(None);
-    };
-    let may_ask = match permitted {
-        Ok(()) => true,
-        Err(_) => {
-            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
-            approvals::may_request(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
-        }
-    };
-    if !may_ask {
-        return Ok(None);
-    }
-    let (stake, implied) = (rules.stake(step), implied_actions(step, rules));
-    let guarded =
-        ApprovalCheckInput { action, scope: acts_on.scope(), stake: &stake, implied: &implied };
-    let needs = approvals::needed(step, guarded);
-    // Approvers can make up for a missing permission only if their policy is about that very action.
-    let lacks_permission = permitted.is_err()
-        && step.machine.feature_level() >= feature_levels::IMPLIED_ACTIONS
-        && !needs.iter().any(|need| need.policy.covers(action));
-    if needs.is_empty() || lacks_permission {
-        return Ok(None);
-    }
-    let encoded = codec::encode(command);
-    let would_work = approvals::dry_run_command(step, who, rules);
-    if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
-        return Ok(None);
-    }
-    let asked = would_work
-        .and_then(|()| approvals::ask(step, who, name.as_str(), guarded, &needs, encoded));
-    let is_noted = asked.as_ref().map_or_else(Refusal::is_remembered, |_| true);
-    // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
-    if command.key().is_some()
-        && !action.is_use()
-        && is_noted
-        && let Some(key) = step.key.take()
-    {
-        let why = asked.as_ref().map_or_else(Refusal::reason, |_| Reason::ApprovalRequired);
-        keys::note_refusal(step, key, name.as_str(), why);
-    }
-    asked.map(Some)
-}
-
-fn implied_actions(step: &ApplyContext, rules: &dyn CommandRules) -> Vec<ImpliedAction> {
-    let applies = step.machine.feature_level() >= feature_levels::IMPLIED_ACTIONS;
-    if applies { rules.implied_actions(step) } else { Vec::new() }
-}
-
-/// Executes a fully approved command on behalf of its requester, as if it were submitted now. The command gets its own
-/// audit record, before that of the final approval.
-fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, Refusal> {
-    let record = step.read().approval(id);
-    let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
-    let command = rewrap::command_of(&step.read(), &record);
-    let last = (step.principal, step.request);
-    (step.principal, step.request) = (record.requested_by, record.request);
-    let done = execute_as_requester(step, &record, command.rules());
-    let approved_by = std::mem::take(&mut step.approved_by);
-    let refused = done.as_ref().err().map(|refusal| refusal.reason().as_str());
-    let draft = AuditRecordDraft {
-        index: step.index,
-        principal: record.requested_by,
-        action: &record.name,
-        key: command.key(),
-        refused,
-        request: record.request,
-    };
-    (step.principal, step.request) = last;
-    let mut about = facts(step, &command);
-    if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
-        about = about.and("approval", id).with_approvers(&approved_by);
-    }
-    if audits_credentials(step) {
-        about = about.with_credential(record.credential.audit_credential().as_ref());
-    }
-    audit::append_with(step.state, step.machine, draft, None, about);
-    let state = match done {
-        // The key use happens on a node, which must consume this grant first.
-        Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
-        Ok(_) => ApprovalState::Executed { index: step.index },
-        Err(refusal) => ApprovalState::Failed { reason: refusal.reason().as_str().to_owned() },
-    };
-    approvals::end(step, record, state);
-    Ok(Effect::Approval { approval: id, complete: true })
-}
-
-fn execute_as_requester(
-    step: &mut ApplyContext,
-    record: &ApprovalRecord,
-    rules: &dyn CommandRules,
-) -> Result<Effect, Refusal> {
-    let (by, credential) = (record.requested_by, &record.credential);
-    if !access::is_unrevoked(&step.read(), by, credential) {
-        return Err(Refusal::CredentialInvalid);
-    }
-    let who = access::on_behalf(&step.read(), by, record.id, &credential.asserted())?;
-    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
-    let on = Resource::in_scope(record.scope, step.key.as_ref());
-    approvals::may_request(&step.read(), &who, record.action, on, step.time.rights_ms())?;
-    permit_widening(step, &who, rules)?;
-    if !record.was_asked_for(&step.read(), &rules.stake(step), &implied_actions(step, rules)) {
-        return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
-    }
-    let agreed = record.approvals.iter().map(|approval| approval.principal);
-    // With signed approvals the requester signs too, but is not listed as an approver.
-    step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
-    // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
-    step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
-    let effect = rules.apply(step, &who)?;
-    accepted_approvers::accept_newcomer(step, record);
-    Ok(effect)
-}
-
 /// Checks that the caller is authorized to submit this command.
-fn permit(
+pub(crate) fn permit(
     step: &ApplyContext,
     who: &Authenticated,
     command: &dyn CommandRules,
@@ -386,7 +282,7 @@ fn permit(
 }
 
 /// Checks that a command which can widen rights comes from a binding that is not narrowed.
-fn permit_widening(
+pub(crate) fn permit_widening(
     step: &ApplyContext,
     who: &Authenticated,
     command: &dyn CommandRules,
@@ -408,9 +304,11 @@ fn append_audit_record(
     outcome: &Outcome,
     credential: Option<&CallerCredential>,
 ) {
-    let draft = audited(entry, step.index, outcome);
+    let answered = approvals::repeated::as_answered(&entry.proposal.command, outcome);
+    let command = answered.as_ref().unwrap_or(&entry.proposal.command);
+    let draft = AuditRecordDraft { key: command.key(), ..audited(entry, step.index, outcome) };
     let client_request = entry.proposal.client_request.as_ref();
-    let about = facts(step, &entry.proposal.command)
+    let about = facts(step, command)
         .with_source(entry.proposal.source)
         .with_credential(credential)
         .and_some(
@@ -426,7 +324,7 @@ fn append_audit_record(
 }
 
 /// The audit attributes of a command that all members record.
-fn facts(step: &ApplyContext, command: &Command) -> AuditFacts {
+pub(super) fn facts(step: &ApplyContext, command: &Command) -> AuditFacts {
     command.rules().facts_at(step.machine.feature_level())
 }
 

@@ -1,6 +1,7 @@
 //! The state machine itself: log entries, the list of commands, the function that applies them, and its outcomes.
 
 pub mod apply;
+pub(crate) mod approval_gate;
 pub mod command;
 pub mod command_name;
 pub mod command_signature;
@@ -11,5 +12,6 @@ pub mod entry;
 pub mod idempotency;
 pub mod model;
 pub mod outcome;
+pub(crate) mod parts;
 pub(crate) mod prelude;
 pub(crate) mod rules;

@@ -112,6 +112,16 @@ impl<'a> RestoreContext<'a> {
         }
     }
 
+    /// Like [`Self::tighten`], for an instance or a key. Only a forged ledger gives them the preset `dual-control`.
+    pub(super) fn tighten_tenant(
+        &mut self,
+        step: &ApplyContext,
+        policy: &mut Option<ApprovalPolicy>,
+        later: Option<ApprovalPolicy>,
+    ) {
+        self.tighten(step, policy, later.filter(|later| !later.is_dual_control()));
+    }
+
     /// Makes `policy` require everything that the ledger's `later` requires.
     pub(super) fn tighten(
         &mut self,

@@ -62,7 +62,7 @@ pub(super) fn instance(
                 .insert(DISABLE_UPSERT.to_owned(), annotation);
             merge.count(ReappliedChange::InstancePolicies);
         }
-        merge.tighten(step, &mut instance.approvals, approvals);
+        merge.tighten_tenant(step, &mut instance.approvals, approvals);
         match (closing, later) {
             (None, Some(_)) => merge.count(ReappliedChange::ClosedInstances),
             (Some(_), None) => merge.count(ReappliedChange::CancelledDeletions),

@@ -166,7 +166,7 @@ fn policies(
         merge.count(ReappliedChange::KeyPolicies);
     }
     expiry(step, merge, key, later);
-    merge.tighten(step, &mut key.approvals, later.approvals.clone());
+    merge.tighten_tenant(step, &mut key.approvals, later.approvals.clone());
 }
 
 /// Reapplies a changed expiry, also a later one: at the old date, the key would otherwise expire permanently.

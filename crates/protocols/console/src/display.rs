@@ -201,10 +201,9 @@ pub(crate) fn labels_of(key: &Key) -> Vec<String> {
 pub(crate) fn covered_by(policy: &ApprovalPolicy) -> String {
     match policy.preset.as_str() {
         "" => policy.actions.join(", "),
+        "dual-control" => "giving access, destroying, and undoing a stop".to_owned(),
         "dual-delete" => "deleting keys".to_owned(),
-        "dual-destructive" => {
-            "any action that destroys keys or weakens their protection".to_owned()
-        }
+        "dual-destructive" => "destroying or exporting keys and changing their settings".to_owned(),
         other => other.to_owned(),
     }
 }

@@ -7,6 +7,7 @@
 //!
 //! By design, `dev` does not restart nodes or do anything that a real cluster could not do.
 
+mod approval_policy;
 mod backups;
 mod certs_and_configs;
 mod folder;
@@ -54,6 +55,12 @@ pub struct DevArgs {
     /// not tokens [default: 1, or the existing cluster's rate]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     clock_rate: Option<u32>,
+    /// Give the cluster an approval policy with this preset, and create the Managers approver-1 and approver-2
+    #[arg(long, value_name = "PRESET", value_parser = conclave_cli::approval_presets())]
+    policy: Option<String>,
+    /// Make the policy require signed approvals, and write a signing key beside each approver's token file
+    #[arg(long, requires = "policy")]
+    signed: bool,
     /// Exit after an encrypt/decrypt smoke test, with code 0 if the test passes
     #[arg(long)]
     exit: bool,
@@ -107,6 +114,11 @@ async fn start_and_smoke_test(
     let opened = async {
         let cluster_id = init_and_unseal::open(folder, layout, &progress).await?;
         set_up_as_admin(folder, layout, &progress).await?;
+        if let Some(preset) = &args.policy {
+            progress.step(&format!("setting the approval policy {preset}"));
+            let admin = layout.client(folder, &folder.token())?;
+            approval_policy::set(&admin, folder, preset, args.signed).await?;
+        }
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
         let round = smoke_test::run(folder, layout).await?;
         Ok::<_, ExitError>((cluster_id, round))

@@ -20,8 +20,13 @@ pub const MANAGER: DevPrincipal =
 /// Reads the audit log and erasure receipts.
 pub const AUDITOR: DevPrincipal =
     DevPrincipal { name: "dev-auditor", role: Role::Auditor, file: "auditor.token" };
-/// All of them, in the order in which `dev` lists them.
+/// Those of every cluster, in the order in which `dev` lists them.
 pub const ALL: [DevPrincipal; 3] = [MANAGER, AUDITOR, OPERATOR];
+/// The further Managers of a cluster with `--policy`. A request with an access key needs two approvals besides its own.
+pub const APPROVERS: [DevPrincipal; 2] = [
+    DevPrincipal { name: "approver-1", role: Role::Manager, file: "approver-1.token" },
+    DevPrincipal { name: "approver-2", role: Role::Manager, file: "approver-2.token" },
+];
 
 /// A principal with one cluster-wide role, and a token file in the cluster's folder.
 pub struct DevPrincipal {

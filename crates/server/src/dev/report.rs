@@ -114,7 +114,7 @@ fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
 }
 
 /// Quotes a path as a single shell word.
-fn quoted(path: &Path) -> String {
+pub fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+,@%:".contains(c);
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
@@ -141,6 +141,7 @@ fn readme(folder: &DevClusterFolder) -> String {
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\
          admin.token    token of principal \"admin\"; does not expire\n\
          {tokens}\
+         approver-N.*   with --policy: further Managers; with --signed, the files *.sign-key sign approvals\n\
          backups/       scheduled backups of all nodes\n\
          node-N/        configuration, log, process ID and data directory of each node\n\
          demo/          a file, its ciphertext under key \"{ALIAS}\", and the decrypted file\n\
@@ -187,6 +188,7 @@ pub fn screen(
         folder.token().display(),
     );
     text.push_str(&principal_table(folder));
+    text.push_str(&super::approval_policy::instructions(folder));
     let verdict = match equal {
         Some(true) => "passed",
         Some(false) => "FAILED (the result differs); please report this",
@@ -222,7 +224,8 @@ fn principal_table(folder: &DevClusterFolder) -> String {
     let mut text =
         format!("\nPrincipals, with their token files in {}:\n", folder.root().display());
     text.push_str(&row("admin", "Administrator, Manager", "admin.token"));
-    for principal in principals::ALL.iter().filter(|it| it.token(folder).exists()) {
+    let all = principals::ALL.into_iter().chain(principals::APPROVERS);
+    for principal in all.filter(|principal| principal.token(folder).exists()) {
         text.push_str(&row(principal.name, &principal.role.to_string(), principal.file));
     }
     text
@@ -253,7 +256,7 @@ pub fn node_ended(folder: &DevClusterFolder, ended: &DevNodeExit) -> String {
 }
 
 /// Returns the shell-quoted path by which this program was invoked, for suggested commands.
-fn program() -> String {
+pub fn program() -> String {
     let called = std::env::args_os().next().unwrap_or_else(|| "conclave".into());
     quoted(Path::new(&called))
 }

@@ -5,6 +5,7 @@ mod accept_approvers;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::lockout::LockoutArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
 use crate::io::{pagination, table};
@@ -56,9 +57,11 @@ pub struct ScopeArg {
 pub struct SetArgs {
     /// Where the policy applies: cluster, instance:NAME or key:NAME. An ID can replace the name
     scope: String,
-    /// Ready-made policy. With `dual-delete`, deleting a key requires two people. With `dual-destructive`, every action
-    /// that destroys keys or weakens their protection requires two people
-    #[arg(long, value_parser = choice::one_of(["dual-delete", "dual-destructive"]))]
+    /// Ready-made policy. With `dual-control` (recommended; cluster only), it takes two people to give access or to destroy,
+    /// and one to stop. `dual-delete` guards only deleting keys. `dual-destructive` also guards purges, exports, members and
+    /// the settings of keys and instances. Under those two, one person can still grant the use of a key, enable it, import
+    /// material into it and, unless the key has the policy itself, give its alias to another key
+    #[arg(long, value_parser = approval_presets())]
     preset: Option<String>,
     /// Actions that require approval, for example DeleteKey,PurgeKey
     #[arg(long, value_name = "ACTION,…", value_delimiter = ',', requires = "approvers")]
@@ -82,6 +85,11 @@ pub struct SetArgs {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
+}
+
+/// Returns the parser for the name of a preset.
+pub fn approval_presets() -> clap::builder::ValueParser {
+    choice::one_of(["dual-control", "dual-delete", "dual-destructive"]).into()
 }
 
 pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResult {
@@ -156,9 +164,10 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         signed: args.signed,
         existing_keys: args.existing_keys,
     };
-    let answer = client.set_approval_policy(request).await?;
-    if early_warning.is_none() && !answer.warning.is_empty() {
-        crate::io::output::warn(&answer.warning);
+    let lockout = LockoutArgs { yes: args.yes };
+    let answer = lockout.change(client, request, Client::set_approval_policy).await?;
+    for warning in answer.warning.lines().filter(|line| Some(*line) != early_warning) {
+        crate::io::output::warn(warning);
     }
     let mut text = text(&args.scope, &answer);
     match (answer.uncovered_keys.unwrap_or_default(), args.existing_keys) {

@@ -4,6 +4,7 @@ use super::BindRole;
 use crate::access::caller::Caller;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
+use crate::access::restriction::Rights;
 use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
 use crate::approvals::description::format_values::list;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
@@ -42,10 +43,7 @@ impl CommandRules for BindRole {
         check_grant(step, who, &self.grant, [&binding].into_iter().chain(&former))?;
         self.restriction.as_ref().map_or(Ok(()), |it| it.check(self.grant.role))?;
         scope_exists(&step.read(), self.grant.scope)?;
-        let no_wider_than = former.filter(|former| {
-            end_ms(until_ms) <= end_ms(former.until_ms)
-                && former.rights().includes(binding.rights())
-        });
+        let no_wider_than = former.filter(|former| self.is_within(former));
         if no_wider_than.is_none() && step.key.as_ref().is_some_and(KeyRecord::has_locked_grants) {
             return Err(Refusal::GrantsLocked);
         }
@@ -91,6 +89,14 @@ impl CommandRules for BindRole {
     fn on_restore(&self) -> RestoreRule {
         // Binding a role again can shorten or narrow it.
         RestoreRule::Holds(&[ReappliedChange::Roles])
+    }
+}
+
+impl BindRole {
+    /// Whether the binding neither outlasts `former`, which it replaces, nor permits more.
+    pub(crate) fn is_within(&self, former: &BindingRecord) -> bool {
+        let rights = Rights { role: self.grant.role, restriction: self.restriction.as_deref() };
+        end_ms(self.until_ms) <= end_ms(former.until_ms) && former.rights().includes(rights)
     }
 }
 

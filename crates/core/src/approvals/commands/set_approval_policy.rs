@@ -27,6 +27,7 @@ impl CommandRules for SetApprovalPolicy {
 
     fn since(&self) -> u32 {
         match self.policy.as_ref().map(|policy| &policy.covered) {
+            Some(covered) if covered.is_dual_control() => feature_levels::DUAL_CONTROL,
             _ if self.existing_keys.is_some() => feature_levels::ACCEPTED_APPROVERS,
             Some(CoveredActions::Actions(actions)) => {
                 actions.iter().map(|action| action.since()).max().unwrap_or(1)
@@ -54,6 +55,10 @@ impl CommandRules for SetApprovalPolicy {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
+        if self.policy.as_ref().is_some_and(|policy| !policy.fits(self.scope)) {
+            return Err(Refusal::NoPolicyHere);
+        }
+
         match self.scope {
             Scope::Cluster => {
                 step.machine.approvals = self.replacing(step, step.machine.approvals.as_ref())?;

@@ -23,7 +23,7 @@ mod set_alias;
 mod set_cache_age;
 mod set_certificate;
 mod set_key_expiry;
-mod set_key_policy;
+pub(crate) mod set_key_policy;
 mod set_publication;
 mod set_version_enabled;
 mod set_version_limit;
@@ -663,4 +663,7 @@ pub enum ObjectChange {
     /// Undoes a revocation, if there is one.
     #[n(5)]
     Reinstate,
+    /// Hides a pinned client's own object under `dual-control`, and requests its deletion.
+    #[n(6)]
+    Hide,
 }

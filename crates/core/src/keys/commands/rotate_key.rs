@@ -181,7 +181,7 @@ impl CommandRules for RotateKey {
 }
 
 impl RotateKey {
-    fn is_imported(&self) -> bool {
+    pub(crate) fn is_imported(&self) -> bool {
         self.imported == Some(true)
     }
 
@@ -202,7 +202,7 @@ impl RotateKey {
         self.terms.filter(|_| self.is_imported() && self.part.is_none())
     }
 
-    fn is_renewal(&self) -> bool {
+    pub(crate) fn is_renewal(&self) -> bool {
         self.terms().is_some_and(|it| it.is_renewal)
     }
 

@@ -248,7 +248,10 @@ impl UsageLimitChange {
 }
 
 /// Checks that the new policy only lengthens the deletion windows or keeps the history. Anything else needs approval.
-fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), DeletionPolicyError> {
+pub(crate) fn check_longer(
+    present: &DeletionPolicy,
+    new: &DeletionPolicy,
+) -> Result<(), DeletionPolicyError> {
     let windows = |policy: &DeletionPolicy| {
         [policy.grace_ms, policy.restore_window_ms, policy.purge_floor_ms, policy.auto_purge_ms]
     };

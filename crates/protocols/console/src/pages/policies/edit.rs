@@ -133,6 +133,11 @@ fn ticked_actions(visit: &ConsoleRequest) -> Vec<String> {
 
 impl PolicyForm {
     fn of(visit: &ConsoleRequest, present: Option<&v1::ApprovalPolicy>) -> PolicyForm {
+        let recommended = match visit.given("scope") {
+            "cluster" => ApprovalPreset::DualControl,
+            _ => ApprovalPreset::DualDelete,
+        };
+
         let is_submitted = visit.form("do") == "set";
         let policy = match present {
             _ if is_submitted => v1::ApprovalPolicy {
@@ -144,7 +149,7 @@ impl PolicyForm {
             },
             Some(present) => present.clone(),
             None => v1::ApprovalPolicy {
-                preset: ApprovalPreset::DualDelete.to_string(),
+                preset: recommended.to_string(),
                 approvers: ApprovalQuorum::TWO.get().into(),
                 role: Role::Manager.to_string(),
                 life_s: ApprovalPolicy::LIFE_MS / 1_000,

@@ -1,6 +1,7 @@
 //! Tests restoring an outdated backup, with and without revocation logs (ledgers).
 
 mod access_documents;
+mod bulk_requests;
 mod key_settings;
 mod ledger;
 mod lifecycles;
@@ -400,6 +401,7 @@ fn revocations_and_protections_hold() {
         Command::SetMail(SetMail { principal: principal_id("app"), mail: None }),
         unbind(grant(Role::Writer, "wendy")),
         disable_principal("wendy"),
+        suspend("app"),
         set_policy(Scope::Key(key_id("orders")), dual_delete()),
     ];
     for command in changes {
@@ -472,4 +474,46 @@ fn the_report_says_when_a_later_policy_has_lost_its_approvers() {
     let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDestructive));
     lost.admin().send(set_policy(Scope::Cluster, Some(policy))).unwrap();
     assert!(restored(&backup, Some(&lost)).1.has_unsatisfiable_policy);
+}
+
+#[test]
+fn dual_control_survives_a_restore_unless_the_other_policy_guards_key_use() {
+    use crate::core::approvals::{approve, company, waits};
+
+    let preset = |preset| ApprovalPolicy::dual(CoveredActions::Preset(preset));
+    let dual_control = preset(ApprovalPreset::DualControl);
+    let destructive = preset(ApprovalPreset::DualDestructive);
+    let decrypt = ApprovalPolicy::dual(CoveredActions::Actions([Action::Decrypt].into()));
+
+    for (other, survives) in [(&destructive, true), (&decrypt, false)] {
+        for (first, second) in [(other, &dual_control), (&dual_control, other)] {
+            let mut backup = company();
+            backup.admin().send(set_policy(Scope::Cluster, Some(first.clone()))).unwrap();
+            let mut lost = backup.clone();
+            let request =
+                waits(lost.admin().send(set_policy(Scope::Cluster, Some(second.clone()))));
+            lost.by("max").send(approve(request)).unwrap();
+
+            let (mut script, _) = restored(&backup, Some(&lost));
+            let merged = script.machine.state().approval_policy().unwrap();
+            assert_eq!(merged.is_dual_control(), survives, "{merged:?}");
+            assert_eq!(merged.covers(Action::Decrypt), !survives, "{merged:?}");
+            waits(script.admin().send(bind(grant(Role::Decrypter, "wendy"), None)));
+        }
+    }
+}
+
+#[test]
+fn a_ledger_with_dual_control_raises_the_feature_level_of_an_older_backup() {
+    use crate::core::approvals::{ask_for, company_at_level};
+    use conclave_core::feature_levels::DUAL_CONTROL;
+
+    let backup = company_at_level(DUAL_CONTROL - 1);
+    let mut lost = backup.clone();
+    lost.raise_to(DUAL_CONTROL);
+    lost.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualControl)).unwrap();
+
+    let (script, _) = restored(&backup, Some(&lost));
+    assert_eq!(script.level(), DUAL_CONTROL);
+    assert!(script.machine.state().approval_policy().unwrap().is_dual_control());
 }

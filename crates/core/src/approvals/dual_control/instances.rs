@@ -1,0 +1,20 @@
+//! Finds the changes of instances and key rings that open their keys to others, or weaken their protection.
+
+use crate::keys::commands::set_key_policy::check_longer;
+use crate::machine::command::{DeleteRing, SetInstancePolicy};
+use crate::machine::context::ApplyContext;
+
+/// Whether the command frees the instance's name, lifts one of its rules, or does more to its deletion policy than lengthen it.
+pub(super) fn loosens(step: &ApplyContext, set: &SetInstancePolicy) -> bool {
+    let Some(instance) = step.read().instance(set.instance) else { return false };
+    let present_rules = instance.rules.unwrap_or_default();
+
+    set.name.as_ref().is_some_and(|name| *name != instance.name)
+        || set.rules.as_ref().is_some_and(|change| change.loosens(&present_rules))
+        || check_longer(&instance.policy, &set.policy.of(&instance.policy)).is_err()
+}
+
+/// Whether destroyed keys move to the ring `default`, whose roles apply to them if they are restored.
+pub(super) fn moves_keys(step: &ApplyContext, delete: &DeleteRing) -> bool {
+    delete.force && !step.read().keys_in(delete.ring, None, 1).is_empty()
+}

@@ -1,0 +1,178 @@
+//! The preset `dual-control`: it takes two people to give access or to destroy, and one to stop.
+//!
+//! A list of actions cannot express that rule, because one action both grants and revokes. The preset therefore judges each
+//! command by what it would do to the present state. "Two" stands for the policy's quorum.
+
+mod access;
+mod instances;
+mod keys;
+pub mod objects;
+
+use super::policy::ApprovalPreset;
+use super::{PrivilegeImpact, removal};
+use crate::access::Authenticated;
+use crate::machine::command::{ChangeSites, Command, MemberChange};
+use crate::machine::context::ApplyContext;
+use crate::mutants::Mutant;
+use crate::state::State;
+
+/// Whether the cluster's approval policy has this preset.
+pub fn is_on(state: &State<'_>) -> bool {
+    state.approval_policy().is_some_and(|policy| policy.is_dual_control())
+}
+
+/// Whether the preset is on and requires approval for `command`. `step.key` must be the command's key.
+pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Command) -> bool {
+    if !step.machine.approvals.as_ref().is_some_and(|policy| policy.is_dual_control()) {
+        return false;
+    }
+
+    let removes_approver = || removal::takes_two(step, who, command);
+    let has_guarded_effect = || has_guarded_effect(step, command);
+
+    match command {
+        // Giving access. Even one's own credential can bring an issuer's groups, or undo a revocation.
+        Command::AddCredential(_) | Command::AddIssuer(_) | Command::SetHomeRing(_) => true,
+        Command::CreatePrincipal(create) => create.certificate.is_some(),
+        Command::OnboardPrincipal(onboarding) => onboarding.gives_access(),
+        Command::CreateToken(create) => {
+            create.principal != step.principal && !Mutant::OneIssuesTokens.active()
+        }
+        Command::SetGroupMember(set) => set.member || removes_approver(),
+        Command::BindRole(bind) => access::widens_binding(step, bind) || removes_approver(),
+        Command::PutAccessDocument(put) => {
+            access::widens_document(step, who, put) || removes_approver()
+        }
+
+        // Taking access away.
+        Command::DisablePrincipal(_)
+        | Command::RevokeToken(_)
+        | Command::RevokeCredential(_)
+        | Command::RemoveIssuer(_)
+        | Command::UnbindRole(_)
+        | Command::RemoveAccessDocument(_) => removes_approver(),
+
+        // Destroying, or bringing a destruction closer. An expiry is permanent once it is reached.
+        Command::DeleteKey(_)
+        | Command::DeleteNow(_)
+        | Command::PurgeKey(_)
+        | Command::ReplaceKey(_)
+        | Command::SetKeyExpiry(_)
+        | Command::CloseInstance(_)
+        | Command::DeleteInstance(_)
+        | Command::AcceptTime(_)
+        | Command::ConfirmRestore(_)
+        | Command::EndRenewal(_) => true,
+        Command::SetDeletionFloor(set) => set.floor_ms < step.machine.deletion_floor_ms,
+
+        // Undoing a stop.
+        Command::SetSuspension(set) => !set.suspended,
+        Command::EnableKey(_) | Command::RestoreKey(_) | Command::ReopenInstance(_) => true,
+
+        // Changing a policy. Even a stricter one can be permanent, or make stops wait.
+        Command::SetApprovalPolicy(_) | Command::AcceptApprovers(_) => true,
+
+        // Changing keys and instances.
+        Command::CreateKey(create) => {
+            keys::shares_or_copies(step, create) || objects::plants(step, who, create)
+        }
+        Command::RotateKey(rotate) => {
+            keys::substitutes_material(step, rotate) || has_guarded_effect()
+        }
+        Command::ChangeKeys(_) => has_guarded_effect(),
+        Command::SetAlias(set) => !set.present,
+        Command::UpdateKey(update) => keys::moves(step, update),
+        Command::SetKeyPolicy(set) => keys::loosens_transit(step, set) || has_guarded_effect(),
+        Command::SetCacheAge(set) => keys::extends_caching(step, set),
+        Command::SetPublication(set) => keys::publishes(step, set),
+        Command::UseKey(_) => has_guarded_effect() && !objects::is_by_owner(step, who),
+        Command::UpdateObject(update) => {
+            objects::renames(step, who, update) || has_guarded_effect()
+        }
+        Command::SetVersionEnabled(_)
+        | Command::SetVersionLimit(_)
+        | Command::TrimKey(_)
+        | Command::CancelDeletion(_)
+        | Command::RegisterResource(_)
+        | Command::UnregisterResource(_) => has_guarded_effect(),
+        Command::SetInstancePolicy(set) => instances::loosens(step, set) || has_guarded_effect(),
+        Command::DeleteRing(delete) => instances::moves_keys(step, delete),
+
+        // Changing members. A revocation names only a hash, so the certificate may be a node's or an approver's.
+        Command::AddMember(_)
+        | Command::InviteMember(_)
+        | Command::RevokeCertificate(_)
+        | Command::ClearClaim(_)
+        | Command::ChangeSites(ChangeSites::Site(..) | ChangeSites::InviteWitness(_)) => true,
+        Command::ChangeMember(change) => change.to != MemberChange::Leader,
+
+        // Stopping.
+        Command::DisableKey(_)
+        | Command::LockKeyExport(_)
+        | Command::Seal(_)
+        | Command::DisableAutoUnseal(_) => false,
+
+        // Routine work. A rekey needs a threshold of custodians anyway.
+        Command::CreateInstance(_)
+        | Command::CreateRing(_)
+        | Command::SetQuota(_)
+        | Command::CreateImportParams(_)
+        | Command::TakeImportParams(_)
+        | Command::SetCertificate(_)
+        | Command::SyncKey(_)
+        | Command::SetMail(_)
+        | Command::AddSubscription(_)
+        | Command::RemoveSubscription(_)
+        | Command::ScheduleBackups(_)
+        | Command::StartRenewal(_)
+        | Command::ChangeSites(
+            ChangeSites::Prefer(_) | ChangeSites::Drilled(..) | ChangeSites::EndUploads,
+        ) => false,
+
+        // Commands that need no role, and those of custodians and of the cluster. No policy applies to them.
+        Command::Approve(_)
+        | Command::RejectApproval(_)
+        | Command::WithdrawApproval(_)
+        | Command::RenewToken(_)
+        | Command::SignIn(_)
+        | Command::SignOut(_)
+        | Command::RetireGrant(_)
+        | Command::StopRecovery(_)
+        | Command::InitializeSeal(_)
+        | Command::RecordShare(_)
+        | Command::CompleteUnseal(_)
+        | Command::ProveShare(_)
+        | Command::StageRenewal(_)
+        | Command::AdvanceRenewal(_)
+        | Command::CompleteRecovery(_)
+        | Command::RecordAutoUnseal(_)
+        | Command::Tick(_)
+        | Command::RaiseFeatureLevel(_)
+        | Command::ScheduledRotation(_)
+        | Command::ContinueKeyChanges(_)
+        | Command::RotateAtLimit(_)
+        | Command::ReserveUses(_)
+        | Command::CountUses(_)
+        | Command::SettleMember(_)
+        | Command::AdmitMember(_)
+        | Command::ReadmitMember(_)
+        | Command::SettleTime(_)
+        | Command::AnchorAudit(_)
+        | Command::NoteDeliveries(_)
+        | Command::TellAlarms(_)
+        | Command::AnnounceDeadlines(_)
+        | Command::NoteBackup(_)
+        | Command::RecordBucket(_)
+        | Command::AttestErasure(_)
+        | Command::DropHistory(_) => false,
+    }
+}
+
+/// Whether the command has the effect of a covered action, changes an approval policy, or overrides a guarantee.
+fn has_guarded_effect(step: &ApplyContext, command: &Command) -> bool {
+    let rules = command.rules();
+    let implied = rules.implied_actions(step).into_iter().map(|implied| implied.action);
+
+    implied.chain(command.action()).any(|action| ApprovalPreset::DualControl.covers(action))
+        || matches!(rules.stake(step), PrivilegeImpact::Promise | PrivilegeImpact::Policy(_))
+}

@@ -1,0 +1,184 @@
+//! The two steps of applying a command that concern approvals: holding it back, and executing it once it is approved.
+
+use super::apply::{audits_credentials, facts, permit_widening};
+use super::command::Command;
+use super::context::ApplyContext;
+use super::outcome::{Effect, ObjectKind, Refusal};
+use super::rules::{CommandRules, CommandSpec, RequiredCaller};
+use crate::access::{self, Authenticated, Resource};
+use crate::approvals::removal::authority;
+use crate::approvals::{
+    self, ApprovalCheckInput, ApprovalRecord, ApprovalState, ImpliedAction, accepted_approvers,
+    dual_control,
+};
+use crate::audit::{self, AuditRecordDraft};
+use crate::ids::{ApprovalId, PrincipalId};
+use crate::seal::rewrap;
+use crate::{codec, feature_levels, keys};
+use conclave_formats::Reason;
+
+/// If the command needs approvals, creates an approval request for it, unless it has nothing left to do. Returns `None` if
+/// the command is to be applied now.
+pub(super) fn wait(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    command: &Command,
+    permitted: &Result<(), Refusal>,
+) -> Result<Option<Effect>, Refusal> {
+    let rules = command.rules();
+    let CommandSpec { name, given_by: RequiredCaller::Principal(action), acts_on } = rules.about()
+    else {
+        return Ok(None);
+    };
+
+    let may_ask = match permitted {
+        Ok(()) => true,
+        Err(_) => {
+            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+            approvals::may_request(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
+        }
+    };
+    if !may_ask || authority::revokes_own_credential(&step.read(), who, command) {
+        return Ok(None);
+    }
+
+    let guarded = ApprovalCheckInput {
+        action,
+        scope: acts_on.scope(),
+        stake: &rules.stake(step),
+        implied: &implied_actions(step, rules),
+        takes_two: dual_control::takes_two(step, who, command),
+    };
+    let needs = approvals::needed(step, guarded);
+    // Approvers can make up for a missing permission only if their policy is about that very action.
+    let lacks_permission = permitted.is_err()
+        && step.machine.feature_level() >= feature_levels::IMPLIED_ACTIONS
+        && !needs.iter().any(|need| need.policy.covers(action));
+    if needs.is_empty() || lacks_permission {
+        return Ok(None);
+    }
+
+    if permitted.is_ok() {
+        if approvals::key_setup::is_exempt(step, command, &needs) {
+            return Ok(None);
+        }
+        if let Some(effect) = approvals::repeated::already_done(step, who, command) {
+            return Ok(Some(effect));
+        }
+    }
+
+    let encoded = codec::encode(command);
+    let would_work = approvals::dry_run_command(step, who, rules);
+    if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
+        return Ok(None);
+    }
+
+    let asked = would_work
+        .and_then(|()| approvals::ask(step, who, name.as_str(), guarded, &needs, encoded));
+    // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
+    if command.key().is_some() && !action.is_use() {
+        note_in_history(step, name.as_str(), &asked);
+    }
+    asked.map(|approval| Some(Effect::Waits { approval }))
+}
+
+/// Records in the history of the command's key that the command waits, or why it cannot.
+fn note_in_history(step: &mut ApplyContext, name: &str, asked: &Result<ApprovalId, Refusal>) {
+    let why = match asked {
+        Ok(_) => Reason::ApprovalRequired,
+        Err(refusal) if refusal.is_remembered() => refusal.reason(),
+        Err(_) => return,
+    };
+
+    if let Some(key) = step.key.take() {
+        keys::note_refusal(step, key, name, why);
+    }
+}
+
+fn implied_actions(step: &ApplyContext, rules: &dyn CommandRules) -> Vec<ImpliedAction> {
+    let applies = step.machine.feature_level() >= feature_levels::IMPLIED_ACTIONS;
+    if applies { rules.implied_actions(step) } else { Vec::new() }
+}
+
+/// Executes a fully approved command on behalf of its requester, as if it were submitted now. The command gets its own
+/// audit record, before that of the final approval.
+pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, Refusal> {
+    let record = step.read().approval(id);
+    let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
+    let command = rewrap::command_of(&step.read(), &record);
+
+    let last = (step.principal, step.request);
+    (step.principal, step.request) = (record.requested_by, record.request);
+    let done = approvals::preconditions::check(step, &record)
+        .and_then(|()| execute_as_requester(step, &record, &command));
+    let approved_by = std::mem::take(&mut step.approved_by);
+
+    let refused = done.as_ref().err().map(|refusal| refusal.reason().as_str());
+    let draft = AuditRecordDraft {
+        index: step.index,
+        principal: record.requested_by,
+        action: &record.name,
+        key: command.key(),
+        refused,
+        request: record.request,
+    };
+    (step.principal, step.request) = last;
+
+    let mut about = facts(step, &command);
+    if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
+        about = about.and("approval", id).with_approvers(&approved_by);
+    }
+    if audits_credentials(step) {
+        about = about.with_credential(record.credential.audit_credential().as_ref());
+    }
+    audit::append_with(step.state, step.machine, draft, None, about);
+
+    let state = match done {
+        // The key use happens on a node, which must consume this grant first.
+        Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
+        // The keys are changed by later log entries.
+        Ok(_) if record.bulk.is_some() => ApprovalState::Granted,
+        Ok(_) => ApprovalState::Executed { index: step.index },
+        Err(refusal) => ApprovalState::Failed { reason: refusal.reason().as_str().to_owned() },
+    };
+    approvals::end(step, record, state);
+    Ok(Effect::Approval { approval: id, complete: true })
+}
+
+/// Repeats all checks of a command on behalf of the requester of `record`, and applies it.
+pub(crate) fn execute_as_requester(
+    step: &mut ApplyContext,
+    record: &ApprovalRecord,
+    command: &Command,
+) -> Result<Effect, Refusal> {
+    let rules = command.rules();
+    let (by, credential) = (record.requested_by, &record.credential);
+    if !access::is_unrevoked(&step.read(), by, credential) {
+        return Err(Refusal::CredentialInvalid);
+    }
+    let mut who = access::on_behalf(&step.read(), by, record.id, &credential.asserted())?;
+    if authority::covers_request(&step.read(), record, step.time.rights_ms()) {
+        who = who.acting_as_administrator();
+    }
+
+    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
+    let on = Resource::in_scope(record.scope, step.key.as_ref());
+    approvals::may_request(&step.read(), &who, record.action, on, step.time.rights_ms())?;
+    permit_widening(step, &who, rules)?;
+
+    let implied = implied_actions(step, rules);
+    let takes_two = dual_control::takes_two(step, &who, command);
+    if !record.was_asked_for(&step.read(), &rules.stake(step), &implied, takes_two) {
+        return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
+    }
+
+    let agreed = record.approvals.iter().map(|approval| approval.principal);
+    // With signed approvals the requester signs too, but is not listed as an approver.
+    step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
+    // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
+    step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
+
+    let effect = rules.apply(step, &who)?;
+    accepted_approvers::accept_newcomer(step, record);
+    Ok(effect)
+}
