@@ -62,7 +62,7 @@ async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> 
     Ok(key)
 }
 
-/// Gives the first of two authorizations. Dual authorization is permanent, so this never deletes the key.
+/// Gives the first of two authorizations.
 pub(crate) async fn set(asked: &RestRequest, key: &str) -> Result<(), RestError> {
     let key = dual_key(asked, key).await?;
     // This action has no `force`: whether registrations are overridden is up to the second principal.
@@ -102,7 +102,8 @@ pub(crate) async fn approve(
     key: &v1::Key,
     force: bool,
 ) -> Result<(), RestError> {
-    let (mut refused, mut has_voted) = (None, false);
+    let mut refused = None;
+    let mut waiting = None;
     let mut open = awaited(asked, std::slice::from_ref(key)).await?;
     open.sort_by_key(|it| std::cmp::Reverse(it.requested_at.as_ref().map(key_json::millis)));
     for approval in open {
@@ -116,30 +117,68 @@ pub(crate) async fn approve(
                 "the key protects registered resources; use force=true to delete it anyway";
             return Err(RestError::conflict("PROTECTED_RESOURCE_ERR", message));
         }
+
+        if approval.signed {
+            // This API cannot carry a signature. The oldest request comes last, and is the one that every error names.
+            waiting = Some(approval);
+            continue;
+        }
         match vote(&asked.caller, &approval).await {
-            Ok(true) => return Ok(()),
-            Ok(false) => has_voted = true,
+            Ok(Vote::Deleted) => return Ok(()),
+            Ok(Vote::Waits) => waiting = Some(approval),
+            Ok(Vote::RequesterRevoked) => {}
             Err(error) => refused = Some(error),
         }
     }
-    let message = "1 prior authorization(s) are required for deletion: Key could not be deleted";
-    let waits = || RestError::conflict("AUTHORIZATIONS_NOT_MET", message);
-    Err(refused.filter(|_| !has_voted).unwrap_or_else(waits))
+
+    match (refused, &waiting) {
+        (Some(error), None) => Err(error),
+        _ => Err(RestError::unauthorized_deletion(next_step(waiting.as_ref()))),
+    }
 }
 
-/// Approves a request, and returns whether that has deleted the key.
-async fn vote(caller: &InProcessClient, approval: &v1::Approval) -> Result<bool, RestError> {
+/// The outcome of a second authorization.
+enum Vote {
+    Deleted,
+    /// The request needs the approval of another principal.
+    Waits,
+    /// The first principal's credential has been revoked, so that authorization no longer counts.
+    RequesterRevoked,
+}
+
+fn next_step(waiting: Option<&v1::Approval>) -> String {
+    let Some(v1::Approval { id, role, requested_by, signed, .. }) = waiting else {
+        return "one principal calls setKeyForDeletion, and then another deletes the key"
+            .to_owned();
+    };
+
+    match signed {
+        true => format!(
+            "the key will be deleted once its approvers ({requested_by} and another {role}, at least) have each run: \
+             conclave approval approve {id} --sign-key FILE"
+        ),
+        false => format!("another {role} deletes the key, or runs: conclave approval approve {id}"),
+    }
+}
+
+/// Approves a request.
+async fn vote(caller: &InProcessClient, approval: &v1::Approval) -> Result<Vote, RestError> {
     let request = v1::ApproveRequest { id: approval.id.clone(), ..Default::default() };
     // An approval whose deletion fails is used up, so try it first.
     let tried = caller.attaching(DryRun::default()).change::<rpc::Approve>(request.clone()).await;
     let approval = match tried.ok().and_then(|it| it.approval).filter(|it| it.state == "failed") {
         Some(failed) => failed,
-        None => caller.change::<rpc::Approve>(request).await?.approval.unwrap_or_default(),
+        None => match caller.change::<rpc::Approve>(request).await {
+            Err(error) if error.reason() == Some(Reason::SamePrincipal) => return Ok(Vote::Waits),
+            outcome => outcome?.approval.unwrap_or_default(),
+        },
     };
     match approval.state.as_str() {
-        // The first principal's credential has been revoked, so that authorization no longer counts.
-        "failed" if approval.failure == Reason::Unauthenticated.as_str() => Ok(false),
+        "failed" if approval.failure == Reason::Unauthenticated.as_str() => {
+            Ok(Vote::RequesterRevoked)
+        }
         "failed" => Err(RestError::because(&approval.failure)),
-        state => Ok(state == "executed"),
+        "executed" => Ok(Vote::Deleted),
+        _ => Ok(Vote::Waits),
     }
 }

@@ -42,6 +42,14 @@ impl RestError {
         Self::new(StatusCode::CONFLICT, code, message)
     }
 
+    /// Creates the error for a deletion that lacks authorizations. Not every client shows `moreInfo`, so the message has `next` too.
+    pub(crate) fn unauthorized_deletion(next: String) -> Self {
+        let message = format!(
+            "1 prior authorization(s) are required for deletion: Key could not be deleted; {next}"
+        );
+        Self { next, ..Self::conflict("AUTHORIZATIONS_NOT_MET", &message) }
+    }
+
     pub(crate) fn field(name: &str, sentence: &str) -> Self {
         let message = format!("The field `{name}` is invalid: {sentence}");
         let target = Some(("field", name.to_owned()));

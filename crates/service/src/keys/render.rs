@@ -5,6 +5,7 @@ use crate::time::timestamp;
 use conclave_core::access::AccessLookup;
 use conclave_core::access::roles::Action;
 use conclave_core::annotations::{Annotation, Annotations};
+use conclave_core::feature_levels;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::instances::model::ImportParams;
 use conclave_core::keys::history::HistoryRecord;
@@ -126,7 +127,7 @@ fn key_of(
         deletion_policy: Some(policy(&record.policy)),
         deletion,
         registrations: registrations(state, view, &record),
-        dual_auth: record.approvals.as_ref().is_some_and(|policy| policy.covers(Action::DeleteKey)),
+        dual_auth: deletion_needs_approval(view, &record),
         annotations: annotations(view, record.annotations.as_ref()),
         transit: transit(&record),
         aliases: record.aliases,
@@ -134,6 +135,16 @@ fn key_of(
         description: record.description,
         labels: record.labels.into_iter().collect(),
     }
+}
+
+/// Whether the key's policy or the cluster's makes its deletion wait. Deleting a usable key also disables it.
+fn deletion_needs_approval(view: &StateView, key: &KeyRecord) -> bool {
+    let disables = key.state.is_usable() && view.feature_level() >= feature_levels::IMPLIED_ACTIONS;
+    let mut policies = view.approval_policy().into_iter().chain(&key.approvals);
+
+    policies.any(|policy| {
+        policy.covers(Action::DeleteKey) || (disables && policy.covers(Action::DisableKey))
+    })
 }
 
 fn publication(key: &KeyRecord, now_ms: u64) -> Option<v1::Publication> {

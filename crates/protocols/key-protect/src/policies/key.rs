@@ -6,6 +6,7 @@ use crate::key_json;
 use crate::request::{JsonObject, RestRequest, only};
 use crate::response::{self, POLICY};
 use conclave_core::access::roles::Action;
+use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use serde_json::{Value, json};
 
@@ -104,17 +105,23 @@ pub(crate) async fn put(asked: &RestRequest, key: &str) -> RestResult {
         }
         wanted.add(policy, months(&key))?;
     }
-    if key.dual_auth && wanted.extras.dual_auth == Some(false) {
-        let message = "dual authorization cannot be disabled once it is enabled for a key";
-        return Err(RestError::conflict("DUAL_AUTH_PERMANENT_ERR", message));
-    }
+
+    // Clients send `false` by default. That changes nothing unless the key has a policy of its own, which is permanent.
+    let disables = key.dual_auth && wanted.extras.dual_auth == Some(false);
     let request = v1::SetKeyPolicyRequest {
         key: key.id,
         rotate_every_s: wanted.rotate_every_s,
         extras: Some(wanted.extras),
         ..Default::default()
     };
-    let key = asked.caller.change::<rpc::SetKeyPolicy>(request).await?.key.unwrap_or_default();
+    let key = match asked.caller.change::<rpc::SetKeyPolicy>(request).await {
+        Err(error) if disables && error.reason() == Some(Reason::PolicyInvalid) => {
+            let message = "dual authorization cannot be disabled once it is enabled for a key";
+            return Err(RestError::conflict("DUAL_AUTH_PERMANENT_ERR", message));
+        }
+        outcome => outcome?.key.unwrap_or_default(),
+    };
+
     let kinds = KINDS.into_iter().filter(|kind| given.iter().any(|&policy| is_of(policy, kind)));
     let rows: Vec<_> = kinds.filter_map(|kind| row(asked, &key, kind)).collect();
     Ok(response::all(POLICY, &rows, None))

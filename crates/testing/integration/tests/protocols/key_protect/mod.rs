@@ -1,6 +1,7 @@
 //! The Key Protect front end. JSON is disabled throughout, because Key Protect must not depend on it.
 
 mod atomicity;
+mod dual_authorization;
 mod elections;
 mod fields_and_codes;
 mod instances;
