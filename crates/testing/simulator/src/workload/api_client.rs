@@ -117,7 +117,7 @@ impl SimApiClient {
 
     /// Sends an encoded request to `path` on `node`. `interpret` converts the node's response, and decides whether it
     /// counts as a success.
-    pub(super) async fn send_encoded<T: Send + 'static>(
+    pub(crate) async fn send_encoded<T: Send + 'static>(
         &self,
         node: u32,
         path: &'static str,

@@ -89,7 +89,7 @@ impl Credential {
     }
 
     fn stored(form: CredentialForm, token: Option<v1::Token>, client: SimApiClient) -> Credential {
-        let token = token.expect("no policy of the site delays a credential");
+        let token = token.expect("the credential has been approved");
         let term =
             Term { since_ms: client.cluster().reached_ms(), until_ms: unix_ms(token.expires_at) };
         let id = if token.access_key_id.is_empty() { token.id } else { token.access_key_id };

@@ -9,6 +9,7 @@ use conclave_core::state::State;
 use conclave_core::state::record_store::Table;
 use conclave_storage::erasure::{DataFileKind, LEDGER_FILE};
 
+use super::approvals::ClusterPolicy;
 use super::site::Site;
 
 const MANUAL: &str = include_str!("../../../../../docs/operations/capacity.md");
@@ -27,6 +28,8 @@ enum Growth {
     PerRecord(&'static str, Option<u64>),
     /// It has at most this many times the size of all records in the state, plus a mebibyte.
     FollowsState(u64),
+    /// It has at most this many records.
+    AtMost(u64),
 }
 
 /// The size of one table, kind of file or part of the memory.
@@ -74,9 +77,10 @@ impl GrowthLog {
                 Growth::LevelsOff(after_days) => (after_days <= days / 3
                     && has_grown(largest[1], largest[2]))
                 .then(|| format!("keeps growing: {shown:?}")),
-                Growth::PerRecord(_, Some(most)) if records > most => {
+                Growth::PerRecord(_, Some(most)) | Growth::AtMost(most) if records > most => {
                     Some(format!("has {records} records, and not at most {most}"))
                 }
+                Growth::AtMost(_) => None,
                 Growth::PerRecord(row, _) => {
                     let stated = stated_bytes(row);
                     let measured = bytes.checked_div(records).unwrap_or(stated);
@@ -107,9 +111,17 @@ fn has_grown(before: Size, after: Size) -> bool {
 }
 
 /// A table that is not named here must level off.
-fn growth_of(table: Table, keys: u64) -> Growth {
+fn growth_of(table: Table, keys: u64, site: &Site) -> Growth {
     let per_record = |row, most| Growth::PerRecord(row, Some(most));
     match table {
+        // Renewals come in bursts, so compare with the changes that the site has had approved in the retention period.
+        Table::Approvals | Table::ApprovalEnds | Table::ApprovalsOf
+            if site.policy == ClusterPolicy::SignedDualControl =>
+        {
+            let kept_days = limits::APPROVAL_KEPT_MS / limits::DAY_MS;
+            let recent = site.approved.iter().filter(|change| change.day + kept_days >= site.day);
+            Growth::AtMost(recent.count() as u64)
+        }
         Table::Tombstones => Growth::PerRecord("Tombstone", None),
         Table::Changes => per_record(
             "Change record in the state",
@@ -150,7 +162,10 @@ fn tables(site: &Site) -> BTreeMap<&'static str, Size> {
     let size = |table: Table| {
         let all = state.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);
         let bytes = all.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
-        (table.name(), Size { growth: growth_of(table, keys), records: all.len() as u64, bytes })
+        (
+            table.name(),
+            Size { growth: growth_of(table, keys, site), records: all.len() as u64, bytes },
+        )
     };
     Table::ALL.into_iter().map(size).collect()
 }

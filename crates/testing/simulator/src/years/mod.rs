@@ -1,6 +1,7 @@
 //! Years of ordinary use of a healthy cluster: nothing stops without a warning, the warnings are enough to keep everything
 //! running, and the state levels off. `docs/development/testing.md#years` says how the time passes.
 
+mod approvals;
 mod command_line;
 mod credentials;
 mod growth;
@@ -16,6 +17,7 @@ use std::sync::atomic::Ordering;
 
 use tokio::runtime::{Builder, RngSeed};
 
+use self::approvals::ClusterPolicy;
 use self::growth::GrowthLog;
 use self::oracle::Observation;
 use self::routine::Task;
@@ -34,8 +36,15 @@ struct Findings(BTreeMap<String, (String, u64)>);
 
 #[test]
 fn following_the_warnings_keeps_everything_running() {
+    follow_the_warnings(ClusterPolicy::SignedDualControl);
+    if scale::is_full() {
+        follow_the_warnings(ClusterPolicy::None);
+    }
+}
+
+fn follow_the_warnings(policy: ClusterPolicy) {
     let days = scale::pick(SHORT_RUN_DAYS, FULL_RUN_DAYS);
-    simulate(Lifetimes { staff: 90, approver: 70, long: 80 }, async |site, findings| {
+    simulate(Lifetimes { staff: 90, approver: 70, long: 80 }, policy, async |site, findings| {
         let (mut growth, mut followed, mut kinds) =
             (GrowthLog::default(), Vec::new(), BTreeSet::new());
         let mut mails = 0;
@@ -57,6 +66,7 @@ fn following_the_warnings_keeps_everything_running() {
             if site.day % 7 == 3 {
                 followed = site.follow_urgent_warnings().await?;
                 kinds.extend(followed.iter().map(|item| item.kind.clone()));
+                findings.note(site, site.check_nothing_waits().await);
             }
             site.report_uses().await;
             if site.day.is_multiple_of(7) {
@@ -88,6 +98,13 @@ fn following_the_warnings_keeps_everything_running() {
                 &format!("no {kind} warning was followed"),
             );
         }
+
+        if policy == ClusterPolicy::SignedDualControl {
+            for command in ["BindRole", "CreateAccessKey", "DeleteKey", "SetKeyExpiry", "TrimKey"] {
+                let has_waited = site.approved.iter().any(|change| change.command == command);
+                findings.require(site, has_waited, &format!("no {command} has needed approval"));
+            }
+        }
         Ok(())
     });
 }
@@ -95,7 +112,8 @@ fn following_the_warnings_keeps_everything_running() {
 #[test]
 fn whatever_stops_was_announced_in_time() {
     let last_day = SHORT_RUN_DAYS - 1;
-    simulate(Lifetimes { staff: last_day, approver: 70, long: 60 }, async |site, findings| {
+    let lifetimes = Lifetimes { staff: last_day, approver: 70, long: 60 };
+    simulate(lifetimes, ClusterPolicy::None, async |site, findings| {
         let (mut earlier, mut stopped) = (Vec::new(), BTreeMap::new());
         let scheduled = Task::UseKey("invoices");
         while site.day < last_day {
@@ -147,6 +165,7 @@ fn whatever_stops_was_announced_in_time() {
 /// Runs `story` on a new site, and fails if it has findings or has given up.
 fn simulate(
     lifetimes: Lifetimes,
+    policy: ClusterPolicy,
     story: impl AsyncFnOnce(&mut Site, &mut Findings) -> Result<(), String>,
 ) {
     let seed = RngSeed::from_bytes(&SEED.to_le_bytes());
@@ -154,7 +173,7 @@ fn simulate(
         Builder::new_current_thread().enable_time().start_paused(true).rng_seed(seed).build();
     let (mut findings, panics) = (Findings::default(), PanicCollector::begin());
     let run = async {
-        let mut site = Site::open(SEED, lifetimes).await;
+        let mut site = Site::open(SEED, lifetimes, policy).await;
         let ended = story(&mut site, &mut findings).await;
         findings.note(&site, ended);
         site.cluster.dismantle();
@@ -163,7 +182,7 @@ fn simulate(
     let _ = catch_unwind(AssertUnwindSafe(|| runtime.unwrap().block_on(run)));
     let lines = findings.0.values().map(|(first, count)| format!("{first} ({count} times)"));
     let lines: Vec<_> = lines.chain(panics.seen()).collect();
-    assert!(lines.is_empty(), "{}", lines.join("\n"));
+    assert!(lines.is_empty(), "with the cluster policy {policy:?}:\n{}", lines.join("\n"));
 }
 
 /// Reads the warnings, and checks them against the dates that the site knows.

@@ -3,13 +3,14 @@
 use conclave_core::limits::DAY_MS;
 use conclave_formats::values::duration;
 use conclave_formats::values::time::UtcTime;
-use conclave_proto::v1;
+use conclave_proto::{rpc, v1};
 use conclave_service::time::timestamp;
 
+use super::approvals::Person;
 use super::command_line::{self, CommandLine};
 use super::credentials::{Credential, unix_ms};
 use super::oracle::Observation;
-use super::site::{ADMINISTRATORS, MANAGERS, Site, answer, awaits_approval, principal};
+use super::site::{ADMINISTRATORS, MANAGERS, Site, answer, principal};
 
 /// The operator comes once a week, and leaves alone whatever can wait for the next visit.
 const LATEST_ACTION_MS: u64 = 8 * DAY_MS;
@@ -65,7 +66,7 @@ impl Site {
         let (node, request_id) = (self.node(), self.request_id());
         // Nobody can grant anything to themselves, so an Administrator asks the other one.
         let admin = ADMINISTRATORS.into_iter().find(|name| *name != item.principal).unwrap();
-        let admin = self.client(admin);
+        let admin = self.person(admin);
         let instance = line.take("instance").unwrap_or("default".to_owned());
         if instance != "default" {
             return Err(format!("nothing in the instance {instance} needs attention"));
@@ -94,7 +95,7 @@ impl Site {
             }
             ["token" | "access-key", "revoke", id] => {
                 let request = v1::RevokeTokenRequest { request_id, token_id: id.to_owned() };
-                answer(admin.revoke_token(node, request).await)?;
+                self.change::<rpc::RevokeToken>(&admin, request).await?;
                 self.replaced.retain(|_, old| old.id != id);
             }
             ["policy", "accept", scope, ref names @ ..] => self.accept(scope, names).await?,
@@ -128,7 +129,8 @@ impl Site {
     async fn accept(&mut self, scope: &str, names: &[&str]) -> Result<(), String> {
         let [one, other] = MANAGERS.map(|name| {
             let previous = self.replaced.get(name).filter(|old| old.term.until_ms > self.now_ms());
-            previous.map_or_else(|| self.client(name), |old| old.client.clone())
+            let client = previous.map_or_else(|| self.client(name), |old| old.client.clone());
+            Person { name, client }
         });
         let request = v1::AcceptApproversRequest {
             request_id: self.request_id(),
@@ -136,8 +138,7 @@ impl Site {
             principals: names.iter().map(|name| (*name).to_owned()).collect(),
             indexes: Vec::new(),
         };
-        awaits_approval(one.accept_approvers(self.node(), request).await)?;
-        self.approve(&other).await
+        self.change_together::<rpc::AcceptApprovers>(&one, &other, request).await
     }
 
     fn issue_certificate(&mut self, line: &mut CommandLine) -> Result<(), String> {
@@ -155,27 +156,27 @@ impl Site {
     }
 
     async fn set_key_policy(&mut self, key: &str, line: &mut CommandLine) -> Result<(), String> {
-        let (manager, node, request_id) =
-            (self.client(MANAGERS[0]), self.node(), self.request_id());
+        let manager = self.person(MANAGERS[0]);
+        let request_id = self.request_id();
         let key = key.to_owned();
         let reply = if let Some(limit) = line.take("max-versions") {
             let request =
                 v1::SetVersionLimitRequest { request_id, key, max_versions: number(&limit)? };
-            manager.set_version_limit(node, request).await
+            self.change::<rpc::SetVersionLimit>(&manager, request).await
         } else if let Some(time) = line.take("expires") {
             let at_ms = (time != "never").then(|| self.time_ms(&time)).transpose()?;
             let request =
                 v1::SetKeyExpiryRequest { request_id, key, expires_at: at_ms.map(timestamp) };
-            manager.set_key_expiry(node, request).await
+            self.change::<rpc::SetKeyExpiry>(&manager, request).await
         } else {
             let uses = number(&line.require("max-uses")?)?;
             let refuses = line.take("at-limit").is_some_and(|action| action == "refuse");
             let usage_limit = Some(v1::UsageLimit { uses, refuses });
             let request =
                 v1::SetKeyPolicyRequest { request_id, key, usage_limit, ..Default::default() };
-            manager.set_key_policy(node, request).await
+            self.change::<rpc::SetKeyPolicy>(&manager, request).await
         };
-        let changed = answer(reply)?.key.unwrap();
+        let changed = reply?.key.unwrap();
         for key in self.keys.iter_mut().filter(|key| key.id == changed.id) {
             key.expires_ms = changed.expires_at.map(|at| unix_ms(Some(at)));
         }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use conclave_core::limits::DAY_MS;
-use conclave_proto::v1;
+use conclave_proto::{rpc, v1};
 use tokio::time::timeout;
 
+use super::approvals::Person;
 use super::credentials::{Credential, anonymous};
-use super::site::{ADMINISTRATORS, GUARDED_INSTANCE, MANAGERS, Site, answer, awaits_approval};
+use super::site::{ADMINISTRATORS, GUARDED_INSTANCE, MANAGERS, Site, answer};
 use crate::net::RunningFlag;
 use crate::plan::RenewalKind;
 use crate::workload::api_client::SimApiClient;
@@ -84,7 +85,8 @@ impl Site {
             Task::GrantTemporaryRole => {
                 let group =
                     v1::bind_role_request::Subject::Group(format!("incident-{:04}", self.day));
-                let (manager, until_ms) = (self.client(MANAGERS[0]), self.now_ms() + DAY_MS);
+                let manager = self.person(MANAGERS[0]);
+                let until_ms = self.now_ms() + DAY_MS;
                 self.bind(&manager, ("Reader", "instance:default"), group, Some(until_ms))
                     .await
                     .map(drop)
@@ -154,7 +156,8 @@ impl Site {
             return Ok(());
         }
         key.archive.retain(|(_, it)| it.version >= oldest);
-        let (manager, key) = (self.client(MANAGERS[0]), alias.to_owned());
+        let manager = self.person(MANAGERS[0]);
+        let key = alias.to_owned();
         let transit = Some(v1::TransitChange {
             min_encryption_version: Some(oldest),
             min_decryption_version: Some(oldest),
@@ -163,25 +166,25 @@ impl Site {
         let request_id = self.request_id();
         let policy =
             v1::SetKeyPolicyRequest { request_id, key: key.clone(), transit, ..Default::default() };
-        answer(manager.set_key_policy(self.node(), policy).await)?;
+        self.change::<rpc::SetKeyPolicy>(&manager, policy).await?;
         let trim = v1::TrimKeyRequest {
             request_id: self.request_id(),
             key,
             min_available_version: oldest,
         };
-        answer(manager.trim_key(self.node(), trim).await).map(drop)
+        self.change::<rpc::TrimKey>(&manager, trim).await.map(drop)
     }
 
     async fn delete_key(&mut self) -> Result<(), String> {
-        let [one, other] = MANAGERS.map(|name| self.client(name).within(GUARDED_INSTANCE));
+        let [one, other] = MANAGERS
+            .map(|name| Person { name, client: self.client(name).within(GUARDED_INSTANCE) });
         let (request_id, alias) = (self.request_id(), format!("export-{:04}", self.day));
         let create = v1::CreateKeyRequest { request_id, alias, ..Default::default() };
-        let key = answer(one.create_key(self.node(), create).await)?.key_id;
-        self.encrypt(&one, &key, &[0]).await?;
+        let key = answer(one.client.create_key(self.node(), create).await)?.key_id;
+        self.encrypt(&one.client, &key, &[0]).await?;
         let delete =
             v1::DeleteKeyRequest { request_id: self.request_id(), key, ..Default::default() };
-        awaits_approval(one.delete_key(self.node(), delete).await)?;
-        self.approve(&other).await
+        self.change_together::<rpc::DeleteKey>(&one, &other, delete).await
     }
 
     async fn rekey(&mut self) -> Result<(), String> {

@@ -10,7 +10,7 @@ use conclave_core::machine::entry::EntryTime;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::replica::Replica;
 use conclave_core::state::State;
-use conclave_proto::v1;
+use conclave_proto::{rpc, v1};
 use conclave_service::backup::scheduled::BackupPosition;
 use conclave_service::ports::{
     DeliveryError, MailNotification, NotificationTransport, NotificationTransportHandle,
@@ -21,6 +21,7 @@ use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Trace;
 use tokio::time::{sleep, timeout};
 
+use super::approvals::{ApprovedChange, ClusterPolicy, Person};
 use super::credentials::{Credential, Term, anonymous, certificate_uri, unix_ms};
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, Reply, SimCluster};
 use crate::maintenance::backup::BackupFile;
@@ -51,6 +52,8 @@ pub(super) struct Lifetimes {
 pub(super) struct Site {
     pub(super) cluster: SimCluster,
     pub(super) day: u64,
+    pub(super) policy: ClusterPolicy,
+    pub(super) approved: Vec<ApprovedChange>,
     /// The credential that each principal uses.
     pub(super) credentials: BTreeMap<String, Credential>,
     /// The credential that each principal used before, until it is revoked.
@@ -85,7 +88,7 @@ pub(super) struct SiteKey {
 pub(super) struct Inbox(pub(super) AtomicU64);
 
 impl Site {
-    pub(super) async fn open(seed: u64, lifetimes: Lifetimes) -> Site {
+    pub(super) async fn open(seed: u64, lifetimes: Lifetimes, policy: ClusterPolicy) -> Site {
         let trace = Trace::new(false);
         // Hashing every disk write would take much of the run's time.
         trace.end();
@@ -100,10 +103,12 @@ impl Site {
         let (recorder, dice) = (HistoryRecorder::new(trace), SeededRng::new(!seed));
         let mut custodians = Custodians::new(&cluster, &recorder, secrets.shares, dice.clone());
         custodians.unseal_all().await;
-        let admin = anonymous(&cluster).showing(&secrets.admin);
+        let admin = Person { name: "admin", client: anonymous(&cluster).showing(&secrets.admin) };
         let mut site = Site {
             cluster,
             day: 0,
+            policy,
+            approved: Vec::new(),
             credentials: BTreeMap::new(),
             replaced: BTreeMap::new(),
             keys: Vec::new(),
@@ -117,7 +122,12 @@ impl Site {
         };
         site.add_principals(&admin, lifetimes).await.unwrap();
         site.add_keys(lifetimes).await.unwrap();
-        site.add_policies(&admin).await.unwrap();
+        site.add_signing_keys(&admin.client).await.unwrap();
+        site.add_policies(&admin.client).await.unwrap();
+        if policy == ClusterPolicy::SignedDualControl {
+            site.set_dual_control().await.unwrap();
+        }
+
         for node in site.cluster.nodes() {
             site.install_node_certificate(node, lifetimes.long + u64::from(node));
         }
@@ -210,27 +220,35 @@ impl Site {
 
     pub(super) async fn issue_token(
         &mut self,
-        by: &SimApiClient,
+        by: &Person,
         principal: &str,
         ttl_s: u64,
     ) -> Result<(), String> {
         let (request_id, name) = (self.request_id(), principal.to_owned());
         let request =
             v1::CreateTokenRequest { request_id, principal: name, ttl_s, ..Default::default() };
-        let token = answer(by.create_token(self.node(), request).await)?;
+        let mut token = answer(by.client.create_token(self.node(), request).await)?;
+        if !token.approval.is_empty() {
+            token.token = Some(self.approved_credential(by, &token.approval, principal).await?);
+        }
+
         self.install(principal, Credential::token(&self.cluster, token));
         Ok(())
     }
 
     pub(super) async fn issue_access_key(
         &mut self,
-        by: &SimApiClient,
+        by: &Person,
         principal: &str,
         ttl_s: u64,
     ) -> Result<(), String> {
         let (request_id, name) = (self.request_id(), principal.to_owned());
         let request = v1::CreateAccessKeyRequest { request_id, principal: name, ttl_s };
-        let key = answer(by.create_access_key(self.node(), request).await)?;
+        let mut key = answer(by.client.create_access_key(self.node(), request).await)?;
+        if !key.approval.is_empty() {
+            key.token = Some(self.approved_credential(by, &key.approval, principal).await?);
+        }
+
         self.install(principal, Credential::access_key(&self.cluster, key));
         Ok(())
     }
@@ -238,7 +256,7 @@ impl Site {
     /// Binds a role, and returns the binding's term if it expires.
     pub(super) async fn bind(
         &mut self,
-        by: &SimApiClient,
+        by: &Person,
         (role, scope): (&str, &str),
         subject: v1::bind_role_request::Subject,
         until_ms: Option<u64>,
@@ -250,28 +268,11 @@ impl Site {
             scope: scope.to_owned(),
             until: until_ms.map(timestamp),
         };
-        answer(by.bind_role(self.node(), request).await)?;
+        self.change::<rpc::BindRole>(by, request).await?;
         Ok(until_ms.map(|until_ms| Term { since_ms: self.now_ms(), until_ms }))
     }
 
-    /// Has `approver` approve the one request that waits for approval.
-    pub(super) async fn approve(&mut self, approver: &SimApiClient) -> Result<(), String> {
-        let open = v1::ListApprovalsRequest { state: "open".to_owned(), ..Default::default() };
-        let mut open = answer(approver.list_approvals(self.node(), open).await)?.approvals;
-        let id = open.pop().ok_or("no request waits for approval")?.id;
-        let request = v1::ApproveRequest { request_id: self.request_id(), id, signature: None };
-        let approval = answer(approver.approve(self.node(), request).await)?.approval.unwrap();
-        match approval.state.as_str() {
-            "executed" => Ok(()),
-            state => Err(format!("the request is {state} after its approval")),
-        }
-    }
-
-    async fn add_principals(
-        &mut self,
-        admin: &SimApiClient,
-        days: Lifetimes,
-    ) -> Result<(), String> {
+    async fn add_principals(&mut self, admin: &Person, days: Lifetimes) -> Result<(), String> {
         let (cluster, default) = ("cluster", "instance:default");
         for (name, role, scope, token_days) in [
             (ADMINISTRATORS[0], "Administrator", cluster, Some(days.staff)),
@@ -290,7 +291,7 @@ impl Site {
                 cert_san: if name == "plugin" { certificate_uri(name) } else { String::new() },
                 email: if role == "Reader" { String::new() } else { format!("{name}@example.org") },
             };
-            answer(admin.create_principal(1, request).await)?;
+            answer(admin.client.create_principal(1, request).await)?;
             let until_ms = (name == "contractor").then(|| self.now_ms() + 45 * DAY_MS);
             let term = self.bind(admin, (role, scope), principal(name), until_ms).await?;
             self.contract = self.contract.or(term);
@@ -404,14 +405,6 @@ pub(super) fn answer<T>(reply: Reply<T>) -> Result<T, String> {
     }
 }
 
-/// Succeeds if the call waits for approval.
-pub(super) fn awaits_approval<T>(reply: Reply<T>) -> Result<(), String> {
-    match answer(reply) {
-        Err(reason) if reason == "APPROVAL_REQUIRED" => Ok(()),
-        other => Err(other.err().unwrap_or("the call has needed no approval".to_owned())),
-    }
-}
-
 pub(super) fn principal(name: &str) -> v1::bind_role_request::Subject {
     v1::bind_role_request::Subject::Principal(name.to_owned())
 }
@@ -433,6 +426,7 @@ fn plan(seed: u64) -> SimulationPlan {
         maintenance,
         sites: Default::default(),
         offsite: None,
+        late_approvals: None,
         stay_down: Vec::new(),
         faults: Vec::new(),
     }

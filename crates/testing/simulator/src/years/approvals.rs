@@ -1,0 +1,231 @@
+//! Changes that may need a second person, who approves only the request that the last response has named.
+//!
+//! The requester repeats each waiting call before and after its approval, as scripts do. A change fails if it opens a
+//! second request, or if one approval does not execute it.
+
+use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::{codec, v1};
+use conclave_testkit::signing;
+use data_encoding::HEXLOWER;
+use prost::Message;
+use tonic::Status;
+use tonic::codegen::Bytes;
+use tonic_types::StatusExt;
+
+use super::site::{ADMINISTRATORS, MANAGERS, Site, answer};
+use crate::workload::api_client::SimApiClient;
+
+/// The people who have a signing key. Its number is their position, counted from 1.
+const SIGNERS: [&str; 4] = [ADMINISTRATORS[0], ADMINISTRATORS[1], MANAGERS[0], MANAGERS[1]];
+
+/// The approval policy of the site's cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClusterPolicy {
+    None,
+    SignedDualControl,
+}
+
+/// A principal, with the credential that it uses for one change.
+pub(super) struct Person {
+    pub(super) name: &'static str,
+    pub(super) client: SimApiClient,
+}
+
+/// A request that was approved and executed.
+pub(super) struct ApprovedChange {
+    pub(super) day: u64,
+    pub(super) command: String,
+}
+
+enum Response<T> {
+    Done(T),
+    /// The call waits for the request with this ID.
+    Waits(String),
+}
+
+impl Site {
+    pub(super) fn person(&self, name: &'static str) -> Person {
+        Person { name, client: self.client(name) }
+    }
+
+    /// Gives the staff their signing keys. An instance's policy would have to accept later ones.
+    pub(super) async fn add_signing_keys(&mut self, admin: &SimApiClient) -> Result<(), String> {
+        for name in SIGNERS {
+            let key = signing::public(key_number(name)).to_vec();
+            let request = v1::AddCredentialRequest {
+                request_id: self.request_id(),
+                principal: name.to_owned(),
+                credential: Some(v1::add_credential_request::Credential::SigningKey(key)),
+            };
+            answer(admin.add_credential(1, request).await)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn set_dual_control(&mut self) -> Result<(), String> {
+        let request = v1::SetApprovalPolicyRequest {
+            request_id: self.request_id(),
+            scope: "cluster".to_owned(),
+            preset: "dual-control".to_owned(),
+            signed: true,
+            ..Default::default()
+        };
+        answer(self.client(ADMINISTRATORS[0]).set_approval_policy(1, request).await).map(drop)
+    }
+
+    /// Makes a change that only the cluster's policy may delay. After an approval, the repeated call must succeed.
+    pub(super) async fn change<R: Rpc<Request: Change>>(
+        &mut self,
+        by: &Person,
+        mut request: R::Request,
+    ) -> Result<R::Answer, String> {
+        let id = match self.submit::<R>(by, &mut request).await? {
+            Response::Done(response) => return Ok(response),
+            Response::Waits(id) => id,
+        };
+
+        self.check_finds_request::<R>(by, &mut request, &id).await?;
+        self.approve(by, &self.second_person(by)?, &id).await?;
+
+        match self.submit::<R>(by, &mut request).await {
+            Ok(Response::Done(response)) => Ok(response),
+            Ok(Response::Waits(_)) => Err(format!("{} waits again after its approval", R::PATH)),
+            Err(reason) => Err(format!("{} fails with {reason} after its approval", R::PATH)),
+        }
+    }
+
+    /// Makes a change that must wait for `approver`. Afterwards, the repeated call may be refused because it is done.
+    pub(super) async fn change_together<R: Rpc<Request: Change>>(
+        &mut self,
+        by: &Person,
+        approver: &Person,
+        mut request: R::Request,
+    ) -> Result<(), String> {
+        let Response::Waits(id) = self.submit::<R>(by, &mut request).await? else {
+            return Err("the call has needed no approval".to_owned());
+        };
+
+        self.check_finds_request::<R>(by, &mut request, &id).await?;
+        self.approve(by, approver, &id).await?;
+
+        match self.submit::<R>(by, &mut request).await {
+            Ok(Response::Waits(_)) => Err(format!("{} waits again after its approval", R::PATH)),
+            Ok(Response::Done(_)) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Has the request for a credential approved, and returns the token or access key that it has created.
+    pub(super) async fn approved_credential(
+        &mut self,
+        by: &Person,
+        id: &str,
+        owner: &str,
+    ) -> Result<v1::Token, String> {
+        let executed = self.approve(by, &self.second_person(by)?, id).await?;
+
+        let request = v1::ListTokensRequest { principal: owner.to_owned(), ..Default::default() };
+        let tokens = answer(by.client.list_tokens(self.node(), request).await)?.tokens;
+        let created = tokens.into_iter().find(|token| executed.description.contains(&token.id));
+        created.ok_or(format!("{owner} lacks the credential that was approved"))
+    }
+
+    /// Fails if a job has opened a request that no response has named.
+    pub(super) async fn check_nothing_waits(&self) -> Result<(), String> {
+        let open = v1::ListApprovalsRequest { state: "open".to_owned(), ..Default::default() };
+        let open = answer(self.client(MANAGERS[0]).list_approvals(self.node(), open).await)?;
+
+        match open.approvals.first() {
+            Some(request) => Err(format!("a request was left open: {}", request.description)),
+            None => Ok(()),
+        }
+    }
+
+    fn second_person(&self, requester: &Person) -> Result<Person, String> {
+        if self.policy == ClusterPolicy::None {
+            return Err("APPROVAL_REQUIRED".to_owned());
+        }
+        Ok(self.person(MANAGERS.into_iter().find(|name| *name != requester.name).unwrap()))
+    }
+
+    async fn check_finds_request<R: Rpc<Request: Change>>(
+        &mut self,
+        by: &Person,
+        request: &mut R::Request,
+        id: &str,
+    ) -> Result<(), String> {
+        match self.submit::<R>(by, request).await? {
+            Response::Waits(found) if found == id => Ok(()),
+            _ => Err(format!("a repeated {} does not find its open request", R::PATH)),
+        }
+    }
+
+    /// Sends a request under a new idempotency key.
+    async fn submit<R: Rpc<Request: Change>>(
+        &mut self,
+        by: &Person,
+        request: &mut R::Request,
+    ) -> Result<Response<R::Answer>, String> {
+        *request.request_id() = self.request_id();
+        let message = request.encode_to_vec().into();
+        let reply = by.client.send_encoded(self.node(), R::PATH, message, interpret).await;
+
+        Ok(match answer(reply)? {
+            Response::Done(bytes) => Response::Done(codec::decode(bytes).unwrap()),
+            Response::Waits(id) => Response::Waits(id),
+        })
+    }
+
+    async fn approve(
+        &mut self,
+        requester: &Person,
+        approver: &Person,
+        id: &str,
+    ) -> Result<v1::Approval, String> {
+        if self.policy == ClusterPolicy::SignedDualControl {
+            self.vote(requester, id).await?;
+        }
+
+        let approval = self.vote(approver, id).await?;
+        if approval.state != "executed" {
+            return Err(format!(
+                "the request is {} after its approval {}",
+                approval.state, approval.failure
+            ));
+        }
+
+        self.approved.push(ApprovedChange { day: self.day, command: approval.command.clone() });
+        Ok(approval)
+    }
+
+    async fn vote(&mut self, voter: &Person, id: &str) -> Result<v1::Approval, String> {
+        let request = v1::GetApprovalRequest { id: id.to_owned() };
+        let shown =
+            answer(voter.client.get_approval(self.node(), request).await)?.approval.unwrap();
+
+        let signature = shown.signed.then(|| {
+            let digest = HEXLOWER.decode(shown.digest.as_bytes()).unwrap();
+            let message = [b"conclave approval v1\n", &digest[..]].concat();
+            let number = key_number(voter.name);
+            v1::Signature {
+                key: signing::public(number).to_vec(),
+                signature: signing::sign(number, &message).to_vec(),
+            }
+        });
+
+        let request = v1::ApproveRequest { request_id: self.request_id(), id: shown.id, signature };
+        Ok(answer(voter.client.approve(self.node(), request).await)?.approval.unwrap())
+    }
+}
+
+fn key_number(name: &str) -> u8 {
+    1 + SIGNERS.iter().position(|signer| *signer == name).unwrap() as u8
+}
+
+fn interpret(response: Result<Bytes, Status>) -> Result<Response<Bytes>, Status> {
+    response.map(Response::Done).or_else(|status| match status.get_details_error_info() {
+        Some(info) if info.reason == "APPROVAL_REQUIRED" => {
+            Ok(Response::Waits(info.metadata["approval"].clone()))
+        }
+        _ => Err(status),
+    })
+}
