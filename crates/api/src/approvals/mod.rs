@@ -1,6 +1,7 @@
 //! The service `conclave.v1.Approvals`.
 
 mod accept_approvers;
+mod bulk;
 pub mod parse;
 mod policies;
 
@@ -14,6 +15,7 @@ use conclave_core::state::State;
 use conclave_proto::rpc::{Change, Rpc};
 use conclave_proto::v1::approvals_server::Approvals;
 use conclave_proto::{rpc, v1};
+use conclave_service::approvals::access_context::node_addresses;
 use conclave_service::approvals::render;
 use conclave_service::error::ApiError;
 use conclave_service::limits::LIST_PAGE_BYTES;
@@ -82,8 +84,14 @@ impl ApprovalsService {
             |record: &ApprovalRecord| is_visible_to(&state, &who, record, point.now.rights_ms());
         let record = state.approval(id).filter(is_seen);
         let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
+
+        let mut approval = render::detailed(&state, &point, &record, &who);
+        if approval.waits_for_caller {
+            approval.context.extend(node_addresses(&record.command(), &**self.ctx.replica()));
+        }
+
         Ok(v1::ApprovalAnswer {
-            approval: Some(render::detailed(&state, &point, &record, &who)),
+            approval: Some(approval),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })

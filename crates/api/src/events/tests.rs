@@ -460,6 +460,12 @@ async fn an_approver_is_told_what_a_request_is_about() {
     assert!(mail.text.replace('\n', " ").contains(irreversible), "{}", mail.text);
     assert_eq!(impact["recent"][0]["principal"], "admin");
     assert_eq!(impact["registrations"][0]["resource"], "s3:archive");
+
+    admin.bind_in("key:orders", "Writer", "mary").await.unwrap_err();
+    run_for(&cluster, 15).await;
+    let context = "Credentials of mary: 1 token.";
+    assert!(transport.mails.lock().pop().unwrap().text.contains(context));
+    assert!(transport.posts.lock().pop().unwrap().body.contains(context));
 }
 
 #[tokio::test(start_paused = true)]

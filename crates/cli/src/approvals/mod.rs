@@ -1,6 +1,8 @@
 //! `conclave approval …`: commands that are waiting for approval by other principals.
 
+pub(crate) mod advice;
 pub(crate) mod bundle;
+mod key_list;
 pub(crate) mod policy;
 mod subject;
 pub(crate) mod trust_file;
@@ -17,7 +19,7 @@ use crate::{instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_conventions::exit;
-use conclave_core::machine::command_name::CommandName;
+use key_list::KeyList;
 use std::path::PathBuf;
 
 use crate::io::choice;
@@ -95,9 +97,6 @@ pub enum ApprovalSubcommand {
     },
 }
 
-/// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
-const USE: &str = CommandName::UseKey.as_str();
-
 /// The argument that names an approval request.
 #[derive(Debug, Args)]
 pub struct ApprovalIdArg {
@@ -110,6 +109,7 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     let decide =
         |arg: ApprovalIdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
     let is_approved = matches!(verb, ApprovalSubcommand::Approve { .. });
+    let mut shown_keys = None;
     let answer = match verb {
         // The only verb that works without a cluster.
         ApprovalSubcommand::Verify { bundle, trust } => return bundle::verify(&bundle, &trust),
@@ -135,8 +135,11 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             if let (Some(path), Some(approval)) = (&message, &answer.approval) {
                 subject::check_message(approval, path).await?;
             }
-            if let (Some(path), Some(approval)) = (&bundle, &answer.approval) {
-                bundle::write(approval, path)?;
+            if let Some(approval) = &answer.approval {
+                let keys = shown_keys.insert(KeyList::fetch(&client()?, approval).await?);
+                if let Some(path) = &bundle {
+                    bundle::write(approval, &keys.ids(), path)?;
+                }
             }
             answer
         }
@@ -150,14 +153,26 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
         ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
         ApprovalSubcommand::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
     };
-    let approval = answer.approval.unwrap_or_default();
+
+    let mut approval = answer.approval.unwrap_or_default();
+    let mut key_table = shown_keys.as_ref().map(KeyList::text).unwrap_or_default();
+    if is_approved && approval.bulk.is_some() && approval.state != "open" {
+        let client = client()?;
+        approval = key_list::follow(&client, approval).await;
+        // The approval has succeeded, even if the cluster has become unavailable since.
+        shown_keys = KeyList::fetch(&client, &approval).await.ok();
+        key_table = shown_keys.as_ref().map(KeyList::skipped_text).unwrap_or_default();
+    }
+
     let code = if approval.state == "failed" { exit::REFUSED } else { exit::DONE };
     let mut request = request_json(&approval);
-    if is_approved && approval.state == "executed" {
+    if approval.bulk.is_some() {
+        request["keys"] = shown_keys.as_ref().map(KeyList::json).unwrap_or_default();
+    } else if is_approved && approval.state == "executed" {
         request["outcome"] = outcome(&approval.target, &client()?).await;
     }
     let json = change_json!(answer, "approval_request": request);
-    Ok(CommandOutput::new(json, detailed_text(&approval)).with_code(code))
+    Ok(CommandOutput::new(json, key_table + &detailed_text(&approval)).with_code(code))
 }
 
 /// Returns the key or instance `target` as JSON, as the approved command would have. Null if it cannot be read.
@@ -187,9 +202,10 @@ async fn approve(
         None if question.yes => None,
         None => {
             let approval = client.get_approval(&id).await?.approval.unwrap_or_default();
+            let keys = KeyList::fetch(&client, &approval).await?.text();
             question
                 .ask(&format!(
-                    "{}\nYou are about to approve this request.",
+                    "{keys}{}\nYou are about to approve this request.",
                     detailed_text(&approval)
                 ))
                 .await?;
@@ -220,8 +236,9 @@ async fn sign(
         Error::new(Reason::ApprovalDenied, text, "use the same version as the nodes")
     })?;
     let command = output::escape_hidden_chars(&command);
+    let keys = KeyList::fetch(client, &approval).await?.text();
     question
-        .ask(&format!("{}\nYou are about to sign: {command}", detailed_text(&approval)))
+        .ask(&format!("{keys}{}\nYou are about to sign: {command}", detailed_text(&approval)))
         .await?;
     let signature = pair.sign(&statement.message()).as_ref().to_vec();
     Ok(v1::Signature { key: pair.public_key().as_ref().to_vec(), signature })
@@ -244,22 +261,10 @@ pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
              have not been upgraded. To change the reason, withdraw the request and run the command again",
         );
     }
-    let next = next(&approval);
+    let next = advice::next(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });
     let text = format!("{}next: {next}\n", text(&approval));
     Ok(CommandOutput::new(json, text).with_code(exit::WAITING))
-}
-
-fn next(approval: &v1::Approval) -> String {
-    let approve = format!("conclave approval approve {}", approval.id);
-    let approve = match approval.signed {
-        true => format!("you and another {} each run: {approve} --sign-key FILE", approval.role),
-        false => format!("another {} runs: {approve}", approval.role),
-    };
-    match approval.command == USE {
-        true => format!("{approve}; then you run this command again"),
-        false => approve,
-    }
 }
 
 fn request_json(approval: &v1::Approval) -> Value {
@@ -275,12 +280,14 @@ fn request_json(approval: &v1::Approval) -> Value {
         "command": approval.command,
         "target": approval.target,
         "description": approval.description,
+        "context": approval.context,
         "irreversible": text_json(&approval.irreversible),
         "reason": text_json(&approval.reason),
         "instance": text_json(&approval.instance),
         "key_id": text_json(&approval.key_id),
         "key_aliases": approval.key_aliases,
         "impact": approval.key_details.as_ref().and_then(|it| it.impact.as_ref()).map(keys::impact_json),
+        "bulk": approval.bulk.map(|keys| json!({"total": keys.total, "changed": keys.changed, "skipped": keys.skipped})),
         "digest": approval.digest,
         "requested_by": approval.requested_by,
         "requested_at": time_json(approval.requested_at),
@@ -325,12 +332,15 @@ fn text(approval: &v1::Approval) -> String {
         (false, false) => "",
     };
     let exactly = bundle::statement(approval).filter(|_| approval.signed);
-    let granted = (approval.state == "granted")
-        .then(|| format!("{} can now run the same command again, once", approval.requested_by));
+    let granted = (approval.state == "granted").then(|| match approval.bulk {
+        Some(_) => advice::next(approval),
+        None => format!("{} can now run the same command again, once", approval.requested_by),
+    });
     table::fields(&[
         ("request", approval.id.clone()),
         ("command", approval.description.clone()),
         ("to sign", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
+        ("context", approval.context.join(" ")),
         ("requester", approval.requested_by.clone()),
         (
             "reason",
@@ -340,6 +350,7 @@ fn text(approval: &v1::Approval) -> String {
         ("instance", approval.instance.clone()),
         ("aliases", approval.key_aliases.join(", ")),
         ("state", approval.state.clone()),
+        ("keys", approval.bulk.as_ref().map(key_list::progress_text).unwrap_or_default()),
         ("error", approval.failure.clone()),
         ("next", granted.unwrap_or_default()),
         (
@@ -424,7 +435,7 @@ mod tests {
             json!({"id": "a1", "command": "DeleteKey", "target": "key:k1",
                 "description": "delete key orders", "digest": "5f", "requested_by": "wendy",
                 "reason": "CHG-7", "instance": "shop", "key_id": "k1", "key_aliases": ["orders", "sales"],
-                "impact": null, "irreversible": null,
+                "context": [], "impact": null, "irreversible": null,
                 "requested_at": "2026-11-21T10:00:00Z",
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
                 "needed": 3, "missing": 1, "role": "Manager", "signed": false, "state": "open",

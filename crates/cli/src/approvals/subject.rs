@@ -14,16 +14,32 @@ use conclave_formats::signature::jws_algorithms;
 use conclave_formats::signature::jwt::{jwk_id, signing_input};
 use std::path::Path;
 
-/// Fails unless the request is for decrypting the file at `path`.
+/// Fails unless the request is for decrypting or re-encrypting the file at `path`.
 pub(super) async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
-    let is_it = match purpose(approval)? {
+    let (action, wanted, is_envelope) = match purpose(approval)? {
+        Some(KeyUsePurpose::Decrypt { ciphertext }) => ("decrypting", ciphertext, true),
         Some(
             KeyUsePurpose::DecryptAsymmetric { ciphertext, .. }
             | KeyUsePurpose::Decapsulate { ciphertext, .. },
-        ) => ciphertext == sha256(&input::decode_if_text(input::read_public(path)?)),
-        found => found == Some(KeyUsePurpose::decrypt(&crypto::envelope_of(path).await?)),
+        ) => ("decrypting", ciphertext, false),
+        Some(KeyUsePurpose::ReEncrypt { ciphertext, version, .. }) => {
+            ("re-encrypting", ciphertext, version.is_none())
+        }
+        Some(KeyUsePurpose::Rewrap { ciphertext }) => ("rewrapping", ciphertext, true),
+        _ => return report(false, approval, "decrypting", path),
     };
-    report(is_it, approval, "decrypting", path)
+
+    if !is_envelope {
+        let found = sha256(&input::decode_if_text(input::read_public(path)?));
+        return report(found == wanted, approval, action, path);
+    }
+
+    let envelope = crypto::envelope_of(path).await?;
+    let action = match envelope.is_branch_key {
+        true => format!("{action} every message that has the same branch key as"),
+        false => action.to_owned(),
+    };
+    report(sha256(&envelope.bytes) == wanted, approval, &action, path)
 }
 
 /// Fails unless the request is for a signature or a MAC of the file at `path`.

@@ -117,12 +117,23 @@ impl CiphertextInput {
 }
 
 /// Returns the part of an encrypted file that the cluster decrypts: the envelope, or a stream's wrapped data key.
-pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, CliError> {
-    match CiphertextInput::read(Input::open(Some(path))?).await? {
-        CiphertextInput::Envelope(envelope, _) => Ok(envelope),
-        CiphertextInput::Stream(start, _) => Ok(header_of(&start)?.wrapped_data_key),
-        CiphertextInput::Local(message) => Ok(local_message(&message)?.wrapped_key.to_vec()),
-    }
+pub(crate) async fn envelope_of(path: &Path) -> Result<FileEnvelope, CliError> {
+    let input = CiphertextInput::read(Input::open(Some(path))?).await?;
+    let is_branch_key = matches!(input, CiphertextInput::Local(_));
+
+    let bytes = match input {
+        CiphertextInput::Envelope(envelope, _) => envelope,
+        CiphertextInput::Stream(start, _) => header_of(&start)?.wrapped_data_key,
+        CiphertextInput::Local(message) => local_message(&message)?.wrapped_key.to_vec(),
+    };
+    Ok(FileEnvelope { bytes, is_branch_key })
+}
+
+/// The part of an encrypted file that the cluster decrypts.
+pub(crate) struct FileEnvelope {
+    pub(crate) bytes: Vec<u8>,
+    /// Whether other files can have the same envelope.
+    pub(crate) is_branch_key: bool,
 }
 
 pub(super) fn local_message(bytes: &[u8]) -> Result<LocalMessage<'_>, CliError> {

@@ -15,24 +15,34 @@
 //! restricts whose votes count instead: see [`accepted_approvers`].
 
 pub mod accepted_approvers;
+pub mod bulk;
 pub(crate) mod commands;
 pub mod description;
 mod dry_run;
+pub mod dual_control;
 mod dual_delete;
 pub mod entitlement;
 pub(crate) mod erased;
+mod grants;
 pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
+pub(crate) mod key_setup;
+pub mod lockout;
 pub mod policy;
+pub(crate) mod preconditions;
 pub(crate) mod privilege_impact;
+pub mod removal;
+pub mod repeated;
 pub(crate) mod request_record;
 mod requirements;
 pub mod roster;
 pub mod statement;
+mod unchanged;
 mod votes;
 
-pub(crate) use dry_run::dry_run_command;
-pub use privilege_impact::{ImpliedAction, PrivilegeImpact};
+pub(crate) use dry_run::{dry_run_command, rehearse};
+pub(crate) use grants::consume_grant;
+pub use privilege_impact::{ImpliedAction, PartImpact, PrivilegeImpact};
 pub use request_record::{Approval, ApprovalRecord, ApprovalState};
 pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers, in_force_within};
 pub use votes::{awaits, check_vote};
@@ -45,7 +55,7 @@ use crate::access::restriction::Rights;
 use crate::access::roles::Action;
 use crate::access::{self, AccessLookup, Authenticated, HeldRoles, Resource};
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::ids::ApprovalId;
+use crate::ids::{ApprovalId, RequestId};
 use crate::keys::history::EventKind;
 use crate::keys::model::KeyRecord;
 use crate::machine::context::ApplyContext;
@@ -64,6 +74,8 @@ pub(crate) struct ApprovalCheckInput<'a> {
     pub(crate) scope: Scope,
     pub(crate) stake: &'a PrivilegeImpact,
     pub(crate) implied: &'a [ImpliedAction],
+    /// The verdict of [`dual_control::takes_two`].
+    pub(crate) takes_two: bool,
 }
 
 impl ApprovalRecord {
@@ -72,11 +84,16 @@ impl ApprovalRecord {
         match &self.state {
             over if over.is_over() => over.clone(),
             _ if now_ms >= self.ends_at_ms() => ApprovalState::Expired,
-            _ if basis(state, self.scope) != self.basis => ApprovalState::Void,
+            _ if !self.has_current_basis(state) => ApprovalState::Void,
             // No policy applies any more, so no principal could approve or reject the request.
             _ if self.needs(state).is_empty() => ApprovalState::Void,
             open => open.clone(),
         }
+    }
+
+    fn has_current_basis(&self, state: &State<'_>) -> bool {
+        self.basis == basis(state, self.scope)
+            || self.basis == removal::veto::detached_basis(state, self.scope)
     }
 
     /// Whether approvers can still vote. A custodian recovery can keep a request open after voting has closed.
@@ -86,7 +103,13 @@ impl ApprovalRecord {
 
     fn guarded(&self) -> ApprovalCheckInput<'_> {
         let implied = self.implied.as_deref().unwrap_or_default();
-        ApprovalCheckInput { action: self.action, scope: self.scope, stake: &self.stake, implied }
+        ApprovalCheckInput {
+            action: self.action,
+            scope: self.scope,
+            stake: &self.stake,
+            implied,
+            takes_two: self.takes_two.is_some(),
+        }
     }
 
     /// Whether the approvers have agreed to the command as it would act now. A policy that it did not touch when it was
@@ -96,9 +119,10 @@ impl ApprovalRecord {
         state: &State<'_>,
         stake: &PrivilegeImpact,
         implied: &[ImpliedAction],
+        takes_two: bool,
     ) -> bool {
-        let (asked, now) =
-            (self.needs(state), needs(state, ApprovalCheckInput { implied, ..self.guarded() }));
+        let asked = self.needs(state);
+        let now = needs(state, ApprovalCheckInput { implied, takes_two, ..self.guarded() });
         *stake == self.stake && now.iter().all(|need| asked.contains(need))
     }
 
@@ -163,9 +187,11 @@ pub(crate) fn ask(
     // A request that lacks the requester's vote does not stand in for one that has it.
     let counts_as_much =
         |found: &ApprovalRecord| !credential.can_vote(&state) || found.credential.can_vote(&state);
-    if let Some(found) =
-        before.iter().find(|it| it.command == command && is_open(it) && counts_as_much(it))
-    {
+    if let Some(found) = before.iter().find(|found| {
+        is_open(found)
+            && counts_as_much(found)
+            && repeated::is_request_for(step, found, name, &command)
+    }) {
         return Ok(found.id);
     }
     if before.len() >= limits::APPROVALS_PER_PRINCIPAL {
@@ -178,7 +204,7 @@ pub(crate) fn ask(
     }
     let life_ms = needs.iter().map(|need| need.policy.life_ms).min().unwrap_or_default();
     let record = ApprovalRecord {
-        id: new_id(step),
+        id: derive_id(step.now_ms, step.index, step.request),
         command,
         name: name.to_owned(),
         action: guarded.action,
@@ -198,9 +224,15 @@ pub(crate) fn ask(
         rewrapped: None,
         recovered_at_ms: None,
         held_until_ms: None,
+        unmet: None,
+        collected_at_ms: None,
+        bulk: None,
         reason: None,
         implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
+        takes_two: guarded.takes_two.then_some(true),
     };
+    let record = ApprovalRecord { unmet: preconditions::unmet(step, &record.command()), ..record };
+    let record = removal::veto::detach_from_key(step, record);
     step.state.put_approval(&record);
     let about = step.key.clone();
     step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });
@@ -208,30 +240,12 @@ pub(crate) fn ask(
 }
 
 /// Derives a request id. An entry creates at most one. The id starts with the time, so the oldest sort first.
-fn new_id(step: &ApplyContext) -> ApprovalId {
+fn derive_id(now_ms: u64, index: u64, request: RequestId) -> ApprovalId {
     let mut form = CanonicalHasher::new("conclave approval id v1");
-    let hash = form.number(step.index).bytes(step.request.bytes()).finish();
+    let hash = form.number(index).bytes(request.bytes()).finish();
     let mut rest = [0; 10];
     rest.copy_from_slice(&hash[..10]);
-    ApprovalId(uuid::Builder::from_unix_timestamp_millis(step.now_ms, &rest).into_uuid())
-}
-
-/// Consumes the caller's granted request for exactly this command, if one exists and its votes are still valid.
-pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
-    let state = step.read();
-    let is_granted = |record: &ApprovalRecord| {
-        record.command == command
-            && record.state_at(&state, step.time.approvals_ms()) == ApprovalState::Granted
-            && access::is_unrevoked(&state, record.requested_by, &record.credential)
-            && has_enough_approvals(step, record)
-    };
-    let granted = state.approvals_of(step.principal).into_iter().find(is_granted);
-    let Some(record) = granted else { return false };
-    if !Mutant::DoneAgain.active() {
-        let index = step.index;
-        end(step, record, ApprovalState::Executed { index });
-    }
-    true
+    ApprovalId(uuid::Builder::from_unix_timestamp_millis(now_ms, &rest).into_uuid())
 }
 
 /// Looks up an approval request, which must still be open or granted and be visible to the caller.
@@ -264,7 +278,7 @@ pub fn is_visible_to(
     record: &ApprovalRecord,
     now_ms: u64,
 ) -> bool {
-    let held = HeldRoles::of(state, who, now_ms);
+    let held = HeldRoles::bound_to(state, who.caller().principal(), who.groups(), now_ms);
     let concerns = |it: &Rights<'_>| it.is_unrestricted() || it.permits(record.action);
     let on = |scope: Scope| held.on(Resource::of_scope(state, scope)).filter(concerns);
     let approves = |need: PolicyInForce| on(need.place).any(|it| need.policy.is_approver(it.role));

@@ -7,6 +7,11 @@ use crate::machine::outcome::{KeyKindProblem, Refusal};
 use conclave_formats::KeyKind;
 
 impl KeyRecord {
+    /// Whether a ciphertext of this key can be a branch key. Messages outlive the setting that allowed them.
+    pub fn has_allowed_local_encryption(&self) -> bool {
+        self.max_cache_age_s.is_some()
+    }
+
     /// Returns for how many seconds a client may use a branch key without a confirmation. `of_cluster` is the cluster's
     /// approval policy.
     ///

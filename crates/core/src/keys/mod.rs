@@ -17,6 +17,7 @@ pub mod operation;
 mod public_only;
 pub mod publication;
 mod repeated_import;
+pub mod result_form;
 pub(crate) mod rotation;
 mod store;
 pub mod timers;

@@ -59,6 +59,11 @@ impl ApprovalClearance {
         is_free.then_some(Self { key: key.id, operation })
     }
 
+    /// Returns the proof for the second half of a granted re-encryption, whose request has met the policies of `key` too.
+    pub(super) fn implied_encryption(key: KeyId) -> Self {
+        Self { key, operation: Operation::Encrypt }
+    }
+
     /// Returns the proof if `effect` grants an approved use for `operation`. The state machine grants each use only once.
     pub fn given(effect: &Effect, operation: Operation) -> Option<Self> {
         let Effect::MayUse { key, action } = *effect else { return None };

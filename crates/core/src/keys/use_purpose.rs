@@ -1,7 +1,11 @@
-//! What the approvers of a key use agree to. An approval is valid only for a use with an equal purpose.
+//! What the approvers of a key use agree to.
+//!
+//! A new restriction is a new variant, not a new field: an earlier command line would sign a field without showing it.
 
 use super::operation::Operation;
+use super::result_form::{EncryptionTarget, VersionPart, VersionSet};
 use crate::access::roles::Action;
+use crate::approvals::description::CommandDescriber;
 use crate::codec::hex;
 use crate::feature_levels;
 use aws_lc_rs::digest::{SHA256, digest};
@@ -137,6 +141,49 @@ pub enum KeyUsePurpose {
         #[cbor(n(1), with = "minicbor::bytes")]
         context: Option<[u8; 32]>,
     },
+    /// Get a part of one or more versions.
+    #[n(14)]
+    Versions {
+        /// The key versions.
+        #[n(0)]
+        versions: VersionSet,
+        /// What the requester gets of each.
+        #[n(1)]
+        part: VersionPart,
+    },
+    /// Decrypt a ciphertext and encrypt the plaintext again, without returning it.
+    #[n(15)]
+    ReEncrypt {
+        /// The SHA-256 hash of the ciphertext.
+        #[cbor(n(0), with = "minicbor::bytes")]
+        ciphertext: [u8; 32],
+        /// The key version, if the ciphertext was encrypted with a public key.
+        #[n(1)]
+        version: Option<u32>,
+        /// How the plaintext is encrypted.
+        #[n(2)]
+        to: EncryptionTarget,
+    },
+    /// Generate a data key without returning its plaintext.
+    #[n(16)]
+    WrappedDataKey {
+        /// The size of the data key in bytes.
+        #[n(0)]
+        bytes: u64,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
+    },
+    /// Generate a data key pair without returning the plaintext of its private key.
+    #[n(17)]
+    WrappedDataKeyPair {
+        /// The name of its algorithm.
+        #[n(0)]
+        algorithm: String,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
+    },
 }
 
 impl KeyUsePurpose {
@@ -154,20 +201,48 @@ impl KeyUsePurpose {
     pub fn operation(&self) -> Operation {
         match self {
             Self::Encrypt { .. } => Operation::Encrypt,
-            Self::DataKey { .. } => Operation::GenerateDataKey,
-            Self::Decrypt { .. } => Operation::Decrypt,
+            Self::DataKey { .. } | Self::WrappedDataKey { .. } => Operation::GenerateDataKey,
+            Self::Decrypt { .. } | Self::ReEncrypt { version: None, .. } => Operation::Decrypt,
             Self::Rewrap { .. } => Operation::Rewrap,
-            Self::Export { .. } => Operation::ExportKey,
+            Self::PublicKey { .. } | Self::Versions { part: VersionPart::PublicKey, .. } => {
+                Operation::GetPublicKey
+            }
+            Self::Export { .. } | Self::Versions { .. } => Operation::ExportKey,
             Self::Sign { .. } => Operation::Sign,
             Self::Verify { .. } => Operation::Verify,
             Self::Mac { .. } => Operation::Mac,
-            Self::PublicKey { .. } => Operation::GetPublicKey,
-            Self::DecryptAsymmetric { .. } => Operation::DecryptAsymmetric,
+            Self::DecryptAsymmetric { .. } | Self::ReEncrypt { .. } => Operation::DecryptAsymmetric,
             Self::SharedSecret { .. } => Operation::DeriveSharedSecret,
             Self::Encapsulate => Operation::Encapsulate,
             Self::Decapsulate { .. } => Operation::Decapsulate,
-            Self::DataKeyPair { .. } => Operation::GenerateDataKeyPair,
+            Self::DataKeyPair { .. } | Self::WrappedDataKeyPair { .. } => {
+                Operation::GenerateDataKeyPair
+            }
         }
+    }
+
+    /// The native uses from whose results the requester could compute this one's; none if this is a native use itself.
+    /// Releases before [`feature_levels::RESULT_FORMS`] ask for these instead.
+    pub(crate) fn native_uses(&self) -> Box<dyn Iterator<Item = Self> + '_> {
+        let single = match *self {
+            Self::Versions { ref versions, part } => {
+                return Box::new(versions.numbers().map(move |version| match part {
+                    VersionPart::PublicKey => Self::PublicKey { version },
+                    _ => Self::Export { version },
+                }));
+            }
+            Self::ReEncrypt { ciphertext, version: None, .. } => Some(Self::Decrypt { ciphertext }),
+            Self::ReEncrypt { ciphertext, version: Some(version), .. } => {
+                Some(Self::DecryptAsymmetric { version, ciphertext })
+            }
+            Self::WrappedDataKey { bytes, context } => Some(Self::DataKey { bytes, context }),
+            Self::WrappedDataKeyPair { ref algorithm, context } => {
+                Some(Self::DataKeyPair { algorithm: algorithm.clone(), context })
+            }
+            _ => None,
+        };
+
+        Box::new(single.into_iter())
     }
 
     /// The feature level from which all members can decode this purpose.
@@ -176,6 +251,10 @@ impl KeyUsePurpose {
             Self::Encrypt { context: Some(_), .. } | Self::DataKey { context: Some(_), .. } => {
                 feature_levels::SIGNING
             }
+            Self::Versions { .. }
+            | Self::ReEncrypt { .. }
+            | Self::WrappedDataKey { .. }
+            | Self::WrappedDataKeyPair { .. } => feature_levels::RESULT_FORMS,
             _ => self.operation().since().max(self.action().since()),
         }
     }
@@ -186,7 +265,7 @@ impl KeyUsePurpose {
     }
 
     /// Describes the use of `key` in words, for approvers.
-    pub(crate) fn describe(&self, key: &str) -> String {
+    pub(crate) fn describe(&self, key: &str, words: &CommandDescriber) -> String {
         let derived = |context: &Option<[u8; 32]>| match context {
             Some(context) => format!("{key}, for one context (SHA-256 {})", hex(context)),
             None => key.to_owned(),
@@ -196,7 +275,10 @@ impl KeyUsePurpose {
                 format!("encrypt one {bytes}-byte plaintext with {}", derived(context))
             }
             Self::DataKey { bytes, context } => {
-                format!("generate one {bytes}-byte data key with {}", derived(context))
+                format!(
+                    "generate one {bytes}-byte data key with {}, and return its plaintext",
+                    derived(context)
+                )
             }
             Self::Decrypt { ciphertext } => {
                 format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
@@ -205,7 +287,7 @@ impl KeyUsePurpose {
                 format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
             }
             Self::Export { version } => {
-                format!("export the material of version {version} of {key} once")
+                format!("export the material of version {version} of {key} once, in plaintext")
             }
             Self::Sign { version, scheme, digest } => {
                 format!(
@@ -244,8 +326,48 @@ impl KeyUsePurpose {
             }
             Self::Encapsulate => format!("encapsulate one secret with {key}"),
             Self::DataKeyPair { algorithm, context } => {
-                format!("generate one {algorithm} data key pair with {}", derived(context))
+                format!(
+                    "generate one {algorithm} data key pair with {}, and return its plaintext",
+                    derived(context)
+                )
             }
+            Self::Versions { versions, part } => match part {
+                VersionPart::Material => {
+                    format!("export the material of {versions} of {key} once, in plaintext")
+                }
+                VersionPart::HmacKey => {
+                    format!("export only the HMAC key of {versions} of {key} once, in plaintext")
+                }
+                VersionPart::Wrapped { destination, version, public_key } => format!(
+                    "export the material of {versions} of {key} once, wrapped for version {version} of {} \
+                     (public key with SHA-256 {})",
+                    words.key(destination),
+                    hex(public_key)
+                ),
+                VersionPart::PublicKey => format!("get the public keys of {versions} of {key}"),
+            },
+            Self::ReEncrypt { ciphertext, version, to } => {
+                let version = version.map(|number| format!("version {number} of "));
+                let associated_data = match &to.associated_data {
+                    Some(hash) => format!("one encryption context (SHA-256 {})", hex(hash)),
+                    None => "no encryption context".to_owned(),
+                };
+                format!(
+                    "re-encrypt one ciphertext (SHA-256 {}) from {}{key} to {} with {associated_data}, \
+                     without returning its plaintext",
+                    hex(ciphertext),
+                    version.unwrap_or_default(),
+                    words.key(&to.key)
+                )
+            }
+            Self::WrappedDataKey { bytes, context } => format!(
+                "generate one {bytes}-byte data key with {}, without returning its plaintext",
+                derived(context)
+            ),
+            Self::WrappedDataKeyPair { algorithm, context } => format!(
+                "generate one {algorithm} data key pair with {}, without returning its plaintext",
+                derived(context)
+            ),
         }
     }
 }

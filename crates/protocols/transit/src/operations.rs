@@ -5,6 +5,7 @@ use crate::params::{Params, base64};
 use crate::portable::alias_of;
 use crate::request::TransitRequest;
 use crate::response::{Failure, Reply, TransitResult};
+use conclave_core::keys::result_form::{PromisedResult, ResultForm};
 use conclave_crypto::transit::hash::TransitHash;
 use conclave_formats::Reason;
 use conclave_proto::dispatch::MAX_ITEMS;
@@ -22,6 +23,8 @@ struct Batch<'a> {
     call: v1::TransitRequest,
     items: Vec<Params<'a>>,
     is_batch: bool,
+    /// Set if the response leaves out a part of the result.
+    promise: Option<PromisedResult>,
 }
 
 pub(crate) async fn cipher(
@@ -90,6 +93,7 @@ pub(crate) async fn data_key(request: &TransitRequest, form: &str, name: &str) -
     let batch = Batch {
         items: vec![request.params()],
         is_batch: false,
+        promise: (form == "wrapped").then(|| PromisedResult::new(ResultForm::WrappedDataKey)),
         ..Batch::new(request, name, Operation::DataKey)?
     };
     let output = batch.run().await?.remove(0)?;
@@ -119,6 +123,7 @@ impl<'a> Batch<'a> {
                 call,
                 items: vec![request.params()],
                 is_batch: false,
+                promise: None,
             });
         };
         let items = given.as_array().filter(|all| (1..=MAX_ITEMS).contains(&all.len()));
@@ -127,7 +132,7 @@ impl<'a> Batch<'a> {
         let items = items.ok_or_else(|| {
             Failure::bad(format!("batch_input: expected a list of 1 to {MAX_ITEMS} objects"))
         })?;
-        Ok(Self { request, name, call, items, is_batch: true })
+        Ok(Self { request, name, call, items, is_batch: true, promise: None })
     }
 
     fn item(&self, params: Params<'_>) -> TransitResult<TransitItem> {
@@ -199,7 +204,8 @@ impl<'a> Batch<'a> {
             true if self.is_batch => self.request.caller().await.map(|_| Vec::new())?,
             true => Vec::new(),
             false => {
-                self.request.use_key(v1::TransitRequest { items, ..self.call.clone() }).await?
+                let call = v1::TransitRequest { items, ..self.call.clone() };
+                self.request.use_key(call, self.promise.as_ref()).await?
             }
         };
         if let Some(Err(first)) = results.first()

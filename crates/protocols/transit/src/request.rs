@@ -3,6 +3,7 @@
 use crate::limits::MAX_JSON_VALUES;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
+use conclave_core::keys::result_form::PromisedResult;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_formats::Reason;
 use conclave_formats::approval_reason;
@@ -171,6 +172,7 @@ impl TransitRequest {
     pub(crate) async fn use_key(
         &self,
         request: v1::TransitRequest,
+        promise: Option<&PromisedResult>,
     ) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
         use v1::transit_result::Result::{Done, Refused};
         let expected: &[Reason] = match request.operation() {
@@ -180,7 +182,10 @@ impl TransitRequest {
             v1::TransitOperation::PublicKey => &[Reason::KeyState, Reason::VersionState],
             _ => &[],
         };
-        let answer = self.call_expecting::<rpc::UseTransitKey>(request, expected).await?;
+
+        let promising = promise.map(|promise| Box::new(self.client.attaching(promise.clone())));
+        let client = promising.as_deref().unwrap_or(&self.client);
+        let answer = client.call_expecting::<rpc::UseTransitKey>(request, expected).await?;
         let results = answer.results.into_iter();
         let result = |item: v1::TransitResult| match item.result {
             Some(Done(output)) => Ok(output),

@@ -2,8 +2,9 @@
 
 use crate::time::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
-use conclave_core::approvals::description::{NameResolver, describe, irreversible_effects};
-use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
+use conclave_core::approvals::description::{NameResolver, describe, irreversible_effects, quoted};
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
+use conclave_core::keys::operation::Operation;
 use conclave_core::limits::REOPEN_MS;
 use conclave_core::machine::command::Command;
 use conclave_core::state::State;
@@ -38,6 +39,27 @@ pub(super) fn description(
         }
         Command::DeleteInstance(command) => {
             format!("{words}; the instance has {}", keys_of(command.instance))
+        }
+        // A branch key is an ordinary ciphertext, so the call that the requester has chosen proves nothing.
+        Command::UseKey(command)
+            if command.purpose.operation() == Operation::Decrypt
+                && state.key(command.key).is_some_and(|key| key.has_allowed_local_encryption()) =>
+        {
+            format!(
+                "{words}; the key has allowed local encryption, and if this ciphertext is a branch key, \
+                 the request opens every message under that branch key"
+            )
+        }
+        Command::RemoveIssuer(command) => match state.issuer(&command.name) {
+            Some(issuer) => format!("{words} ({})", quoted(&issuer.url)),
+            None => words,
+        },
+        Command::RemoveSubscription(command) => {
+            let mut named = state.subscriptions_named(&command.name).into_iter();
+            match named.find(|subscription| subscription.id == command.id) {
+                Some(found) => format!("{words} of the principal {}", names.principal(found.owner)),
+                None => words,
+            }
         }
         _ => words,
     }
@@ -79,10 +101,22 @@ impl NameResolver for DisplayNameResolver<'_> {
 
     fn ring(&self, id: RingId) -> String {
         let ring = self.instance.and_then(|instance| self.state.ring(instance, id));
+        // A command on the cluster, such as an onboarding, acts in no instance.
+        let ring = ring.or_else(|| {
+            self.state.instances().iter().find_map(|instance| self.state.ring(instance.id, id))
+        });
         ring.map_or_else(|| id.to_string(), |ring| ring.name)
     }
 
     fn principal(&self, id: PrincipalId) -> String {
         crate::access::render::name_of(self.state, id)
+    }
+
+    fn token_owner(&self, id: TokenId) -> Option<PrincipalId> {
+        self.state.token(id).map(|token| token.principal)
+    }
+
+    fn credential_owner(&self, id: &str) -> Option<PrincipalId> {
+        self.state.owner_of(id)
     }
 }

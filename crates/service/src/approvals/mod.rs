@@ -1,4 +1,8 @@
 //! Approval requests as API messages and in words, for handlers and notifications.
 
+pub mod access_context;
+pub mod bulk_runner;
 mod command_description;
+pub mod local_encryption;
+pub(crate) mod lockout;
 pub mod render;

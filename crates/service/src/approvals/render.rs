@@ -1,5 +1,6 @@
 //! Converts approval policies and approval requests to API messages.
 
+use super::access_context;
 use super::command_description::{description, irreversible};
 use crate::access::render::{hex, scope_text};
 use crate::keys::impact_report::impact;
@@ -96,7 +97,9 @@ pub fn approval(
         instance: instance.and_then(|id| state.instance(id)).map(|it| it.name).unwrap_or_default(),
         key_id: key.map(|id| id.to_string()).unwrap_or_default(),
         key_aliases: key.and_then(|id| state.key(id)).map(|key| key.aliases).unwrap_or_default(),
+        bulk: bulk_progress(record),
         key_details: None,
+        context: Vec::new(),
         credential_problem: String::new(),
         requested_by: name_of(view, record.requested_by),
         requested_at: Some(timestamp(record.requested_at_ms)),
@@ -144,7 +147,15 @@ pub fn detailed(
     let vote = || approvals::check_vote(state, point.now, principal, caller, record, None).err();
     let problem = shown.waits_for_caller.then(vote).flatten();
     let credential_problem = problem.map(|it| it.to_string()).unwrap_or_default();
-    v1::Approval { key_details, credential_problem, ..shown }
+
+    let may_list =
+        shown.waits_for_caller || point.held(caller).permit(Action::ListAccess, on).is_ok();
+    let mut context = if may_list { access_context::of(state, point, record) } else { Vec::new() };
+    if may_list && shown.state == ApprovalState::Open.name() {
+        context.extend(super::lockout::warning(state, point, record));
+    }
+
+    v1::Approval { key_details, context, credential_problem, ..shown }
 }
 
 /// Renders the key of an open request, with its recent uses and registrations. Does not check access.
@@ -165,6 +176,13 @@ pub(crate) fn key_details(
     let key =
         v1::Key { registrations: Vec::new(), ..crate::keys::render::key(state, &point.view, key) };
     Some(v1::KeyDetails { key: Some(key), impact: Some(impact) })
+}
+
+fn bulk_progress(record: &ApprovalRecord) -> Option<v1::BulkProgress> {
+    let progress = record.bulk?;
+    let Command::ChangeKeys(command) = record.command() else { return None };
+    let total = command.keys.digest().count;
+    Some(v1::BulkProgress { total, changed: progress.changed, skipped: progress.skipped })
 }
 
 fn key_id(record: &ApprovalRecord) -> Option<KeyId> {

@@ -2,7 +2,7 @@
 
 use super::description::minute;
 use super::mail::prefixed;
-use crate::approvals::render;
+use crate::approvals::{access_context, render};
 use crate::keys::impact_report::RECENT_DAYS;
 use crate::request::read_point::ViewAndTime;
 use crate::time::rfc3339;
@@ -25,7 +25,10 @@ pub(super) struct ApprovalRequestSummary {
 impl ApprovalRequestSummary {
     pub(super) fn of(state: &State<'_>, point: &ViewAndTime, record: &ApprovalRecord) -> Self {
         Self {
-            request: render::approval(state, point, record, PrincipalId::NOBODY),
+            request: v1::Approval {
+                context: access_context::of(state, point, record),
+                ..render::approval(state, point, record, PrincipalId::NOBODY)
+            },
             impact: render::key_details(state, point, record).and_then(|key| key.impact),
         }
     }
@@ -41,6 +44,7 @@ impl ApprovalRequestSummary {
         text += &field("Instance:", &request.instance);
         text += &field("Key:", &request.key_id);
         text += &field("Aliases:", &request.key_aliases.join(", "));
+        text.extend(request.context.iter().map(|sentence| field("Context:", sentence)));
         if !request.irreversible.is_empty() {
             text +=
                 &format!("\nWhat cannot be undone:\n{}", prefixed("", "", &request.irreversible));
@@ -81,6 +85,7 @@ impl ApprovalRequestSummary {
         });
         let facts = [
             ("description", text(&request.description)),
+            ("context", json!(request.context)),
             ("irreversible", text(&request.irreversible)),
             ("reason", text(&request.reason)),
             ("instance", text(&request.instance)),

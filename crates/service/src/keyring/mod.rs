@@ -4,6 +4,7 @@ mod evicting_map;
 pub(crate) mod login_keys;
 mod material;
 mod objects;
+mod promised_result;
 pub mod public_keys;
 pub mod purpose;
 mod record_cache;
@@ -229,7 +230,9 @@ impl KeyUseAuthorizer {
                         UseKey { key, purpose: purpose.full_purpose(algorithm, version)? };
                     approved = Some(command.purpose.clone());
                     // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
-                    consent = Some(Box::pin(self.consume_approval(call, *caller, command)).await?);
+                    consent = Some(
+                        Box::pin(self.obtain_clearance(call, &point, *caller, command)).await?,
+                    );
                     point = self.ctx.fresh(call).await?;
                 }
                 Err(KeyUseBlocker::Unreserved(key)) => {
@@ -301,12 +304,18 @@ impl KeyUseAuthorizer {
         }
         let consent = consent
             .or_else(|| ApprovalClearance::free(view.approval_policy(), &key, operation))
+            .or_else(|| objects::clearance_of_owner(point, &who, &key, operation))
             .ok_or_else(|| self.blocker_before_approval(call, &who, &key, &version, is_counted))?;
         let permit = |version: &VersionRecord| {
             use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
                 .map_err(|refusal| match refusal {
                     Refusal::KeyKind { .. } => ApiError::from(refusal)
                         .naming_algorithm(key.algorithm.name(), operation.as_str()),
+                    Refusal::KeyState { .. }
+                        if key.object_status().is_some_and(|status| status.is_hidden) =>
+                    {
+                        ApiError::from(refusal).with("hidden", "true")
+                    }
                     other => other.into(),
                 })
         };
@@ -444,7 +453,7 @@ impl KeyUseAuthorizer {
             None => self.mutations.propose_for(call, caller, command).await.map_err(failed)?,
         };
         match applied.outcome {
-            Outcome::Done(Effect::Waits { approval }) => Err(ApiError::waits(approval)),
+            Outcome::Done(Effect::Waits { approval }) => Err(ApiError::use_waits(approval)),
             Outcome::Done(effect) => {
                 ApprovalClearance::given(&effect, operation).ok_or_else(unexpected_effect)
             }

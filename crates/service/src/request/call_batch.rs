@@ -10,10 +10,12 @@ use crate::error::ApiError;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Authorized};
 use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::use_permit::ApprovalClearance;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::OnceCell;
 
 /// A key's record, and proof that the caller's roles permit an action on it.
 pub(crate) type AuthorizedKey = (Arc<KeyRecord>, Authorized);
@@ -25,6 +27,8 @@ pub struct CallBatch {
     pub(crate) point: Result<ViewAndTime, ApiError>,
     pub(super) caller: OnceLock<Authenticated>,
     keys: Mutex<BTreeMap<Action, BTreeMap<KeySelector, AuthorizedKey>>>,
+    /// The outcome of the one approval check of items that are the versions of a key.
+    pub(crate) versions_clearance: OnceCell<Result<ApprovalClearance, ApiError>>,
     has_items: AtomicBool,
 }
 
@@ -33,7 +37,7 @@ impl CallBatch {
     pub async fn begin(node: &NodeContext, call: CallContext) -> Arc<Self> {
         let point = node.fresh(&call).await;
         let (caller, keys, has_items) = Default::default();
-        Arc::new(Self { call, point, caller, keys, has_items })
+        Arc::new(Self { call, point, caller, keys, versions_clearance: OnceCell::new(), has_items })
     }
 
     /// Returns the context of the next item, and counts it against the rate limit of its source.

@@ -27,9 +27,10 @@ impl CommandRules for RevokeCredential {
         Ok(Effect::Principal(owner.id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
+    fn describe(&self, words: &CommandDescriber) -> String {
         let Self { credential } = self;
-        format!("revoke the credential {}", quoted(credential))
+        let owner = words.of_owner(words.names.credential_owner(credential));
+        format!("revoke the credential {}{owner}", quoted(credential))
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

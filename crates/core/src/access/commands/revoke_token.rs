@@ -31,9 +31,9 @@ impl CommandRules for RevokeToken {
         Ok(Effect::Token { token: self.token, expires_at_ms: token.expires_at_ms })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
+    fn describe(&self, words: &CommandDescriber) -> String {
         let Self { token } = self;
-        format!("revoke the token {token}")
+        format!("revoke the token {token}{}", words.of_owner(words.names.token_owner(*token)))
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

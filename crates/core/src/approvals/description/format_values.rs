@@ -206,7 +206,7 @@ pub(crate) fn duration(ms: u64) -> String {
 }
 
 /// Quotes and escapes free text, so that it cannot pose as another part of the description.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     format!("\"{}\"", escape_hidden_chars(&text.replace('\\', "\\\\").replace('"', "\\\"")))
 }
 

@@ -6,14 +6,15 @@
 pub(crate) mod format_values;
 pub(crate) mod irreversible;
 
+pub use format_values::quoted;
 pub use irreversible::irreversible_effects;
 
 use crate::access::document::{AccessDocument, Allowance};
 use crate::access::grant::{Scope, Subject};
-use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
+use crate::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use crate::machine::command::Command;
 use crate::machine::command_name::CommandName;
-use format_values::{list, quoted};
+use format_values::list;
 
 /// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
 pub trait NameResolver {
@@ -38,6 +39,16 @@ pub trait NameResolver {
     /// Names a principal.
     fn principal(&self, id: PrincipalId) -> String {
         id.to_string()
+    }
+
+    /// Returns the principal that a token or an access key belongs to.
+    fn token_owner(&self, _: TokenId) -> Option<PrincipalId> {
+        None
+    }
+
+    /// Returns the principal that has the credential with this ID.
+    fn credential_owner(&self, _: &str) -> Option<PrincipalId> {
+        None
     }
 }
 
@@ -64,6 +75,11 @@ impl CommandDescriber<'_> {
 
     pub(crate) fn principal(&self, id: &PrincipalId) -> String {
         format!("the principal {}", self.names.principal(*id))
+    }
+
+    /// The phrase that follows the name of an object; empty if its owner is unknown.
+    pub(crate) fn of_owner(&self, owner: Option<PrincipalId>) -> String {
+        owner.map_or_else(String::new, |id| format!(" of {}", self.principal(&id)))
     }
 
     pub(crate) fn scope(&self, scope: &Scope) -> String {

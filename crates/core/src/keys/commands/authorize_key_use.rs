@@ -1,6 +1,8 @@
 //! Authorizing a single key use that needs approval. The operation itself runs on a node, outside the state machine.
 
 use super::UseKey;
+use crate::approvals::ImpliedAction;
+use crate::keys::result_form::VersionPart;
 use crate::keys::use_purpose::KeyUsePurpose;
 use crate::keys::{self, use_permit};
 use crate::machine::prelude::*;
@@ -12,6 +14,15 @@ impl CommandRules for UseKey {
 
     fn since(&self) -> u32 {
         self.purpose.since()
+    }
+
+    fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
+        match self.purpose {
+            KeyUsePurpose::ReEncrypt { to, .. } => {
+                vec![ImpliedAction { key: to.key, action: Action::Encrypt }]
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -28,15 +39,26 @@ impl CommandRules for UseKey {
 
     fn describe(&self, words: &CommandDescriber) -> String {
         let Self { key, purpose } = self;
-        purpose.describe(&words.key(key))
+        purpose.describe(&words.key(key), words)
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        matches!(self.purpose, KeyUsePurpose::Export { .. }).then(|| {
-            "The requester will get the key material. The copy cannot be recalled, and it keeps working after the key is \
-             disabled or deleted."
-                .to_owned()
-        })
+        let disclosure = match self.purpose {
+            KeyUsePurpose::Versions { part: VersionPart::Wrapped { .. }, .. } => {
+                "Anybody who can decrypt with the destination key will be able to unwrap the key material."
+            }
+            KeyUsePurpose::Versions { part: VersionPart::HmacKey, .. } => {
+                "The requester will get the HMAC key."
+            }
+            _ if self.purpose.action() == Action::ExportKey => {
+                "The requester will get the key material."
+            }
+            _ => return None,
+        };
+
+        Some(format!(
+            "{disclosure} The copy cannot be recalled, and it keeps working after the key is disabled or deleted."
+        ))
     }
 
     fn on_restore(&self) -> RestoreRule {

@@ -9,9 +9,13 @@ use crate::request::AwsRequest;
 use crate::{dry_run, keys, material_id};
 use conclave_core::access::front_end_calls::{AnyDataKeySize, LookupPurpose};
 use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyId;
+use conclave_core::keys::result_form::{EncryptionTarget, PromisedResult, ResultForm};
+use conclave_core::keys::use_purpose::sha256;
 use conclave_crypto::algorithm::rsa_oaep::{OaepHash, encrypt_with_hash};
 use conclave_formats::ciphertext::Envelope;
 use conclave_formats::signature::Hash;
+use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -77,7 +81,12 @@ impl Cipher {
         })
     }
 
-    async fn encrypt(self, request: &AwsRequest, plaintext: Vec<u8>) -> AwsResult<Output> {
+    async fn encrypt(
+        self,
+        request: &AwsRequest,
+        client: &InProcessClient<Failure>,
+        plaintext: Vec<u8>,
+    ) -> AwsResult<Output> {
         if let Some((_, hash)) = self.scheme.oaep {
             return Box::pin(self.encrypt_with_public_key(
                 request,
@@ -87,7 +96,7 @@ impl Cipher {
             .await;
         }
         let Self { key, associated_data, .. } = self;
-        let made = request
+        let made = client
             .call::<rpc::Encrypt>(v1::EncryptRequest {
                 key,
                 plaintext,
@@ -122,7 +131,11 @@ impl Cipher {
         Ok(Output { data, key_id: public.key_id, version: None })
     }
 
-    async fn decrypt(self, request: &AwsRequest, ciphertext: Vec<u8>) -> AwsResult<Output> {
+    async fn decrypt(
+        self,
+        client: &InProcessClient<Failure>,
+        ciphertext: Vec<u8>,
+    ) -> AwsResult<Output> {
         let Self { key, scheme, associated_data } = self;
         if let Some((hash, _)) = scheme.oaep {
             let call = v1::DecryptAsymmetricRequest {
@@ -131,10 +144,10 @@ impl Cipher {
                 hash: hash.to_owned(),
                 ..Default::default()
             };
-            let made = Box::pin(request.call::<rpc::DecryptAsymmetric>(call)).await?;
+            let made = Box::pin(client.call::<rpc::DecryptAsymmetric>(call)).await?;
             return Ok(Output { data: made.plaintext, key_id: made.key_id, version: None });
         }
-        let made = request
+        let made = client
             .call::<rpc::Decrypt>(v1::DecryptRequest {
                 key,
                 ciphertext,
@@ -143,6 +156,15 @@ impl Cipher {
             })
             .await?;
         Ok(Output { data: made.plaintext, key_id: made.key_id, version: Some(made.version) })
+    }
+
+    /// Describes an encryption for approvers. The key must be given by its ID.
+    fn target(&self) -> AwsResult<EncryptionTarget> {
+        let id = self.key.parse().map_err(|_| Failure::invalid("the key has no valid ID"))?;
+        let associated_data =
+            (!self.associated_data.is_empty()).then(|| sha256(&self.associated_data));
+
+        Ok(EncryptionTarget { key: KeyId(id), associated_data })
     }
 
     /// Fails if the request names another key than the ciphertext does.
@@ -177,7 +199,7 @@ pub(crate) async fn encrypt(request: &AwsRequest) -> AwsResult<String> {
         Cipher::read(request, PARAMETERS, false)?,
     );
     let scheme = cipher.scheme.name;
-    let made = cipher.encrypt(request, plaintext).await?;
+    let made = cipher.encrypt(request, request, plaintext).await?;
     let (data, arn) = (base64(&made.data), request.key_arn(&made.key_id));
     Ok(format!(r#"{{"CiphertextBlob":"{data}","KeyId":"{arn}","EncryptionAlgorithm":"{scheme}"}}"#))
 }
@@ -226,8 +248,12 @@ pub(crate) async fn re_encrypt(request: &AwsRequest) -> AwsResult {
             output(made.ciphertext.clone(), Some(made.version)),
         )
     } else {
-        let mut source = from.decrypt(request, ciphertext).await?;
-        let made = to.encrypt(request, std::mem::take(&mut source.data)).await?;
+        // Approvers agree to this key, so its alias must not be resolved again.
+        let to = Cipher { key: destination.id, ..to };
+        let client = request.attaching(PromisedResult::new(ResultForm::ReEncrypted(to.target()?)));
+
+        let mut source = from.decrypt(&client, ciphertext).await?;
+        let made = to.encrypt(request, &client, std::mem::take(&mut source.data)).await?;
         (source, made)
     };
     let mut answer = json!({
@@ -287,7 +313,13 @@ pub(crate) async fn data_key(request: &AwsRequest, with_plaintext: bool) -> AwsR
     let bytes = bytes
         .ok_or_else(|| Failure::invalid("Please specify either number of bytes or key spec."))?;
     let call = v1::GenerateDataKeyRequest { key, bytes, associated_data, ..Default::default() };
-    let made = request.attaching(AnyDataKeySize).call::<rpc::GenerateDataKey>(call).await?;
+
+    let mut client = request.attaching(AnyDataKeySize);
+    if !with_plaintext {
+        client.attach(PromisedResult::new(ResultForm::WrappedDataKey));
+    }
+
+    let made = client.call::<rpc::GenerateDataKey>(call).await?;
     let (plaintext, ciphertext, key) = (Zeroizing::new(made.plaintext), made.wrapped, made.key_id);
     let mut answer = json!({
         "CiphertextBlob": base64(&ciphertext),

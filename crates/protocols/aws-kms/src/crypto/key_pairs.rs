@@ -8,8 +8,10 @@ use crate::limits::MAX_CIPHERTEXT;
 use crate::material_id;
 use crate::request::AwsRequest;
 use conclave_core::access::roles::Action;
+use conclave_core::keys::result_form::{PromisedResult, ResultForm};
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
+use conclave_front::InProcessClient;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
 
@@ -38,7 +40,13 @@ pub(crate) async fn data_key_pair(request: &AwsRequest, with_plaintext: bool) ->
         associated_data: request.input().context("EncryptionContext")?,
         ..Default::default()
     };
-    let made = request.call::<rpc::GenerateDataKeyPair>(call).await?;
+
+    let mut client = InProcessClient::<Failure>::clone(request);
+    if !with_plaintext {
+        client.attach(PromisedResult::new(ResultForm::WrappedDataKey));
+    }
+
+    let made = client.call::<rpc::GenerateDataKeyPair>(call).await?;
     let plaintext = zeroize::Zeroizing::new(made.plaintext);
     let mut answer = json!({
         "PrivateKeyCiphertextBlob": base64(&made.wrapped),

@@ -5,6 +5,7 @@ use crate::portable::{COUNTER_KDF, IMPORTED, PortableKey, Remark, type_of};
 use crate::response::{Failure, Reply, TransitResult, time_text};
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
+use conclave_core::keys::result_form::{PromisedResult, ResultForm, VersionPart};
 use conclave_crypto::transit::encoding::public_key_text;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::v1::{self, TransitOperation};
@@ -81,7 +82,7 @@ impl NamedKey<'_> {
     pub(super) async fn on_versions(
         &self,
         key: &v1::Key,
-        operation: TransitOperation,
+        part: VersionPart,
         versions: &[&v1::KeyVersion],
     ) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
         if versions.is_empty() {
@@ -93,15 +94,42 @@ impl NamedKey<'_> {
             context: context.clone(),
             ..Default::default()
         };
-        let mut results = Vec::new();
-        for part in versions.chunks(VERSIONS_PER_CALL) {
+        let operation = match part {
+            VersionPart::PublicKey => TransitOperation::PublicKey,
+            _ => TransitOperation::Export,
+        };
+
+        // An export needs all its versions. A disabled one must fail it before it asks for an approval, or spends one.
+        if operation == TransitOperation::Export
+            && let Some(disabled) = versions.iter().find(|version| !version.enabled)
+        {
             let call = v1::TransitRequest {
                 key: key.id.clone(),
                 operation: operation.into(),
-                items: part.iter().map(item).collect(),
+                items: vec![item(disabled)],
                 ..Default::default()
             };
-            results.extend(self.request.use_key(call).await?);
+            self.request.use_key(call, None).await?.pop().transpose()?;
+        }
+
+        let numbers = versions.iter().map(|version| version.version).collect();
+        let promise = PromisedResult::new(ResultForm::Versions(numbers, part));
+        let mut results = Vec::new();
+        for chunk in versions.chunks(VERSIONS_PER_CALL) {
+            let call = v1::TransitRequest {
+                key: key.id.clone(),
+                operation: operation.into(),
+                items: chunk.iter().map(item).collect(),
+                ..Default::default()
+            };
+            for result in self.request.use_key(call, Some(&promise)).await? {
+                match result {
+                    Err(waits) if waits.reason == Some(Reason::ApprovalRequired) => {
+                        return Err(waits);
+                    }
+                    result => results.push(result),
+                }
+            }
         }
         Ok(results)
     }
@@ -127,7 +155,7 @@ impl NamedKey<'_> {
             }
             Err(failure) => Err(failure),
         };
-        self.on_versions(key, TransitOperation::PublicKey, &listed_versions(key))
+        self.on_versions(key, VersionPart::PublicKey, &listed_versions(key))
             .await?
             .into_iter()
             .map(text)

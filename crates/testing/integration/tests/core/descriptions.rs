@@ -3,8 +3,12 @@
 use crate::core::examples::commands;
 use crate::core::script::*;
 use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::codec;
 use conclave_core::ids::PrincipalId;
-use conclave_core::machine::command::{Command, SetGroupMember, UnregisterResource};
+use conclave_core::keys::result_form::{EncryptionTarget, VersionPart};
+use conclave_core::machine::command::{
+    Command, KeyUsePurpose, SetGroupMember, UnregisterResource, UseKey,
+};
 
 pub struct RawIdNames;
 
@@ -44,4 +48,30 @@ fn free_text_cannot_close_its_quotes() {
     let words =
         describe(&Command::UnregisterResource(UnregisterResource { key, resource }), &RawIdNames);
     assert_eq!(words, format!(r#"unregister "a\\\" from key test" from key {key}"#));
+}
+
+#[test]
+fn the_forms_of_a_result_keep_their_encoding_and_description() {
+    let versions =
+        |part| KeyUsePurpose::Versions { versions: [1, 2, 3, 7].into_iter().collect(), part };
+    let destination = key_id("hsm");
+    let to = EncryptionTarget { key: destination, associated_data: Some([2; 32]) };
+    let purposes = [
+        versions(VersionPart::Material),
+        versions(VersionPart::HmacKey),
+        versions(VersionPart::Wrapped { destination, version: 4, public_key: [1; 32] }),
+        versions(VersionPart::PublicKey),
+        KeyUsePurpose::ReEncrypt { ciphertext: [3; 32], version: Some(5), to },
+        KeyUsePurpose::WrappedDataKey { bytes: 32, context: Some([4; 32]) },
+        KeyUsePurpose::WrappedDataKeyPair { algorithm: "ed25519".to_owned(), context: None },
+    ];
+
+    let rows = purposes.map(|purpose| {
+        let command = Command::UseKey(UseKey { key: key_id("orders"), purpose });
+        let encoded = codec::encode(&command);
+        assert_eq!(codec::decode::<Command>(&encoded).unwrap(), command);
+        assert_eq!(command.since(), 15);
+        format!("{}\n  {}\n", describe(&command, &RawIdNames), codec::hex(&encoded))
+    });
+    insta::assert_snapshot!("result_forms", rows.concat());
 }

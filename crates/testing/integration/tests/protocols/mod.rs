@@ -1,5 +1,7 @@
 //! Tests of all front ends, through the router, on a fake cluster in this process.
 
+mod approval_context;
+mod approved_results;
 mod audit;
 mod aws_client;
 mod aws_details;

@@ -9,6 +9,7 @@ use conclave_core::keys::lifecycle::{self, KeyAction};
 use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
 use conclave_core::keys::operation::Operation;
+use conclave_core::keys::result_form::VersionPart;
 use conclave_core::keys::timers;
 use conclave_core::keys::transit::{NewTransitKey, TransitChange, TransitFeatures};
 use conclave_core::keys::usage_counts::UsageReportId;
@@ -458,7 +459,9 @@ impl Workload {
 
     /// Repeats a use that was granted, or asks for a new one.
     pub(super) fn use_key(&mut self) -> (Caller, Command) {
-        if let Some(request) = self.request_in(&ApprovalState::Granted) {
+        if let Some(request) =
+            self.request_in(&ApprovalState::Granted).filter(|request| request.bulk.is_none())
+        {
             let (principal, credential) = (request.requested_by, request.credential.clone());
             return (Caller::Principal { principal, credential }, request.command());
         }
@@ -469,6 +472,10 @@ impl Workload {
             KeyUsePurpose::Decrypt { ciphertext: hash },
             KeyUsePurpose::Rewrap { ciphertext: hash },
             KeyUsePurpose::Export { version },
+            KeyUsePurpose::Versions {
+                versions: (1..=version).collect(),
+                part: VersionPart::Material,
+            },
             KeyUsePurpose::Mac { version, message: hash },
             KeyUsePurpose::PublicKey { version },
         ];
