@@ -179,14 +179,46 @@ fn a_node_joins_with_a_token_that_needed_approval() -> Result<()> {
     let id = cluster.prepare_next(1, &cluster.dir().join("join-5.token"))?;
     cluster.node(id).start()?;
 
-    repeat_and_approve(
-        &olga,
-        &admin,
-        &["operator", "members", "promote", "4", "5", "-o", "json"],
-        2,
-    )?;
+    let promote = ["operator", "members", "promote", "4", "5", "-o", "json"];
+    repeat_and_approve(&olga, &admin, &promote, 1)?;
+    olga.ok(&promote)?;
     cluster.wait_member(&olga, 4, "voter")?;
-    cluster.wait_member(&olga, 5, "voter")
+    cluster.wait_member(&olga, 5, "voter")?;
+
+    a_late_removal_waits_for_another_unsealed_node(&mut cluster, &olga, &admin)
+}
+
+fn a_late_removal_waits_for_another_unsealed_node(
+    cluster: &mut Cluster,
+    olga: &CliRunner,
+    admin: &CliRunner,
+) -> Result<()> {
+    let remove = ["operator", "members", "remove", "3", "--yes", "--force"];
+    let asked = olga.run(&remove)?;
+    ensure(asked.code == 4, || asked.describe())?;
+    let open = admin.json(&["approval", "list", "--state", "open"])?["requests"].take();
+    ensure(open[1].is_null() && open[0].to_string().contains("(--force)"), || open.to_string())?;
+
+    for id in [1, 2] {
+        cluster.node(id).terminate()?;
+        cluster.node(id).start()?;
+    }
+    admin.ok(&["approval", "approve", open[0]["id"].as_str().unwrap_or_default(), "--yes"])?;
+    let shows = |cluster: &Cluster, command: &[&str], phrase: &str| {
+        cluster.wait(BACK_WITHIN, phrase, || {
+            let output = olga.run(command).map_err(|failure| failure.to_string())?;
+            let text = output.text() + &output.stderr;
+            if text.contains(phrase) { Ok(()) } else { Err(text) }
+        })
+    };
+    let reason = "the removal of node 3 waits: node 3 is the only unsealed node";
+    shows(cluster, &["status"], reason)?;
+    shows(cluster, &["operator", "members", "list"], reason)?;
+
+    cluster.unseal(1)?;
+    shows(cluster, &remove, "already been removed")?;
+    let open = admin.json(&["approval", "list", "--state", "open"])?["requests"].take();
+    ensure(open[0].is_null(), || open.to_string())
 }
 
 /// Checks that a repeated command waits for the same `count` requests, and approves them.

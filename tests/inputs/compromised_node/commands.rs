@@ -1,5 +1,6 @@
 //! Builds one of every command. The attacker makes an accomplice, eve, an administrator and then acts as her.
 
+use conclave_core::approvals::bulk::model::{BulkAction, KeyList};
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::membership::claims::ClaimId;
 use conclave_core::seal::renewal_model::NextWrappingKey;
@@ -358,7 +359,7 @@ const INVITATION: [u8; 32] = [8; 32];
 
 /// Membership commands that add the attacker's nodes and remove an honest one.
 fn members_of_eve(loot: &AttackerKnowledge) -> [Command; 5] {
-    let remove = ChangeMember { member: loot.honest.clone(), to: MemberChange::Removed };
+    let remove = ChangeMember::new(loot.honest.clone(), MemberChange::Removed);
     let certificate = RevokedCertificate { sha256: [9; 32], over_ms: u64::MAX };
     [
         Command::ScheduleBackups(ScheduleBackups { schedule: None }),
@@ -513,7 +514,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 31] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 35] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -542,6 +543,18 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 31] {
         Command::CompleteRecovery(CompleteRecovery { recovery }),
         Command::StopRecovery(StopRecovery { recovery }),
         Command::ConfirmRestore(ConfirmRestore),
+        Command::ChangeKeys(ChangeKeys {
+            action: BulkAction::Disable,
+            instance: loot.key.instance,
+            ring: None,
+            keys: KeyList::Ids(vec![loot.key.id]),
+            unchanged_since: u64::MAX,
+            policies: Vec::new(),
+        }),
+        Command::ContinueKeyChanges(ContinueKeyChanges {
+            approval: ApprovalId(Uuid::nil()),
+            rotations: Vec::new(),
+        }),
         Command::NoteBackup(NoteBackup),
         Command::RecordBucket(RecordBucket { url: "s3://backups/kms".into() }),
         Command::DisableAutoUnseal(DisableAutoUnseal),
@@ -581,6 +594,16 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 31] {
         Command::SetCacheAge(SetCacheAge { key, max_age_s: 300 }),
         Command::UpdateObject(UpdateObject { key, change: ObjectChange::Reinstate }),
         Command::ChangeSites(ChangeSites::Prefer(None)),
+        Command::SetSuspension(SetSuspension { principal: loot.eve, suspended: true }),
+        Command::OnboardPrincipal(OnboardPrincipal {
+            seed: loot.eve.0,
+            principal: conclave_core::access::onboarding::Newcomer::Existing(loot.eve),
+            credentials: Vec::new(),
+            token: None,
+            groups: ["staff".to_owned()].into(),
+            home: None,
+            roles: Vec::new(),
+        }),
         Command::ClearClaim(ClearClaim { claim: ClaimId(1) }),
         Command::SetPublication(SetPublication {
             key,

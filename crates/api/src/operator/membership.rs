@@ -2,12 +2,15 @@
 //! state for the leader to carry out. Changes that would lose the quorum or the last unsealed node are refused.
 
 use conclave_core::access::roles::Action;
+use conclave_core::feature_levels;
 use conclave_core::limits::JOIN_TOKEN_MS;
 use conclave_core::machine::command::{
-    AddMember, ChangeMember, Command, InviteMember, MemberChange, RevokeCertificate,
+    AddMember, ChangeMember, ChangeSites, Command, InviteMember, MemberChange, RevokeCertificate,
 };
-use conclave_core::machine::outcome::Effect;
-use conclave_core::membership::{RevokedCertificate, token_hash};
+use conclave_core::machine::outcome::{Effect, PreconditionProblem, Refusal};
+use conclave_core::membership::safety::Obstacle;
+use conclave_core::membership::targets::CheckTargets;
+use conclave_core::membership::{MembersRecord, RevokedCertificate, token_hash};
 use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::Member;
 use conclave_core::restore::origin::RecoveryKind;
@@ -19,7 +22,8 @@ use conclave_formats::token::join::{Directions, JoinToken, MemberAddress, Predec
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
-use conclave_service::health::member_reports::{MemberReports, answers};
+use conclave_service::health::member_changes;
+use conclave_service::health::member_reports::{MemberReports, answers, leader};
 use conclave_service::limits::REPORT_TIMEOUT;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{
@@ -29,7 +33,6 @@ use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;
 use conclave_service::time::timestamp;
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +95,8 @@ impl MembershipHandler {
                 self.change_or_wait::<rpc::InviteWitness>(
                     call,
                     request,
-                    invite.and_then(|it| self.witness_invitation(it)),
+                    invite
+                        .and_then(|invite| self.sites_command(ChangeSites::InviteWitness(invite))),
                 )
                 .await?
             }
@@ -162,20 +166,35 @@ impl MembershipHandler {
         };
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
-        let member = self.check_change(&reports, request, to);
-        let chosen = member.as_ref().ok().map(|member| (member.node_id, member.member));
+        let change = self.checked_change(&reports, request, to);
+        let chosen: Vec<Member> = change.iter().flat_map(ChangeMember::members).cloned().collect();
+
         let own = self.ctx.replica().member_id().0;
-        if to == MemberChange::Removed && chosen.is_some_and(|(_, id)| id == own) {
+        if to == MemberChange::Removed && chosen.iter().any(|member| member.member == own) {
             // A node cannot remove itself, because it would not learn that the removal has completed.
             return Err(ApiError::no_quorum(format!("node {} cannot remove itself", request.node))
                 .with_next("send the request to another node: `addrs`"));
         }
-        let change = member.map(|member| Command::ChangeMember(ChangeMember { member, to }));
-        let done = self.change_members::<rpc::ChangeMember>(call, request, change).await?;
+
+        let done = if change.is_ok()
+            && to == MemberChange::Leader
+            && self.is_needless_transfer(&reports, request.node)
+        {
+            self.skip_transfer(call, request).await?
+        } else {
+            self.change_members::<rpc::ChangeMember>(
+                call,
+                request,
+                change.map(Command::ChangeMember),
+            )
+            .await?
+        };
+
         // The first attempt of a retried request may have chosen another node, or removed this one.
-        let Effect::Member { node_id: node } = done.effect else { return Err(unexpected_effect()) };
-        let chosen = chosen.filter(|(chosen, _)| *chosen == node).map(|(_, id)| id);
-        let id = chosen.or_else(|| self.member_id_of(node));
+        let Effect::Member { node_id } = done.effect else { return Err(unexpected_effect()) };
+        let node = if request.node == 0 { node_id } else { request.node };
+        let chosen = chosen.iter().find(|member| member.node_id == node);
+        let id = chosen.map(|member| member.member).or_else(|| self.member_id_of(node));
         Ok(v1::ChangeMemberAnswer {
             node,
             member_id: member_id_text(id),
@@ -185,32 +204,67 @@ impl MembershipHandler {
         })
     }
 
-    /// Returns the member that a request selects, after checking the change and the promotions that accompany it.
-    fn check_change(
+    /// Returns the command for a request that is safe now.
+    fn checked_change(
         &self,
         reports: &MemberReports,
         request: &v1::ChangeMemberRequest,
         to: MemberChange,
-    ) -> Result<Member, ApiError> {
+    ) -> Result<ChangeMember, ApiError> {
         if to != MemberChange::Voter && !request.promoted_together.is_empty() {
             return Err(ApiError::field("promoted_together", "is allowed only if `to` is VOTER"));
         }
 
-        let select = |node: u32| {
-            let is_member = reports.iter().any(|(member, _)| member.node_id == node);
-            if !is_member && self.ctx.view.load().members().expects(node) {
-                let message = format!("node {node} was given a join token, but has not joined");
-                let next = "start the node with its token, check its log, and try again";
-                return Err(ApiError::new(Reason::NotFound, message, next));
-            }
-            chosen(reports, node, to)
-        };
-        let member = select(request.node)?;
-        let together: BTreeSet<u32> = request.promoted_together.iter().copied().collect();
-        let together: Vec<_> = together.into_iter().map(select).collect::<Result<_, _>>()?;
+        let view = self.ctx.view.load();
+        let select = |node| chosen(reports, view.members(), node, to).cloned();
+        let named = select(request.node)?;
 
-        self.check_sites(member, to, &together, request.force)?;
-        Ok(member.clone())
+        // Sorted, so that the requests for all nodes of a group yield one command and share an approval.
+        let nodes =
+            BTreeSet::from_iter(request.promoted_together.iter().copied().chain([named.node_id]));
+        let mut others = nodes.into_iter().map(select).collect::<Result<Vec<_>, _>>()?;
+        let change = ChangeMember {
+            member: others.remove(0),
+            to,
+            force: request.force.then_some(true),
+            together: Some(others).filter(|others| !others.is_empty()),
+        };
+
+        let has_rechecks = view.feature_level() >= feature_levels::RECHECKS;
+        let mut live = member_changes::live_members(reports, view.members());
+        change.check_targets(&live.actual, view.members()).map_err(Refusal::Precondition)?;
+        if !has_rechecks {
+            // Each node has its own command, and all are judged from the layout before the first.
+            for member in &mut live.actual {
+                member.voter &= !request.promoted_together.contains(&member.node_id);
+            }
+        }
+        live.check_request(&change).map_err(|obstacle| member_changes::refusal(&obstacle))?;
+
+        Ok(if has_rechecks { change } else { ChangeMember::new(named, to) })
+    }
+
+    /// Whether approvers could be asked to make the leader the leader. The state machine does not know who leads.
+    fn is_needless_transfer(&self, reports: &MemberReports, node: u32) -> bool {
+        leader(reports) == Some(node)
+            && State(&*self.ctx.replica().state()).machine().approvals.is_some()
+    }
+
+    async fn skip_transfer(
+        &self,
+        call: &CallContext,
+        request: &v1::ChangeMemberRequest,
+    ) -> Result<AppliedMutation, ApiError> {
+        let asked = call.asked::<rpc::ChangeMember>(request)?;
+        let mutation =
+            Mutation { call, asked, action: Action::ManageMembers, on: AccessTarget::Cluster };
+        let first = self.mutations.replay(&mutation).await?;
+
+        Ok(AppliedMutation {
+            index: first.as_ref().map_or_else(|| self.ctx.view.load().index(), |first| first.index),
+            replayed: first.is_some(),
+            effect: Effect::Member { node_id: request.node },
+        })
     }
 
     pub(crate) async fn revoke_certificate(
@@ -320,10 +374,7 @@ impl MembershipHandler {
     async fn check_not_live_member(&self, node: u32) -> Result<(), ApiError> {
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         if answers(&reports).any(|(member, _)| member.node_id == node) {
-            let message = format!("node {node} is already a member and is responding");
-            let next =
-                "add only a new node or one that has lost its data; list the members: `Status`";
-            return Err(ApiError::new(Reason::AlreadyExists, message, next));
+            return Err(member_changes::refusal(&Obstacle::StillRunning(node)));
         }
         Ok(())
     }
@@ -367,12 +418,7 @@ impl MembershipHandler {
             loop {
                 let view = self.ctx.view.load_full();
                 let members = view.members();
-                let mut desired = members
-                    .coming
-                    .iter()
-                    .chain(&members.leaving)
-                    .chain(members.pending_demotions())
-                    .map(|it| it.member);
+                let mut desired = members.pending_changes().map(|(pending, _)| pending.member);
                 let is_desired = member
                     .is_some_and(|id| desired.any(|it| it == id) || members.successor == Some(id));
                 if view.index() >= since && !is_desired {
@@ -385,8 +431,13 @@ impl MembershipHandler {
     }
 }
 
-/// Returns the member that the request selects, after checking that the change `to` is safe for it.
-fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Member, ApiError> {
+/// Returns the member that a request selects.
+fn chosen<'a>(
+    reports: &'a MemberReports,
+    desired: &MembersRecord,
+    node: u32,
+    to: MemberChange,
+) -> Result<&'a Member, ApiError> {
     let voters = || answers(reports).filter(|(member, _)| member.voter);
     if node == 0 && to == MemberChange::Leader {
         let followers = voters().filter(|(_, report)| report.leader.is_some());
@@ -395,57 +446,32 @@ fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Membe
         let best = best.map(|(member, _)| member);
         return best.ok_or_else(|| ApiError::no_quorum("no other node can become the leader"));
     }
-    let named = reports.iter().find(|(member, _)| member.node_id == node);
-    let (member, report) = named.ok_or_else(|| {
-        let message = format!("node {node} is not a member of the cluster");
+
+    // A node that is being replaced has two members. A promotion means the new one, and other changes the voter.
+    let of_node = reports.iter().filter(|(member, _)| member.node_id == node);
+    let found = of_node.min_by_key(|(member, report)| match to {
+        MemberChange::Voter => report.is_err(),
+        _ => !member.voter,
+    });
+    found.map(|(member, _)| member).ok_or_else(|| missing(desired, node))
+}
+
+fn missing(desired: &MembersRecord, node: u32) -> ApiError {
+    let problem = PreconditionProblem::NotAMember(node);
+    if desired.removed.contains(&node)
+        || desired.leaving.iter().any(|member| member.node_id == node)
+    {
+        let message = format!("{problem}: it has already been removed");
         ApiError::new(Reason::NotFound, message, "list the members: `Status`")
-    })?;
-    match to {
-        MemberChange::Voter | MemberChange::Leader if report.is_err() => {
-            Err(wrong(format!("node {node} is not responding"), "start the node first"))
-        }
-        MemberChange::Leader if !member.voter => Err(wrong(
-            format!("node {node} is not a voter"),
-            "promote the node first: `ChangeMember`",
-        )),
-        MemberChange::Removed | MemberChange::Learner if member.voter => {
-            quorum_without(reports, node).map(|()| member)
-        }
-        _ => Ok(member),
+    } else if desired.expects(node) {
+        let message = format!("node {node} was given a join token, but has not joined");
+        let next = "start the node with its token, check its log, and try again";
+        ApiError::new(Reason::NotFound, message, next)
+    } else {
+        Refusal::Precondition(problem).into()
     }
 }
 
 fn member_id_text(id: Option<u64>) -> String {
     id.map(|id| format!("{id:016x}")).unwrap_or_default()
-}
-
-fn wrong(why: String, next: impl Into<Cow<'static, str>>) -> ApiError {
-    ApiError::field("node", why).with_next(next)
-}
-
-/// Checks that removing `node` leaves a responding majority of voters and does not remove the only unsealed node.
-fn quorum_without(reports: &MemberReports, node: u32) -> Result<(), ApiError> {
-    let left: Vec<_> =
-        reports.iter().filter(|(member, _)| member.voter && member.node_id != node).collect();
-    let silent: Vec<_> = left
-        .iter()
-        .filter(|(_, report)| report.is_err())
-        .map(|(member, _)| format!("node {}", member.node_id))
-        .collect();
-    if left.is_empty() {
-        let next = "promote another node first: `ChangeMember`";
-        return Err(wrong(format!("node {node} is the only voter"), next));
-    }
-    if (left.len() - silent.len()) * 2 <= left.len() {
-        let silent = silent.join(" and ");
-        let why = format!("without node {node}, a majority of the voters would not be reachable");
-        return Err(wrong(why, format!("start {silent} first")));
-    }
-    let is_open =
-        |of: &u32| answers(reports).any(|(member, report)| member.node_id == *of && !report.sealed);
-    if is_open(&node) && !left.iter().any(|(member, _)| is_open(&member.node_id)) {
-        let next = "unseal another node first: `SubmitShare`";
-        return Err(wrong(format!("node {node} is the only unsealed node"), next));
-    }
-    Ok(())
 }

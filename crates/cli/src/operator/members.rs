@@ -168,14 +168,10 @@ async fn change(
             let node = answer.node;
             let waits = match to {
                 v1::MemberChange::Removed => {
-                    format!(
-                        "Node {node} will be removed once a majority of the other nodes is reachable."
-                    )
+                    format!("Node {node} will be removed as soon as that is safe.")
                 }
                 v1::MemberChange::Leader => format!("Node {node} is not the leader yet."),
-                _ => format!(
-                    "Node {node} will become a learner once a majority of the other voters is reachable."
-                ),
+                _ => format!("Node {node} will become a learner as soon as that is safe."),
             };
             format!("{waits}\n\n{table}")
         }
@@ -199,6 +195,7 @@ pub(super) async fn members(
     client: &Client,
 ) -> Result<(Vec<Value>, String), conclave_client::Error> {
     let status = client.status(None).await?;
+    let pending = status.cluster.unwrap_or_default().pending_changes;
     let newest = status.nodes.iter().filter_map(|node| node.last_log_index).max();
     let behind = |node: &v1::NodeStatus| Some(newest?.saturating_sub(node.last_log_index?));
     let role = |node: &v1::NodeStatus| if node.voter { "voter" } else { "learner" };
@@ -212,6 +209,7 @@ pub(super) async fn members(
             "state": status::state(node),
             "last_log_index": node.last_log_index,
             "behind": behind(node),
+            "pending_change": pending.iter().find(|change| change.node == node.id).map(status::member_changes::json),
             "certificate_expires_at": time_json(node.certificate_expires_at),
         })
     };
@@ -226,6 +224,10 @@ pub(super) async fn members(
         ]
     };
     let header = ["NODE", "MEMBER", "ROLE", "STATE", "BEHIND", "CERTIFICATE EXPIRES"];
-    let text = table::table(header, status.nodes.iter().map(row));
+    let mut text = table::table(header, status.nodes.iter().map(row));
+    if !pending.is_empty() {
+        text.push('\n');
+        text.extend(pending.iter().map(status::member_changes::text));
+    }
     Ok((status.nodes.iter().map(json).collect(), text))
 }

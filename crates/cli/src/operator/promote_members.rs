@@ -98,11 +98,14 @@ pub(super) async fn run(args: PromoteArgs, globals: &GlobalArgs, client: &Client
             }
             Err(error) if is_batch => {
                 approvals.push(member_batch::approval_of(error)?);
-                text += &format!("Node {node} will become a voter once its request is approved.\n");
+                text += &format!("Node {node} will become a voter once the request is approved.\n");
             }
             Err(error) => return Err(error.into()),
         }
     }
+
+    // From feature level 15 on, all nodes share one approval request.
+    approvals.dedup();
 
     let (listed, table) = members::members(client).await?;
     let json = json!({

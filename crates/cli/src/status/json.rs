@@ -29,6 +29,7 @@ fn cluster(cluster: &v1::ClusterStatus, full: bool) -> Value {
         "waits_for": cluster.waits_for,
         "joining": cluster.joining.as_ref().map(|wait| json!({"text": wait.text, "next": wait.next})),
         "expected": cluster.expected,
+        "pending_changes": cluster.pending_changes.iter().map(super::member_changes::json).collect::<Vec<_>>(),
         "failures_survivable": full.then_some(cluster.failures_survivable),
         "leader": cluster.leader,
         "term": full.then_some(cluster.term),
@@ -102,7 +103,7 @@ mod tests {
         let expected = json!({
             "cluster": {"id": "c1", "keyspace_id": "k1", "name": "demo", "initialized": true,
                 "sealed": false, "quorum": true, "waits_for": [], "failures_survivable": 1,
-                "joining": null, "expected": [],
+                "joining": null, "expected": [], "pending_changes": [],
                 "leader": 2, "term": 5,
                 "voters": [1, 2, 3], "learners": [], "cluster_time": "2026-11-21T10:00:00Z",
                 "time_jump": {"held_s": 8640000, "since": "2026-11-21T10:00:00Z"}, "alarms": [{"kind": "node_sealed", "node": 3,
@@ -153,7 +154,7 @@ mod tests {
         let expected = json!({
             "cluster": {"id": null, "keyspace_id": null, "name": null, "initialized": true,
                 "sealed": true, "quorum": true, "waits_for": [], "failures_survivable": null,
-                "joining": null, "expected": [],
+                "joining": null, "expected": [], "pending_changes": [],
                 "leader": null, "term": null,
                 "voters": [], "learners": [], "cluster_time": null, "time_jump": null,
                 "alarms": [], "sites": [], "preferred_site": null, "site_drill_at": null, "feature_level": null},

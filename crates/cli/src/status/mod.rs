@@ -2,6 +2,7 @@
 
 pub(crate) mod auto_unseal;
 mod json;
+pub(crate) mod member_changes;
 pub(crate) mod seal;
 pub(crate) mod sites;
 mod text;

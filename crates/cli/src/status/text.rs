@@ -17,6 +17,7 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
     }
     text.extend(mixed_versions(&status.nodes));
     text += &super::sites::text(&cluster);
+    text.extend(cluster.pending_changes.iter().map(super::member_changes::text));
     let uploaded = status
         .nodes
         .iter()

@@ -1,5 +1,6 @@
 //! The stored form of an approval request.
 
+use super::bulk::model::BulkProgress;
 use super::policy::ApprovalQuorum;
 use super::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use super::statement::{ApprovalStatement, ApproverSignature};
@@ -11,6 +12,7 @@ use crate::ids::{ApprovalId, KeyspaceId, PrincipalId, RequestId};
 use crate::keys::wrapped::WrappedMaterial;
 use crate::limits;
 use crate::machine::command::Command;
+use crate::machine::outcome::PreconditionProblem;
 use minicbor::{Decode, Encode};
 
 /// An approval request: a command that is waiting for approvals, or has finished waiting.
@@ -83,6 +85,18 @@ pub struct ApprovalRecord {
     /// The other actions whose effect the command had at request time.
     #[n(21)]
     pub implied: Option<Vec<ImpliedAction>>,
+    /// Set if the preset `dual-control` required approval for the command at request time.
+    #[n(22)]
+    pub takes_two: Option<bool>,
+    /// Set for a [bulk request](super::bulk).
+    #[n(23)]
+    pub bulk: Option<BulkProgress>,
+    /// The precondition that the command did not meet at request time, and therefore need not meet later.
+    #[n(24)]
+    pub unmet: Option<PreconditionProblem>,
+    /// When a repeated call returned the key or grant that the request has created, in milliseconds since the Unix epoch.
+    #[n(25)]
+    pub collected_at_ms: Option<u64>,
 }
 
 impl Encodable for ApprovalRecord {}
@@ -108,7 +122,8 @@ impl ApprovalRecord {
 
     /// When the request expires, including any extension by a custodian recovery.
     pub(crate) fn ends_at_ms(&self) -> u64 {
-        self.expires_at_ms.max(self.held_until_ms.unwrap_or_default())
+        let ends_at_ms = self.expires_at_ms.max(self.held_until_ms.unwrap_or_default());
+        ends_at_ms.saturating_add(if self.is_running() { limits::BULK_OVERTIME_MS } else { 0 })
     }
 
     /// The request's next deadline: its expiry or, once it has finished, the deletion of its record.
@@ -178,6 +193,7 @@ pub enum ApprovalState {
     #[n(6)]
     Void,
     /// A key use was approved. The requester may perform it once, on a node, before the request expires.
+    /// An approved bulk request has this state until all its keys are changed or skipped.
     #[n(7)]
     Granted,
 }

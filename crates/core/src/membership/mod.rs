@@ -1,9 +1,12 @@
 //! Cluster members, the desired membership, join tokens and revoked certificates.
 
+pub mod actual;
 pub mod claims;
 pub(crate) mod commands;
 mod readmission;
+pub mod safety;
 pub mod sites;
+pub mod targets;
 
 use crate::codec::Encodable;
 use crate::codec::canonical_hash::CanonicalHasher;
@@ -36,6 +39,12 @@ pub struct Member {
     #[n(5)]
     pub voter: bool,
 }
+
+/// Raft's members as of the last applied entry. Their addresses can be outdated.
+#[derive(Encode, Decode)]
+pub(crate) struct ActualMembers(#[n(0)] pub(crate) Vec<Member>);
+
+impl Encodable for ActualMembers {}
 
 /// The desired membership, and the nodes and certificates that are banned. Raft holds the actual membership, which the
 /// leader changes one step at a time to match this record.
@@ -75,6 +84,28 @@ pub struct MembersRecord {
     /// The promotion claims that were cleared most recently, newest last.
     #[n(10)]
     pub clearances: Option<Vec<Clearance>>,
+    /// The nodes whose pending change waits while it would make the loss of a site more harmful. Earlier feature levels do
+    /// not record whether a change was forced, so theirs are not listed.
+    #[n(11)]
+    pub unforced: Option<BTreeSet<u32>>,
+}
+
+/// A desired change to a cluster member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum MemberChange {
+    /// Promote the member to a voter.
+    #[n(0)]
+    Voter,
+    /// Remove the member permanently.
+    #[n(1)]
+    Removed,
+    /// Transfer leadership to the member.
+    #[n(2)]
+    Leader,
+    /// Demote the voter to a learner.
+    #[n(3)]
+    Learner,
 }
 
 /// The demotion of a voter to a learner.
@@ -183,6 +214,25 @@ impl MembersRecord {
         self.demotions.iter().flatten().filter(|it| it.until.is_none()).map(|it| &it.member)
     }
 
+    /// The pending removals, demotions, promotions and joins. A join has no [`MemberChange`].
+    pub fn pending_changes(&self) -> impl Iterator<Item = (&Member, Option<MemberChange>)> {
+        let leaving = self.leaving.iter().map(|member| (member, Some(MemberChange::Removed)));
+        let demoted = self.pending_demotions().map(|member| (member, Some(MemberChange::Learner)));
+        let coming =
+            self.coming.iter().map(|member| (member, member.voter.then_some(MemberChange::Voter)));
+        leaving.chain(demoted).chain(coming)
+    }
+
+    /// Returns a node's entry in [`Self::pending_changes`]. It has at most one.
+    pub fn pending_change(&self, node_id: u32) -> Option<(&Member, Option<MemberChange>)> {
+        self.pending_changes().find(|(member, _)| member.node_id == node_id)
+    }
+
+    /// Whether a node's pending change may make the loss of a site more harmful.
+    pub fn is_forced(&self, node_id: u32) -> bool {
+        !self.unforced.as_ref().is_some_and(|nodes| nodes.contains(&node_id))
+    }
+
     /// Whether a Raft membership change at log index `index` may take this member's vote.
     pub fn allows_demotion_at(&self, index: u64, member: u64) -> bool {
         let is_recent =
@@ -243,6 +293,7 @@ impl MembersRecord {
         let left = self.leaving.extract_if(.., is_it).map(past(true));
         let ended: Vec<PastMembershipChange> = came.chain(left).collect();
         self.successor.take_if(|desired| *desired == member.member);
+        self.unforced.take_if(|nodes| nodes.remove(&member.node_id) && nodes.is_empty());
         for demotion in
             self.demotions.iter_mut().flatten().filter(|it| it.member.node_id == member.node_id)
         {

@@ -78,6 +78,13 @@ pub struct SealRecord {
 impl Encodable for SealRecord {}
 
 impl SealRecord {
+    /// Whether the shares with these indexes exist, and the others still reach the threshold.
+    pub fn can_exclude(&self, indexes: &BTreeSet<u8>) -> bool {
+        let spare = self.shares().saturating_sub(self.threshold);
+        indexes.len() <= usize::from(spare)
+            && indexes.iter().all(|index| (1..=self.shares()).contains(index))
+    }
+
     /// Returns the device under which nodes store the wrapping keys, if auto-unseal is enabled.
     pub fn unseal_device(&self) -> Option<&super::auto_unseal::UnsealDevice> {
         self.auto_unseal.as_ref()?.device.as_ref()

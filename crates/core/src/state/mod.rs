@@ -3,6 +3,7 @@
 mod access_documents;
 mod approvals;
 mod bindings;
+mod bulk_requests;
 pub mod changes;
 mod credentials;
 pub mod digest;
@@ -34,7 +35,7 @@ use crate::keys::history::Tombstone;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::timers::HELD;
 use crate::machine::model::MachineRecord;
-use crate::membership::{Member, MembersRecord};
+use crate::membership::{ActualMembers, Member, MembersRecord};
 use crate::restore::origin::{ClusterOrigin, OriginRecord};
 use crate::seal::model::SealRecord;
 use crate::time::EntryTime;
@@ -53,6 +54,8 @@ pub const MACHINE: &[u8] = b"machine";
 pub const MEMBERS: &[u8] = b"members";
 /// Key in [`Table::Meta`] of the hash of the current Raft membership; see [`crate::machine::apply::note_membership`].
 pub const MEMBERSHIP: &[u8] = b"membership";
+/// Key of [`State::actual_members`] in [`Table::Meta`].
+pub const ACTUAL_MEMBERS: &[u8] = b"actual members";
 /// Key of the [`OriginRecord`] in [`Table::Meta`].
 pub const ORIGIN: &[u8] = b"origin";
 
@@ -91,6 +94,11 @@ impl State<'_> {
     /// Returns the desired membership and the nodes that are barred from joining.
     pub fn members(&self) -> MembersRecord {
         self.read(Table::Meta, MEMBERS).unwrap_or_default()
+    }
+
+    /// Returns Raft's members. `None` below [`crate::feature_levels::RECHECKS`], and in a state that Raft does not drive.
+    pub fn actual_members(&self) -> Option<Vec<Member>> {
+        self.read(Table::Meta, ACTUAL_MEMBERS).map(|ActualMembers(members)| members)
     }
 
     /// Returns how a recovery created this cluster. `None` if none did, or if that recovery ran with release 0.2.0 or older.

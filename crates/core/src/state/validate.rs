@@ -4,12 +4,13 @@ use super::changes::{ChangeRecord, ChangeSegment};
 use super::record_store::Table;
 use super::requests::IdempotencyRecord;
 use super::usage_and_notifications::{DEADLINES, USAGE_COVERAGE};
-use super::{MACHINE, MEMBERS, ORIGIN, SEAL, alias_of, subject_of};
+use super::{ACTUAL_MEMBERS, MACHINE, MEMBERS, ORIGIN, SEAL, alias_of, subject_of};
 use crate::access::document::DocumentRecord;
 use crate::access::issuers::IssuerRecord;
 use crate::access::last_use::CredentialUseRecord;
 use crate::access::login::LoginRevocations;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::approvals::bulk::model::BulkKeysRecord;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::request_record::ApprovalRecord;
 use crate::audit::model::AuditRecord;
@@ -27,7 +28,7 @@ use crate::keys::usage_counts::{LastUse, UsageRecord};
 use crate::keys::usage_coverage::UsageCoverage;
 use crate::keys::wrapped_import::FirstImport;
 use crate::machine::model::{IdempotencySummary, MachineRecord, RequestSegment};
-use crate::membership::MembersRecord;
+use crate::membership::{ActualMembers, MembersRecord};
 use crate::restore::origin::OriginRecord;
 use crate::seal::model::SealRecord;
 
@@ -44,6 +45,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Meta if key == MACHINE => codec::decode::<MachineRecord>(value)
             .is_ok_and(|machine| is_counter(machine.next_audit) && is_counter(machine.next_event)),
         Table::Meta if key == MEMBERS => is::<MembersRecord>(value),
+        Table::Meta if key == ACTUAL_MEMBERS => is::<ActualMembers>(value),
         Table::Meta if key == ORIGIN => is::<OriginRecord>(value),
         Table::Meta if key == USAGE_COVERAGE => is::<UsageCoverage>(value),
         Table::Meta if key == DEADLINES => is::<AnnouncedDeadlines>(value),
@@ -70,6 +72,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Events => is::<EventRecord>(value),
         Table::Memories => is::<IdempotencySummary>(value),
         Table::Approvals => is::<ApprovalRecord>(value),
+        Table::BulkKeys => is::<BulkKeysRecord>(value),
         Table::Issuers => is_text && is::<IssuerRecord>(value),
         Table::ImportParams => is::<ImportParams>(value),
         Table::ImportFingerprints => key.len() == 24 && is::<FirstImport>(value),

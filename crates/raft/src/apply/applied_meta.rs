@@ -4,7 +4,9 @@ use crate::adapter::codec::OpenraftCodec;
 use crate::adapter::types::{LogId, Membership, io_error};
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::codec::{self, Encodable};
-use conclave_core::state::digest::StateDigest;
+use conclave_core::membership::{Member, actual};
+use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
+use conclave_core::state::record_store::Records;
 use conclave_storage::{ReadTxn, SnapshotFile};
 use minicbor::{Decode, Encode};
 use std::io;
@@ -30,6 +32,21 @@ impl AppliedMeta {
     pub(crate) fn index(&self) -> Option<u64> {
         self.last.map(|id| id.index)
     }
+
+    /// Copies the members into the state, where commands are checked against them.
+    pub(crate) fn record_members(&mut self, records: &mut dyn Records) -> Vec<TouchedRecordKey> {
+        actual::record(records, &mut self.digest, members_of(&self.membership))
+    }
+}
+
+/// Returns the members with their present roles, by member ID.
+pub(crate) fn members_of(stored: &Membership) -> Vec<Member> {
+    let membership = stored.membership();
+    let voters: Vec<u64> = membership.voter_ids().collect();
+    membership
+        .nodes()
+        .map(|(id, node)| Member { voter: voters.contains(id), ..node.clone() })
+        .collect()
 }
 
 /// Hashes a membership. The hash is stored as a record, so that the state digest covers the membership.

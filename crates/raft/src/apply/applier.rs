@@ -300,13 +300,14 @@ impl Applier {
         let result = match entry.payload {
             EntryPayload::Blank => (None, Vec::new()),
             EntryPayload::Normal(LogPayload::Command(entry)) => {
-                let (applied, changes) =
+                let (applied, mut changes) =
                     apply::apply(records, &mut self.meta.digest, log_id.index, &entry);
                 if let (Command::RaiseFeatureLevel(raise), Outcome::Done(_)) =
                     (&entry.proposal.command, &applied.outcome)
                 {
                     // An unsupported level stops the node here, before this transaction becomes visible.
                     self.check_supported(raise.level);
+                    changes.touched.extend(self.meta.record_members(records));
                 }
                 (Some(applied), changes.touched)
             }
@@ -317,7 +318,9 @@ impl Applier {
             EntryPayload::Membership(membership) => {
                 self.meta.membership = Membership::new(Some(log_id), membership);
                 let hash = membership_hash(&self.meta.membership);
-                (None, apply::note_membership(records, &mut self.meta.digest, hash).touched)
+                let mut changes = apply::note_membership(records, &mut self.meta.digest, hash);
+                changes.touched.extend(self.meta.record_members(records));
+                (None, changes.touched)
             }
         };
         self.meta.last = Some(log_id);

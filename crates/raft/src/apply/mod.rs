@@ -13,7 +13,7 @@ mod snapshot_transfer;
 mod state_sync;
 
 pub use adapter::{SnapshotBuilder, StateMachineAdapter};
-pub(crate) use applied_meta::{APPLIED, AppliedMeta, membership_hash, read_applied};
+pub(crate) use applied_meta::{APPLIED, AppliedMeta, members_of, membership_hash, read_applied};
 pub use applier::{Applier, ApplierDependencies, ApplierHandle};
 pub(crate) use backlog::ApplyBacklogCheck;
 pub use digest_history::StateDigestHistory;

@@ -5,9 +5,10 @@ use super::PeerTracker;
 use super::joint_consensus::change_membership;
 use super::leadership_transfer::transfer_leadership;
 use crate::adapter::types::Metrics;
-use crate::apply::Raft;
+use crate::apply::{Raft, members_of};
 use conclave_core::limits::JOINING_MEMBERS;
 use conclave_core::machine::command::{AdmitMember, Command, MemberChange, SettleMember};
+use conclave_core::membership::safety::{self, LiveMembers, MemberHealth};
 use conclave_core::membership::{JoinTokenRecord, MembersRecord};
 use conclave_core::ports::replica::Member;
 use futures::future::join_all;
@@ -20,8 +21,6 @@ use tokio::time::Instant;
 
 /// How often the leader checks for pending membership changes.
 const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum lag in entries at which a member may be promoted to voter: it catches up within an election.
-const MAX_PROMOTION_LAG: u64 = 1_000;
 /// A node that wants to join introduces itself several times a second. After this long it is considered gone.
 const APPLICANT_TTL: Duration = Duration::from_secs(3);
 /// Timeout for a member's status report, and for applying the log before a membership change.
@@ -35,7 +34,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The leader's next step towards a requested membership change.
 #[derive(Debug, PartialEq, Eq)]
 enum MembershipStep {
-    /// Wait for a member to catch up or to become reachable again.
+    /// The change is not safe now.
     Wait,
     Change(ChangeMembers<u64, Member>),
     /// This member must transfer leadership first, because it is the one being removed.
@@ -47,9 +46,12 @@ enum MembershipStep {
 /// The leader's current view of the membership, replication progress and reachable members.
 struct ReconcilerInputs {
     metrics: Metrics,
-    /// Ids of the current and joining members that responded to a status request.
-    answering: BTreeSet<u64>,
+    desired: MembersRecord,
+    answering: SealedByMember,
 }
+
+/// Whether each current or joining member that responded to a status request is sealed.
+type SealedByMember = BTreeMap<u64, bool>;
 
 /// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
 pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) {
@@ -60,53 +62,27 @@ pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) 
         }
         let desired = manager.local.desired_members();
         manager.admit_invited(&desired).await;
-        if desired.coming.is_empty()
-            && desired.leaving.is_empty()
-            && desired.successor.is_none()
-            && desired.pending_demotions().next().is_none()
-        {
-            continue;
-        }
-        let answering = answering(&manager, &desired).await;
-        let has_gone = manager.advance_removal(&raft, &desired, &answering).await;
-        if let Some(successor) = desired.successor.filter(|_| !has_gone)
-            && let Some(now) =
-                manager.view_if_desired(&answering, |of| of.successor == Some(successor)).await
-        {
-            manager.transfer_to_successor(&raft, &now, successor).await;
-        }
-        for demoted in desired.pending_demotions() {
-            let is_desired = |of: &MembersRecord| of.pending_demotions().any(|it| it == demoted);
-            let Some(now) = manager.view_if_desired(&answering, is_desired).await else { continue };
-            manager
-                .carry_out(
-                    &raft,
-                    &now,
-                    now.next_demotion_step(demoted),
-                    demoted,
-                    Some(MemberChange::Learner),
-                )
-                .await;
-        }
-        for coming in &desired.coming {
-            let is_desired = |of: &MembersRecord| of.coming.contains(coming);
-            let Some(now) = manager.view_if_desired(&answering, is_desired).await else { continue };
-            let step = now.next_join_step(coming);
-            let was_to = coming.voter.then_some(MemberChange::Voter);
-            manager.carry_out(&raft, &now, step, coming, was_to).await;
+        manager.advance_changes(&raft, &desired).await;
+
+        if let Some(successor) = desired.successor {
+            let answering = answering(&manager, &desired).await;
+            let is_desired = |now: &MembersRecord| now.successor == Some(successor);
+            if let Some(now) = manager.view_if_desired(&answering, is_desired).await {
+                manager.transfer_to_successor(&raft, &now, successor).await;
+            }
         }
     }
 }
 
-/// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
+/// Probes current and joining members, and returns those that respond and are not rolled back. A last-seen
 /// time would not do, because a node can rejoin under a new member id within seconds.
-async fn answering(manager: &PeerTracker, desired: &MembersRecord) -> BTreeSet<u64> {
+async fn answering(manager: &PeerTracker, desired: &MembersRecord) -> SealedByMember {
     let mut all: BTreeMap<u64, Member> =
         manager.local.members().into_iter().map(|member| (member.member, member)).collect();
     all.extend(desired.coming.iter().map(|member| (member.member, member.clone())));
     let asked = all.into_values().map(|member| async move {
         let report = manager.status.report_of(&member, None, PROBE_TIMEOUT).await.ok()?;
-        (!report.has_old_data()).then_some(member.member)
+        (!report.has_old_data()).then_some((member.member, report.sealed))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -137,33 +113,39 @@ impl PeerTracker {
     /// followers accept only changes that match the desired membership.
     async fn view_if_desired(
         &self,
-        answering: &BTreeSet<u64>,
+        answering: &SealedByMember,
         is_desired: impl Fn(&MembersRecord) -> bool,
     ) -> Option<ReconcilerInputs> {
         let metrics = self.local.metrics()?;
         let applied = self.local.wait_applied(metrics.last_log_index?);
         let is_applied = tokio::time::timeout(PROBE_TIMEOUT, applied).await == Ok(true);
-        let is_valid = is_applied && is_desired(&self.local.desired_members());
-        is_valid.then(|| ReconcilerInputs { metrics, answering: answering.clone() })
+
+        let desired = self.local.desired_members();
+        let is_valid = is_applied && self.local.is_leader() && is_desired(&desired);
+        is_valid.then(|| ReconcilerInputs { metrics, desired, answering: answering.clone() })
     }
 
-    /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
-    async fn advance_removal(
-        &self,
-        raft: &Raft,
-        desired: &MembersRecord,
-        answering: &BTreeSet<u64>,
-    ) -> bool {
-        for leaving in &desired.leaving {
-            let is_desired = |of: &MembersRecord| of.leaving.contains(leaving);
-            let Some(now) = self.view_if_desired(answering, is_desired).await else { continue };
-            let step = now.next_removal_step(leaving);
-            if step != MembershipStep::Wait {
-                self.carry_out(raft, &now, step, leaving, Some(MemberChange::Removed)).await;
-                return true;
-            }
+    /// Takes one step of each pending change. A change that waits does not delay the others.
+    async fn advance_changes(&self, raft: &Raft, desired: &MembersRecord) {
+        let mut unused_probe = None;
+        for (member, to) in desired.pending_changes() {
+            let answering = match unused_probe.take() {
+                Some(answering) => answering,
+                None => answering(self, desired).await,
+            };
+            let is_desired =
+                |now: &MembersRecord| now.pending_change(member.node_id) == Some((member, to));
+            let Some(now) = self.view_if_desired(&answering, is_desired).await else { continue };
+
+            let step = match to {
+                Some(MemberChange::Removed) => now.next_removal_step(member),
+                Some(MemberChange::Learner) => now.next_demotion_step(member),
+                _ => now.next_join_step(member),
+            };
+            // A step can take seconds, so the next one needs a new probe.
+            unused_probe = (step == MembershipStep::Wait).then_some(answering);
+            self.carry_out(raft, &now, step, member, to).await;
         }
-        false
     }
 
     async fn carry_out(
@@ -187,7 +169,7 @@ impl PeerTracker {
                 }
             }
             MembershipStep::TransferLeadership => {
-                transfer_leadership(&self.local, &BTreeSet::new(), TRANSFER_TIMEOUT).await;
+                transfer_leadership(&self.local, &now.unfit_successors(), TRANSFER_TIMEOUT).await;
             }
             MembershipStep::Settle => {
                 let settle = SettleMember { member, was_to };
@@ -201,7 +183,7 @@ impl PeerTracker {
     /// because the cluster commits nothing while it has no leader.
     async fn transfer_to_successor(&self, raft: &Raft, now: &ReconcilerInputs, successor: u64) {
         let can = now.voters().contains(&successor)
-            && now.answering.contains(&successor)
+            && now.answering.contains_key(&successor)
             && now.is_nearly_caught_up(successor);
         if successor == self.local.id() || !can {
             let was_to = Some(MemberChange::Leader);
@@ -228,15 +210,29 @@ impl ReconcilerInputs {
         is_joint.then(|| MembershipStep::Change(ChangeMembers::ReplaceAllVoters(self.voters())))
     }
 
-    /// Returns whether the reachable members form a majority of `voters`.
-    fn is_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
-        voters.intersection(&self.answering).count() * 2 > voters.len()
+    fn live(&self) -> LiveMembers<'_> {
+        let health = |(&member, &is_sealed): (&u64, &bool)| {
+            (member, MemberHealth { is_sealed, is_caught_up: self.is_nearly_caught_up(member) })
+        };
+        LiveMembers {
+            actual: members_of(&self.metrics.membership_config),
+            desired: &self.desired,
+            responding: self.answering.iter().map(health).collect(),
+        }
+    }
+
+    /// A sealed leader cannot record that a change is complete, so an unsealed voter is preferred.
+    fn unfit_successors(&self) -> BTreeSet<u64> {
+        let others = self.voters().into_iter().filter(|voter| *voter != self.metrics.id);
+        let (unsealed, unfit): (BTreeSet<u64>, BTreeSet<u64>) =
+            others.partition(|voter| self.answering.get(voter) == Some(&false));
+        if unsealed.is_empty() { BTreeSet::new() } else { unfit }
     }
 
     fn is_nearly_caught_up(&self, member: u64) -> bool {
         let replicated = self.metrics.replication.as_ref().and_then(|all| *all.get(&member)?);
         let has = replicated.map_or(0, |log_id| log_id.index);
-        self.metrics.last_log_index.is_some_and(|last| has + MAX_PROMOTION_LAG >= last && has > 0)
+        self.metrics.last_log_index.is_some_and(|last| safety::is_caught_up(has, last))
     }
 
     fn next_join_step(&self, coming: &Member) -> MembershipStep {
@@ -250,8 +246,14 @@ impl ReconcilerInputs {
             |id: &u64, node: &Member| node.node_id == coming.node_id && *id != coming.member;
         let before = membership.nodes().filter(|(id, node)| is_before(id, node)).map(|(id, _)| *id);
         let before: BTreeSet<u64> = before.collect();
-        let is_here = self.answering.contains(&coming.member);
-        if !is_here && !before.is_disjoint(&self.answering) {
+
+        let live = self.live();
+        let is_here = self.answering.contains_key(&coming.member);
+        let is_contested = live.check_replacement(coming).is_err();
+        if is_contested && is_here && !voters.contains(&coming.member) {
+            return MembershipStep::Wait;
+        }
+        if is_contested && !is_here {
             // The node is back under its old member id and the new id is unreachable, so cancel the replacement.
             return match is_known {
                 true => MembershipStep::Change(ChangeMembers::RemoveNodes([coming.member].into())),
@@ -268,19 +270,16 @@ impl ReconcilerInputs {
         if voters.contains(&coming.member) || !had_a_vote && !coming.voter {
             return match before.is_empty() {
                 true => MembershipStep::Settle,
+                false if !is_here && !voters.contains(&coming.member) => MembershipStep::Wait,
                 false => MembershipStep::Change(ChangeMembers::RemoveNodes(before)),
             };
         }
-        // Promote the member, replacing the node's old id as voter, once it has nearly caught up. It must be reachable,
-        // or the promotion would weaken the quorum.
-        match is_here && self.is_nearly_caught_up(coming.member) {
-            true => {
-                let mut wanted: BTreeSet<u64> = voters.difference(&before).copied().collect();
-                wanted.insert(coming.member);
-                MembershipStep::Change(ChangeMembers::ReplaceAllVoters(wanted))
-            }
-            false => MembershipStep::Wait,
-        }
+
+        // Promote the member, replacing the node's old id as voter.
+        let Ok(group) = live.promotion_group(coming) else { return MembershipStep::Wait };
+        let mut wanted = &voters - &before;
+        wanted.extend(group.iter().map(|member| member.member));
+        MembershipStep::Change(ChangeMembers::ReplaceAllVoters(wanted))
     }
 
     /// Returns the next step to remove a node. Covers all its member ids: it may have rejoined under a new one.
@@ -294,12 +293,18 @@ impl ReconcilerInputs {
         if gone.is_empty() {
             return MembershipStep::Settle;
         }
+        if self.live().check_departure(leaving, MemberChange::Removed).is_err() {
+            return MembershipStep::Wait;
+        }
+
         self.without_voters(&gone)
             .unwrap_or(MembershipStep::Change(ChangeMembers::RemoveNodes(gone)))
     }
 
     fn next_demotion_step(&self, demoted: &Member) -> MembershipStep {
+        let is_unsafe = self.live().check_departure(demoted, MemberChange::Learner).is_err();
         self.unfinished()
+            .or_else(|| is_unsafe.then_some(MembershipStep::Wait))
             .or_else(|| self.without_voters(&[demoted.member].into()))
             .unwrap_or(MembershipStep::Settle)
     }
@@ -310,9 +315,6 @@ impl ReconcilerInputs {
         let left: BTreeSet<u64> = voters.difference(gone).copied().collect();
         if left.len() == voters.len() {
             return None;
-        }
-        if left.is_empty() || !self.is_quorum_of(&left) {
-            return Some(MembershipStep::Wait);
         }
         Some(match gone.contains(&self.metrics.id) {
             true => MembershipStep::TransferLeadership,
@@ -389,7 +391,8 @@ mod tests {
     fn check(cases: &[Case<'_>], step: impl Fn(&ReconcilerInputs) -> MembershipStep) {
         for (number, (voters, nodes, has, heard, expected)) in cases.iter().enumerate() {
             let metrics = metrics(voters, nodes, *has);
-            let now = ReconcilerInputs { metrics, answering: heard.iter().copied().collect() };
+            let answering = heard.iter().map(|member| (*member, false)).collect();
+            let now = ReconcilerInputs { metrics, desired: MembersRecord::default(), answering };
             assert_eq!(step(&now), *expected, "case {number}");
         }
     }
@@ -409,7 +412,10 @@ mod tests {
         let after = [(1, 1), (2, 2), (31, 3)];
         let learns =
             || MembershipStep::Change(ChangeMembers::AddNodes([(31, coming.clone())].into()));
-        let cases: [Case<'_>; 12] = [
+        let cases: [Case<'_>; 14] = [
+            // A late approval replaces no running member, and no learner by one that is gone.
+            (&[&[1, 2, 30]], &before, None, &[2, 30, 31], MembershipStep::Wait),
+            (&[&[1, 2]], &both, None, &[2], MembershipStep::Wait),
             (&[&[1, 2, 30]], &before, None, &[2], learns()),
             (&[&[1, 2, 30]], &both, None, &[2, 31], MembershipStep::Wait),
             (&[&[1, 2, 30]], &both, Some(3_999), &[2, 31], MembershipStep::Wait),

@@ -300,6 +300,7 @@ pub(crate) fn become_first_member(
         let mut meta = AppliedMeta { membership, ..meta };
         let hash = membership_hash(&meta.membership);
         apply::note_membership(&mut records, &mut meta.digest, hash);
+        meta.record_members(&mut records);
         records.commit(&[(APPLIED, codec::encode(&meta))]);
         state.sync();
     }

@@ -27,7 +27,7 @@ pub(crate) fn is_sealed(reports: &MemberReports) -> bool {
 }
 
 /// Returns the self-reported leader with the highest term. A leader that only other nodes name may be dead.
-pub(crate) fn leader(reports: &MemberReports) -> Option<u32> {
+pub fn leader(reports: &MemberReports) -> Option<u32> {
     let leaders = answers(reports).filter(|(_, report)| report.role == NodeRole::Leader);
     leaders.max_by_key(|(_, report)| report.term).map(|(member, _)| member.node_id)
 }

@@ -4,6 +4,7 @@ mod alarm_monitor;
 pub(crate) mod backup_alarm;
 pub mod deadlines;
 pub mod diagnose;
+pub mod member_changes;
 pub mod member_reports;
 mod metrics_export;
 pub mod offsite_alarms;

@@ -191,11 +191,11 @@ impl CeremonyCoordinator {
 
 fn excluded(seal: &SealRecord, given: &[u32]) -> Result<BTreeSet<u8>, ApiError> {
     let (shares, spare) = (seal.shares(), seal.shares() - seal.threshold);
-    let index = |at: &u32| u8::try_from(*at).ok().filter(|at| (1..=shares).contains(at));
+    let index = |at: &u32| u8::try_from(*at).ok();
     let all: Option<BTreeSet<u8>> = given.iter().map(index).collect();
     let allowed =
         format!("share indexes range from 1 to {shares}, and at most {spare} can be excluded");
-    all.filter(|all| all.len() <= spare.into()).ok_or_else(|| ApiError::field("excluded", allowed))
+    all.filter(|all| seal.can_exclude(all)).ok_or_else(|| ApiError::field("excluded", allowed))
 }
 
 fn answer(

@@ -49,6 +49,7 @@ impl CommandRules for Approve {
             approvals::check_requester(step, who, &record, self.signature.as_ref())?;
         }
         approvals::check_signature(step, &record, self.signature.as_ref())?;
+        approvals::preconditions::check(step, &record)?;
         let credential = who.credential().ok_or(Refusal::WrongCaller)?.clone();
         let signature = self.signature;
         record.approvals.push(Approval { principal, at_ms: step.now_ms, signature, credential });

@@ -2,12 +2,14 @@
 
 mod ceremony_refusal;
 mod issuer_refusal;
+mod precondition_refusal;
 mod refusal;
 mod refusal_details;
 mod restriction_refusal;
 
 pub use ceremony_refusal::CeremonyProblem;
 pub use issuer_refusal::IssuerProblem;
+pub use precondition_refusal::PreconditionProblem;
 pub use refusal::{Refusal, join_with_or};
 pub use refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,

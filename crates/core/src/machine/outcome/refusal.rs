@@ -2,6 +2,7 @@
 
 use super::ceremony_refusal::CeremonyProblem;
 use super::issuer_refusal::IssuerProblem;
+use super::precondition_refusal::PreconditionProblem;
 use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
@@ -56,6 +57,14 @@ pub enum Refusal {
         /// The log index up to which idempotency records were evicted.
         #[n(0)]
         floor: u64,
+    },
+    /// The caller is suspended.
+    #[error("your principal is suspended, so {} is not permitted", action.activity())]
+    #[n(64)]
+    Suspended {
+        /// The action.
+        #[n(0)]
+        action: Action,
     },
     /// No role permits the action.
     #[error("{} requires the action {action}, from {}", action.activity(), one_of(action.permitted_by()))]
@@ -120,6 +129,10 @@ pub enum Refusal {
         #[n(0)]
         what: EntitlementKind,
     },
+    /// The request takes a role or a credential away from the caller.
+    #[error("this request removes your own access, so you cannot reject, withdraw or stop it")]
+    #[n(65)]
+    OwnRemoval,
     /// The policy requires signed approvals.
     #[error("the approval policy requires signed approvals")]
     #[n(43)]
@@ -456,6 +469,10 @@ pub enum Refusal {
         #[n(0)]
         node_id: u32,
     },
+    /// The command does not fit the present members, or a condition has stopped holding since it was requested.
+    #[error("{0}")]
+    #[n(66)]
+    Precondition(#[n(0)] PreconditionProblem),
     /// A restarted member may not receive the wrapping keys from a peer; custodians must unseal it.
     #[error("the node cannot be unsealed by its peers: {why}")]
     #[n(48)]
@@ -485,11 +502,13 @@ impl Refusal {
             Self::RequestIdReused => Reason::RequestIdReused,
             Self::RequestTooOld { .. } => Reason::RequestTooOld,
             Self::PermissionDenied { .. }
+            | Self::Suspended { .. }
             | Self::WrongCaller
             | Self::InSession
             | Self::GrantNotHeld { .. } => Reason::PermissionDenied,
             Self::Restriction(problem) => problem.reason(),
             Self::Issuer(problem) => problem.reason(),
+            Self::Precondition(problem) => problem.reason(),
             Self::Expired => Reason::Expired,
             Self::WindowOver { .. } => Reason::WindowOver,
             Self::Retention { .. } => Reason::Retention,
@@ -501,7 +520,7 @@ impl Refusal {
             | Self::TooFewApprovers { .. }
             | Self::PolicyStays
             | Self::ApprovalLife => Reason::PolicyInvalid,
-            Self::AgreedBefore => Reason::SamePrincipal,
+            Self::AgreedBefore | Self::OwnRemoval => Reason::SamePrincipal,
             Self::NoApprover { .. }
             | Self::NotAccepted { .. }
             | Self::ApprovalOver { .. }
@@ -548,6 +567,11 @@ impl Refusal {
                 facts.insert("action", action.to_string());
                 facts.insert("allowed", allowed.list(","));
             }
+            Self::Precondition(
+                PreconditionProblem::NotAVoter(_) | PreconditionProblem::Witness(_),
+            ) => {
+                facts.insert("field", "node".to_owned());
+            }
             Self::KeyNotAdmitted => {
                 facts.insert("rule", "admission".to_owned());
             }
@@ -591,6 +615,10 @@ impl Refusal {
             }
             Self::PermissionDenied { action } => {
                 facts.insert("action", action.to_string());
+            }
+            Self::Suspended { action } => {
+                facts.insert("action", action.to_string());
+                facts.insert("suspended", true.to_string());
             }
             Self::Restriction(problem) => problem.add_metadata(&mut facts),
             Self::OldEpoch { given, current } => {

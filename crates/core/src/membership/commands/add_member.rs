@@ -22,6 +22,20 @@ impl CommandRules for AddMember {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
+
+        // A repeated or late command must not replace the member's pending promotion or removal.
+        let actual = step.read().actual_members().unwrap_or_default();
+        let of_node =
+            Vec::from_iter(actual.iter().filter(|member| member.node_id == self.member.node_id));
+        let is_added =
+            match members.coming.iter().find(|coming| coming.node_id == self.member.node_id) {
+                Some(coming) => *coming == Member { voter: coming.voter, ..self.member.clone() },
+                None => matches!(of_node[..], [only] if only.member == self.member.member),
+            };
+        if is_added && step.machine.feature_level() >= feature_levels::RECHECKS {
+            return Ok(Effect::Member { node_id: self.member.node_id });
+        }
+
         // A node whose data was wiped again has a new member id, which replaces its pending entry.
         members.awaits(Member { voter: false, ..self.member.clone() }, step.index)?;
         step.state.put_members(&members);

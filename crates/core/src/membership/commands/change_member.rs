@@ -2,8 +2,9 @@
 
 use super::add_member::describe_member;
 use super::{ChangeMember, MemberChange};
+use crate::feature_levels;
 use crate::machine::prelude::*;
-use crate::membership::Member;
+use crate::membership::{Demotion, Member, MembersRecord, targets};
 
 impl CommandRules for ChangeMember {
     fn about(&self) -> CommandSpec {
@@ -17,46 +18,60 @@ impl CommandRules for ChangeMember {
     }
 
     fn since(&self) -> u32 {
-        if self.to == MemberChange::Learner { crate::feature_levels::SITES } else { 1 }
+        if self.force.is_some() || self.together.is_some() {
+            feature_levels::RECHECKS
+        } else if self.to == MemberChange::Learner {
+            feature_levels::SITES
+        } else {
+            1
+        }
     }
 
     fn facts(&self) -> AuditFacts {
+        let others =
+            Vec::from_iter(self.members().skip(1).map(|member| member.node_id.to_string()));
         AuditFacts::one("node", self.member.node_id)
+            .and_some("other_nodes", (!others.is_empty()).then(|| others.join(",")))
+            .and_some("force", self.force)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
-        let mut members = step.read().members();
-        let desired = Member { voter: true, ..self.member.clone() };
-        match self.to {
-            MemberChange::Voter => members.awaits(desired, step.index)?,
-            MemberChange::Removed => {
-                members.retire_pending_changes(&desired, step.index);
-                members.leaving.push(desired);
+        targets::check_in_state(&step.read(), self).map_err(Refusal::Precondition)?;
+
+        let has_rechecks = step.machine.feature_level() >= feature_levels::RECHECKS;
+        let actual = step.read().actual_members().unwrap_or_default();
+        let mut desired = step.read().members();
+        for member in self.members() {
+            if has_rechecks && self.is_pending_or_done(member, &actual, &desired) {
+                continue;
             }
-            MemberChange::Leader => members.successor = Some(desired.member),
-            MemberChange::Learner => {
-                members.retire_pending_changes(&desired, step.index);
-                let demotions = members.demotions.get_or_insert_default();
-                demotions.retain(|it| {
-                    it.member.node_id != desired.node_id
-                        && !members.removed.contains(&it.member.node_id)
-                });
-                demotions.push(crate::membership::Demotion { member: desired, until: None });
+
+            self.record(member, &mut desired, step.index)?;
+            if has_rechecks && !self.is_forced() && self.to != MemberChange::Leader {
+                desired.unforced.get_or_insert_default().insert(member.node_id);
             }
         }
-        step.state.put_members(&members);
+
+        step.state.put_members(&desired);
         Ok(Effect::Member { node_id: self.member.node_id })
     }
 
     fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { member, to } = self;
-        match to {
-            MemberChange::Voter => format!("promote {} to a voter", describe_member(member)),
-            MemberChange::Removed => format!("permanently remove {}", describe_member(member)),
-            MemberChange::Leader => {
-                format!("transfer leadership to {}", describe_member(member))
-            }
-            MemberChange::Learner => format!("demote {} to a learner", describe_member(member)),
+        let Self { member: _, to, force: _, together } = self;
+
+        let members = Vec::from_iter(self.members().map(describe_member)).join(" and ");
+        let change = match to {
+            MemberChange::Voter if together.is_some() => format!("promote {members} to voters"),
+            MemberChange::Voter => format!("promote {members} to a voter"),
+            MemberChange::Removed => format!("permanently remove {members}"),
+            MemberChange::Leader => format!("transfer leadership to {members}"),
+            MemberChange::Learner => format!("demote {members} to a learner"),
+        };
+
+        if self.is_forced() {
+            change + ", even if losing one site would then stop the service or lose data (--force)"
+        } else {
+            change
         }
     }
 
@@ -73,5 +88,67 @@ impl CommandRules for ChangeMember {
     fn on_restore(&self) -> RestoreRule {
         // The restored cluster starts without members.
         RestoreRule::Lost
+    }
+}
+
+impl ChangeMember {
+    /// Creates an unforced change of one member.
+    pub fn new(member: Member, to: MemberChange) -> Self {
+        Self { member, to, force: None, together: None }
+    }
+
+    /// The members that the command changes.
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
+        let others = self.together.iter().flatten().filter(|_| self.to == MemberChange::Voter);
+        std::iter::once(&self.member).chain(others)
+    }
+
+    pub(crate) fn is_forced(&self) -> bool {
+        self.force == Some(true)
+    }
+
+    /// A repeated command must change nothing, or it would need another approval.
+    fn is_pending_or_done(
+        &self,
+        named: &Member,
+        actual: &[Member],
+        desired: &MembersRecord,
+    ) -> bool {
+        if let Some((pending, to)) = desired.pending_change(named.node_id) {
+            let adds_force = self.is_forced() && !desired.is_forced(named.node_id);
+            return pending.member == named.member && to == Some(self.to) && !adds_force;
+        }
+
+        let role = |member: &Member| {
+            if member.voter { MemberChange::Voter } else { MemberChange::Learner }
+        };
+        actual.iter().any(|member| member.member == named.member && role(member) == self.to)
+    }
+
+    fn record(
+        &self,
+        named: &Member,
+        desired: &mut MembersRecord,
+        index: u64,
+    ) -> Result<(), Refusal> {
+        let member = Member { voter: true, ..named.clone() };
+        match self.to {
+            MemberChange::Voter => desired.awaits(member, index)?,
+            MemberChange::Removed => {
+                desired.retire_pending_changes(&member, index);
+                desired.leaving.push(member);
+            }
+            MemberChange::Leader => desired.successor = Some(member.member),
+            MemberChange::Learner => {
+                desired.retire_pending_changes(&member, index);
+                let demotions = desired.demotions.get_or_insert_default();
+                demotions.retain(|earlier| {
+                    earlier.member.node_id != member.node_id
+                        && !desired.removed.contains(&earlier.member.node_id)
+                });
+                demotions.push(Demotion { member, until: None });
+            }
+        }
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use super::ChangeSites;
 use crate::feature_levels;
 use crate::machine::prelude::*;
+use crate::membership::targets;
 
 impl CommandRules for ChangeSites {
     fn about(&self) -> CommandSpec {
@@ -38,6 +39,8 @@ impl CommandRules for ChangeSites {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        targets::check_in_state(&step.read(), self).map_err(Refusal::Precondition)?;
+
         // An invitation needs the same permission, and has no timers.
         let effect = if let Self::InviteWitness(invitation) = self {
             invitation.apply(step, who)?

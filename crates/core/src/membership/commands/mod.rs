@@ -8,6 +8,7 @@ mod complete_change;
 mod create_join_token;
 mod redeem_join_token;
 mod revoke_certificate;
+pub use super::MemberChange;
 use super::claims::ClaimId;
 use super::{Member, RevokedCertificate};
 use minicbor::{Decode, Encode};
@@ -70,24 +71,12 @@ pub struct ChangeMember {
     /// The desired change.
     #[n(1)]
     pub to: MemberChange,
-}
-
-/// A desired change to a cluster member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum MemberChange {
-    /// Promote the member to a voter.
-    #[n(0)]
-    Voter,
-    /// Remove the member permanently.
-    #[n(1)]
-    Removed,
-    /// Transfer leadership to the member.
+    /// Set if the change may make the loss of a site more harmful.
     #[n(2)]
-    Leader,
-    /// Demote the voter to a learner.
+    pub force: Option<bool>,
+    /// Further members to promote. Other changes ignore them.
     #[n(3)]
-    Learner,
+    pub together: Option<Vec<Member>>,
 }
 
 /// Revokes a certificate, so that it no longer authenticates any node, principal or operator.

@@ -7,8 +7,8 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
-    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, RestrictionProblem, VersionToggleRefusal,
-    join_with_or,
+    CeremonyProblem, KeyKindProblem, ObjectKind, PreconditionProblem, Refusal, RestrictionProblem,
+    VersionToggleRefusal, join_with_or,
 };
 use std::borrow::Cow;
 
@@ -27,6 +27,10 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "check whether the request took effect; if not, retry with a new request ID"
         }
         Refusal::PermissionDenied { action } => return Cow::Owned(after_denial(*action)),
+        Refusal::Suspended { .. } => {
+            "ask an Administrator, or an approver under dual control, to end the suspension: `ResumePrincipal`"
+        }
+        Refusal::OwnRemoval => "ask the requester to withdraw it, or another approver to reject it",
         Refusal::Restriction(problem) => after_restriction(problem),
         Refusal::WrongCaller => {
             "initialize with an operator certificate: `client_cert`, `client_key`; for anything else, use a principal's token: `token_file`"
@@ -175,6 +179,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
         Refusal::NodeRemoved { .. } => "give the new node a different node ID",
+        Refusal::Precondition(problem) => after_precondition(problem),
         Refusal::TimeHeld => {
             "correct the nodes' clocks; if they are correct, have an Administrator accept the jump: `AcceptTime`"
         }
@@ -192,6 +197,24 @@ fn after_denial(action: Action) -> String {
         "use credentials with such a role in this scope, or ask {} other than yourself to grant you {role}: `BindRole`",
         join_with_or(role.granted_by().map(with_article))
     )
+}
+
+fn after_precondition(problem: &PreconditionProblem) -> &'static str {
+    use PreconditionProblem as P;
+    match problem {
+        P::NotAMember(_) => "list the members: `Status`",
+        P::EmptySite(_) => "list the members and their sites: `Status`",
+        P::HoldsKeys(_) => "give the witness a new node ID",
+        P::NotAVoter(_) => "promote the node first: `ChangeMember`",
+        P::Witness(_) => "name a node that holds keys",
+        P::Replaced(_)
+        | P::DeletionForbidden
+        | P::ObjectActive
+        | P::PlainImport
+        | P::ExcludedShares => {
+            "reject the request; if the change is still wanted, its requester can make a new one"
+        }
+    }
 }
 
 fn after_issuer(problem: &IssuerProblem) -> &'static str {
@@ -302,6 +325,11 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
         P::RequestExpiresFirst => {
             "withdraw the approval request, run its command again, and use the new request's ID"
         }
+        P::NoPolicy => "name the instance that has the policy, or recover an Administrator instead",
+        P::AppointeeCannotSign => {
+            "have each appointee prepare their credentials with a signing key"
+        }
+        P::TooFewAppointees => "appoint more people in the same recovery",
         P::Excluded => "ask the other custodians to submit their shares",
         P::StartedAnother => {
             "if you did not start that recovery, warn the other custodians that your share is compromised; otherwise ask another custodian to start this one"

@@ -3,11 +3,11 @@
 mod seal;
 mod sites;
 
-use super::ClusterHealth;
 use super::member_reports::{
     MemberReports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
     waits_for,
 };
+use super::{ClusterHealth, member_changes};
 use crate::erasure::render::erasure_pass;
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
@@ -140,6 +140,7 @@ impl ClusterHealth {
             waits_for: waits_for(reports),
             joining: self.ctx.replica().join_wait().map(join_wait),
             expected: expected(point),
+            pending_changes: member_changes::pending(reports, view.members()),
             time_jump: self.time_jump().map(|(since_ms, ahead_ms)| v1::TimeJump {
                 held_s: ahead_ms / 1_000,
                 since: Some(timestamp(since_ms)),

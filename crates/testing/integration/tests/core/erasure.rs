@@ -288,7 +288,7 @@ fn a_node_stays_open_if_it_was_replaced_before_it_attested() {
         assert_eq!(status(&s, "later", &after).receipts.len(), 3);
 
         // The successor's receipt does not close the node once that is removed either.
-        let remove = ChangeMember { member: successor(), to: MemberChange::Removed };
+        let remove = ChangeMember::new(successor(), MemberChange::Removed);
         s.by("olga").send(Command::ChangeMember(remove)).unwrap();
         assert_eq!(status(&s, "orders", &after[..2]).removed, [3], "before it is settled");
         settle(&mut s, 33, Some(MemberChange::Removed));

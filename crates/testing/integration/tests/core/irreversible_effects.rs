@@ -183,8 +183,7 @@ fn the_irreversible_commands_of_operators_are_reported() {
         assert!(reported.contains(&kind), "{kind:?}");
     }
     let member = crate::core::examples::member(3);
-    let change =
-        |to| effects(&s, &Command::ChangeMember(ChangeMember { member: member.clone(), to }));
+    let change = |to| effects(&s, &Command::ChangeMember(ChangeMember::new(member.clone(), to)));
     assert!(change(MemberChange::Removed).contains("can never be used again"));
     assert_eq!(change(MemberChange::Voter), "");
 }

@@ -21,7 +21,7 @@ fn admit(node_id: u32, hash: [u8; 32]) -> Command {
 }
 
 fn change(node_id: u32, to: MemberChange) -> Command {
-    Command::ChangeMember(ChangeMember { member: member(node_id), to })
+    Command::ChangeMember(ChangeMember::new(member(node_id), to))
 }
 
 fn settle(member: u64, was_to: MemberChange) -> Command {

@@ -102,7 +102,7 @@ async fn asked_after_a_removal() -> u64 {
     propose(node, 1).await.unwrap();
     barrier(node).await;
     let (member, to) = (node.members()[(leader + 1) % 4].clone(), MemberChange::Removed);
-    operator_commands::wish(node, Command::ChangeMember(ChangeMember { member, to })).await;
+    operator_commands::wish(node, Command::ChangeMember(ChangeMember::new(member, to))).await;
     wait_until(|| node.members().len() == 3).await;
     let before: u64 = world.confirm_asked().values().sum();
     barrier(node).await;

@@ -6,9 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use conclave_core::machine::apply::{apply, note_membership};
-use conclave_core::state::MEMBERSHIP;
+use conclave_core::membership::actual;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::record_store::{MemoryRecords, RecordsRead, Table};
+use conclave_core::state::{MEMBERSHIP, State};
 use conclave_raft::adapter::codec;
 use conclave_raft::adapter::types::{LogEntry, LogPayload};
 use conclave_storage::{FsDisk, LOG_DIRECTORY, LogFile, LogOptions, StateFile, ThreadSpawner};
@@ -59,9 +60,10 @@ async fn digests(data: &Path) -> (StateDigest, StateDigest) {
             apply(&mut records, &mut digest, index, &entry);
         }
     }
-    // The applier writes this record, a hash of Raft's membership, outside of `apply`.
+    // The applier writes Raft's membership and its hash outside of `apply`.
     let membership = state.get(Table::Meta, MEMBERSHIP).unwrap();
     note_membership(&mut records, &mut digest, membership[..].try_into().unwrap());
+    actual::record(&mut records, &mut digest, State(&state).actual_members().unwrap_or_default());
     log.close().await.unwrap();
     assert_eq!(fatal.reason(), None);
     (StateDigest::of(&state), digest)

@@ -139,7 +139,7 @@ async fn a_removed_member_that_still_runs_does_not_block_a_snapshot() {
     cut(first, true);
     cut(second, true);
     let member = node.members().into_iter().find(|it| it.node_id == removed as u32 + 1).unwrap();
-    let removal = ChangeMember { member, to: MemberChange::Removed };
+    let removal = ChangeMember::new(member, MemberChange::Removed);
     operator_commands::wish(node, Command::ChangeMember(removal)).await;
     wait_until(|| node.members().len() == 5).await;
     cut(removed, true);

@@ -9,6 +9,7 @@ use crate::core::script::*;
 use conclave_core::access::document::{AccessDocument, Allowance};
 use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::roles::Role;
+use conclave_core::approvals::bulk::model::{BulkAction, KeyList};
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::audit::journal::Operation;
 use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
@@ -129,7 +130,7 @@ pub fn commands() -> Vec<Command> {
         Command::SettleMember(SettleMember { member: 3, was_to: Some(MemberChange::Removed) }),
         Command::InviteMember(InviteMember { node_id: 5, hash: [0x46; 32] }),
         Command::AdmitMember(AdmitMember { member: member(5), hash: [0x46; 32], replaces: None }),
-        Command::ChangeMember(ChangeMember { member: member(4), to: MemberChange::Removed }),
+        Command::ChangeMember(ChangeMember::new(member(4), MemberChange::Removed)),
         Command::RevokeCertificate(RevokeCertificate {
             certificate: RevokedCertificate { sha256: [0x47; 32], over_ms: START_MS + DAY },
         }),
@@ -300,6 +301,20 @@ pub fn commands() -> Vec<Command> {
         ),
         Command::ClearClaim(ClearClaim { claim: ClaimId(0x9d41_c07b_e2a6_5f13) }),
         Command::RecordBucket(RecordBucket { url: "s3://backups/kms".into() }),
+        Command::ChangeKeys(ChangeKeys {
+            action: BulkAction::Enable,
+            instance: home(),
+            ring: Some(ring_id("shop")),
+            keys: KeyList::Ids(vec![key_id("orders"), key_id("sales")]),
+            unchanged_since: 300,
+            policies: vec![approval_policy()],
+        }),
+        Command::ContinueKeyChanges(ContinueKeyChanges {
+            approval: approval_id("a"),
+            rotations: vec![rotation("orders", 2, 1)],
+        }),
+        suspend("bob"),
+        Command::OnboardPrincipal(crate::core::onboarding::newcomer("nora", Scope::Cluster)),
     ]
 }
 
@@ -475,6 +490,10 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::UpdateObject(_) => 100,
         Command::ClearClaim(_) => 101,
         Command::RecordBucket(_) => 102,
+        Command::ChangeKeys(_) => 103,
+        Command::ContinueKeyChanges(_) => 104,
+        Command::SetSuspension(_) => 105,
+        Command::OnboardPrincipal(_) => 106,
     }
 }
 

@@ -313,6 +313,7 @@ pub fn principal_record() -> PrincipalRecord {
         joined: Some([("shop".into(), 302)].into()),
         home_rings: Some([(instance_id("shop"), ring_id("till"))].into()),
         home_instance: Some(instance_id("shop")),
+        suspended: None,
     }
 }
 
@@ -380,6 +381,7 @@ pub fn approval_record() -> ApprovalRecord {
     ApprovalRecord {
         reason: Some("CHG-7".to_owned()),
         implied: None,
+        takes_two: None,
         id: approval_id("a"),
         command: bytes_of(&create_key("orders")),
         name: "DeleteKey".into(),
@@ -403,7 +405,10 @@ pub fn approval_record() -> ApprovalRecord {
         request: RequestId(Uuid::from_u128(0x1234)),
         credential: jwt(),
         recovered_at_ms: Some(START_MS),
+        unmet: None,
         held_until_ms: Some(START_MS + 2 * DAY),
+        bulk: None,
+        collected_at_ms: None,
         rewrapped: Some(material(2)),
     }
 }
@@ -466,6 +471,7 @@ pub fn seal_record() -> SealRecord {
             started_by: 2,
             signed: [1, 2].into(),
             against: [3].into(),
+            appointment: None,
             expires_at_ms: START_MS,
             due_at_ms: Some(START_MS + DAY),
         }]),
@@ -547,6 +553,7 @@ pub fn members_record() -> MembersRecord {
         sites: None,
         demotions: None,
         clearances: None,
+        unforced: None,
     }
 }
 

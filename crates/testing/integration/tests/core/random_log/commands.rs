@@ -319,7 +319,7 @@ impl RandomLogGenerator {
             7 => Command::AdmitMember(AdmitMember { member, hash, replaces: None }),
             8..=9 => {
                 let all = [MemberChange::Voter, MemberChange::Removed, MemberChange::Leader];
-                Command::ChangeMember(ChangeMember { member, to: *self.dice.pick(&all) })
+                Command::ChangeMember(ChangeMember::new(member, *self.dice.pick(&all)))
             }
             10 => {
                 let over_ms = self.now_ms + self.dice.below(3) * DAY;

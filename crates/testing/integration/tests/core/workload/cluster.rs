@@ -47,7 +47,11 @@ impl Workload {
             MemberChange::Learner,
         ];
         let (member, to) = (self.new_member(), *self.rng.pick(&changes));
-        self.by_staff(Command::ChangeMember(ChangeMember { member, to }))
+        let has_rechecks = self.level() >= conclave_core::feature_levels::RECHECKS;
+        let force = (has_rechecks && self.serial.is_multiple_of(3)).then_some(true);
+        let together =
+            (has_rechecks && self.serial.is_multiple_of(4)).then(|| vec![self.new_member()]);
+        self.by_staff(Command::ChangeMember(ChangeMember { member, to, force, together }))
     }
 
     pub(super) fn settle_member(&mut self) -> (Caller, Command) {

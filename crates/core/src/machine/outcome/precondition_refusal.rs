@@ -1,0 +1,62 @@
+//! The refusals for conditions that can stop holding while a request waits for approval.
+
+use conclave_formats::Reason;
+use minicbor::{Decode, Encode};
+
+/// Why a command does not fit the present members, key or shares.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+pub enum PreconditionProblem {
+    /// No member has this node ID.
+    #[error("node {0} is not a member of the cluster")]
+    #[n(0)]
+    NotAMember(#[n(0)] u32),
+    /// The node has another member ID than the command names.
+    #[error("node {0} has been replaced since the request was made")]
+    #[n(1)]
+    Replaced(#[n(0)] u32),
+    /// The node cannot become a witness, because it may have the wrapping keys.
+    #[error("node {0} is a member that can hold keys")]
+    #[n(2)]
+    HoldsKeys(#[n(0)] u32),
+    /// A learner cannot lead.
+    #[error("node {0} is not a voter")]
+    #[n(3)]
+    NotAVoter(#[n(0)] u32),
+    /// A witness is not given the leadership.
+    #[error("node {0} is a witness")]
+    #[n(4)]
+    Witness(#[n(0)] u32),
+    /// No node of this site could lead.
+    #[error("the site {0} has no member, or only witnesses")]
+    #[n(5)]
+    EmptySite(#[n(0)] String),
+    /// The key's transit settings forbid the deletion.
+    #[error("the key's transit setting deletion_allowed is now off")]
+    #[n(6)]
+    DeletionForbidden,
+    /// The object to delete may be protecting new data.
+    #[error("the object is now active")]
+    #[n(7)]
+    ObjectActive,
+    /// The material came in plaintext, which the instance forbids.
+    #[error("the instance now allows only wrapped imports")]
+    #[n(8)]
+    PlainImport,
+    /// A rekey excludes shares that do not exist, or so many that it could never finish.
+    #[error("the excluded shares do not fit the cluster's present shares and threshold")]
+    #[n(9)]
+    ExcludedShares,
+}
+
+impl PreconditionProblem {
+    pub(super) fn reason(&self) -> Reason {
+        match self {
+            Self::NotAMember(_) | Self::Replaced(_) | Self::EmptySite(_) => Reason::NotFound,
+            Self::HoldsKeys(_) => Reason::AlreadyExists,
+            Self::NotAVoter(_) | Self::Witness(_) | Self::ExcludedShares => Reason::InvalidArgument,
+            Self::DeletionForbidden | Self::ObjectActive | Self::PlainImport => {
+                Reason::ApprovalDenied
+            }
+        }
+    }
+}
