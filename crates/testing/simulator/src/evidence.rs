@@ -9,7 +9,7 @@ use conclave_core::state::record_store::MemoryRecords;
 
 use super::bucket_history::BucketHistory;
 use super::feature_history::FeatureHistories;
-use super::plan::SimulationPlan;
+use super::plan::{ApprovalStep, SimulationPlan};
 use super::recorder::{AcknowledgedCall, DualControlDeletionCase};
 use conclave_checker::history::{History, KeyNo, TokenNo};
 use conclave_testkit::trace::Micros;
@@ -81,6 +81,38 @@ pub struct RunEvidence {
     pub restored_from_bucket: Option<Result<RestoreCheckResults, String>>,
     /// The results of the probes of sites, join tokens and claims.
     pub sites: SiteProbeResults,
+    /// What the delayed approvals have done.
+    pub late_approvals: LateApprovalHistory,
+}
+
+/// The course of a [`crate::plan::LateApprovalPlan`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LateApprovalHistory {
+    /// Whether each node had a site of its own.
+    pub has_sites: bool,
+    /// Each step, including unplanned repairs, with the cluster after it.
+    pub steps: Vec<(ApprovalStep, ClusterObservation)>,
+    /// The nodes whose change still waits after the last repair, with the reason in the status.
+    pub waiting: BTreeMap<u32, String>,
+    /// Why the steps could not be completed.
+    pub failure: Option<String>,
+}
+
+/// The true condition of the nodes, which the simulator reads without asking the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterObservation {
+    /// Raft's voters.
+    pub voters: BTreeSet<u32>,
+    /// The nodes that run.
+    pub up: BTreeSet<u32>,
+    /// The nodes that have the wrapping keys.
+    pub unsealed: BTreeSet<u32>,
+    /// The node IDs of witnesses.
+    pub witnesses: BTreeSet<u32>,
+    /// Whether the key's deletion has begun.
+    pub is_key_deleted: bool,
+    /// The key's `deletion_allowed`.
+    pub is_deletion_allowed: bool,
 }
 
 /// What an operator has found on the healed cluster.

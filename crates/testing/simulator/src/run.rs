@@ -1,6 +1,6 @@
 //! Executes one simulation run: setup, fault injection, healing, liveness probes and invariant checks.
 
-use crate::workload::{custodians, deletion_windows};
+use crate::workload::{custodians, deletion_windows, late_approvals};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
@@ -13,11 +13,13 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
-use super::evidence::{CallCounts, LivenessProbeResult, MemberFinalState, RunEvidence};
+use super::evidence::{
+    CallCounts, LateApprovalHistory, LivenessProbeResult, MemberFinalState, RunEvidence,
+};
 use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
 use super::net::RunningFlag;
-use super::plan::SimulationPlan;
+use super::plan::{LateApprovalPlan, SimulationPlan};
 use super::recorder::HistoryRecorder;
 use super::report::SimulationReport;
 use super::workload::{Workload, WorkloadClient};
@@ -72,8 +74,17 @@ fn traced(plan: &SimulationPlan, with_lines: bool) -> (SimulationReport, Trace) 
         (evidence, run.trace.clone(), run.cluster.net().stats())
     });
     drop(runtime);
+
+    if let Some(late) = &plan.late_approvals {
+        evidence.late_approvals = run_late_approvals(plan.seed, late);
+    }
     evidence.panics = watched.seen();
     (SimulationReport::new(&evidence, &trace, net), trace)
+}
+
+/// Runs only the delayed approvals of a plan.
+pub fn run_late_approvals(seed: u64, plan: &LateApprovalPlan) -> LateApprovalHistory {
+    seeded_runtime(seed).block_on(late_approvals::run(seed, plan))
 }
 
 /// Returns a single-threaded runtime with simulated time, whose scheduling depends only on `seed`.
@@ -341,6 +352,7 @@ impl SimulationRun {
             unsealed_witnesses: BTreeSet::new(),
             bucket: Default::default(),
             restored_from_bucket: None,
+            late_approvals: Default::default(),
             sites: Default::default(),
         }
     }
@@ -387,6 +399,7 @@ mod tests {
     #[test]
     fn a_run_leaves_nothing_in_memory() {
         let mut plan = SimulationPlan::from_seed(5);
+        plan.late_approvals = None;
         plan.safety_ms = 5_000;
         plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
         let (report, trace) = traced(&plan, false);

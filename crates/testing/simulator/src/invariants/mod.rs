@@ -18,6 +18,7 @@ pub mod features;
 pub mod idempotency;
 pub mod join_tokens;
 pub mod key_change_order;
+pub mod late_approvals;
 pub mod liveness;
 mod member_state;
 pub mod no_double_counted_use;
@@ -46,7 +47,7 @@ use conclave_checker::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 30] = [
+pub const ALL: [(&str, InvariantCheck); 31] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -77,6 +78,7 @@ pub const ALL: [(&str, InvariantCheck); 30] = [
     (join_tokens::NAME, join_tokens::check),
     (uploads::NAME, uploads::check),
     (claims::NAME, claims::check),
+    (late_approvals::NAME, late_approvals::check),
 ];
 
 /// Maximum number of violations reported per invariant. Further ones are only counted.

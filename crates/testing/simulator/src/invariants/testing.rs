@@ -348,6 +348,7 @@ impl ScriptedRun {
             unsealed_witnesses: Default::default(),
             bucket: Default::default(),
             restored_from_bucket: None,
+            late_approvals: Default::default(),
             sites: Default::default(),
         }
     }
@@ -672,6 +673,7 @@ fn plan() -> SimulationPlan {
         maintenance: Default::default(),
         sites: Default::default(),
         offsite: None,
+        late_approvals: None,
         stay_down: Vec::new(),
         faults: Vec::new(),
     }

@@ -66,7 +66,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 30] = [
+    let breaks: [(&str, EvidenceCorruption); 31] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -155,6 +155,9 @@ fn every_invariant_is_asked() {
             evidence.bucket.changes.push(BucketChange { name, contents: Some([0].into()) });
         }),
         (claims::NAME, |evidence| evidence.sites.mishandled_claim = Some("no alarm".to_owned())),
+        (late_approvals::NAME, |evidence| {
+            evidence.late_approvals.failure = Some("timed out".to_owned())
+        }),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

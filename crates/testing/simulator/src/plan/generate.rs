@@ -1,6 +1,8 @@
 //! Generates a random plan from a seed.
 
-use super::{Fault, MaintenancePlan, OffsitePlan, ScheduledFault, SimulationPlan, SitePlan};
+use super::{
+    Fault, LateApprovalPlan, MaintenancePlan, OffsitePlan, ScheduledFault, SimulationPlan, SitePlan,
+};
 use conclave_testkit::SeededRng;
 
 /// XORed into the seed, so that plan generation and the run itself use different RNG streams.
@@ -97,6 +99,7 @@ impl SimulationPlan {
             maintenance: MaintenancePlan::default(),
             sites: SitePlan::default(),
             offsite: None,
+            late_approvals: Some(LateApprovalPlan::from_seed(seed)),
             stay_down: draw.stay_down(),
             faults: Vec::new(),
         };

@@ -1,6 +1,7 @@
 //! The plan of a simulation run, generated from a seed or read from a file.
 
 mod generate;
+mod late_approvals;
 mod maintenance;
 mod offsite;
 mod outage_estimate;
@@ -9,6 +10,7 @@ mod validate;
 
 use serde::{Deserialize, Serialize};
 
+pub use late_approvals::{ApprovalStep, LateApprovalPlan, LateRequest};
 pub use maintenance::{
     MaintenancePlan, PassInterruption, PlannedBackups, PlannedRenewal, RenewalKind,
 };
@@ -47,6 +49,9 @@ pub struct SimulationPlan {
     /// The off-site backups, if the cluster has a bucket.
     #[serde(default)]
     pub offsite: Option<OffsitePlan>,
+    /// The delayed approvals that follow the run.
+    #[serde(default)]
+    pub late_approvals: Option<LateApprovalPlan>,
     /// Nodes that stay down in the liveness phase: any learners, and at most a minority of the voters.
     pub stay_down: Vec<u32>,
     /// The faults to inject, in time order.

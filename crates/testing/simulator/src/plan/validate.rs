@@ -244,6 +244,7 @@ mod tests {
             maintenance: Default::default(),
             sites: Default::default(),
             offsite: None,
+            late_approvals: None,
             stay_down: vec![4, 2],
             faults: vec![
                 ScheduledFault {

@@ -1,9 +1,12 @@
 //! Clients of keys whose deletion requires a second person's approval. Two people delete some of the keys together. For
 //! the others, one person tries alone, using every credential they have.
 
+use std::time::Duration;
+
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
 use futures::future::join_all;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::api_client::SimApiClient;
@@ -19,6 +22,8 @@ const INSTANCE: &str = "guarded";
 const MAX_THINK_MS: u64 = 400;
 /// Percent chance that one person tries to delete a key alone.
 const SOLO_ATTEMPT_PERCENT: u64 = 50;
+/// How long a delayed approval waits, so that faults strike between the request and the approval.
+const APPROVAL_DELAY: Duration = Duration::from_secs(6);
 
 /// The Managers who request and approve deletions, each as an authenticated caller.
 #[derive(Clone)]
@@ -69,7 +74,16 @@ impl WorkloadClient {
     /// Creates keys and tries to delete them, alone or with approval, until `going` ends.
     pub async fn delete_together(mut self, going: RunningFlag) {
         let ApprovalParticipants { one: [one, itself], others } = self.workload.people.clone();
+        let mut delayed: Option<(Instant, KeyId, String)> = None;
+        let mut has_agreed = false;
         while going.is() {
+            if let Some((_, key, id)) =
+                delayed.take_if(|(since, ..)| since.elapsed() > APPROVAL_DELAY)
+                && self.decide(&others[0], &id).await
+            {
+                self.workload.recorder.guard(key, DualControlDeletionCase::Agreed);
+            }
+
             self.think(MAX_THINK_MS).await;
             let Some(key) = self.create_guarded(&one).await else { continue };
             let is_alone = self.dice.chance(SOLO_ATTEMPT_PERCENT);
@@ -91,6 +105,11 @@ impl WorkloadClient {
                 self.withdraw(&one, &id).await;
                 continue;
             }
+            if delayed.is_none() && std::mem::take(&mut has_agreed) {
+                delayed = Some((Instant::now(), key, id));
+                continue;
+            }
+
             // Both approvers act concurrently, although one approval is enough.
             let decided = others.iter().map(|other| {
                 let mut client = self.clone();
@@ -100,6 +119,7 @@ impl WorkloadClient {
             });
             let decided: Vec<_> = decided.collect();
             if join_all(decided).await.contains(&true) {
+                has_agreed = true;
                 self.workload.recorder.guard(key, DualControlDeletionCase::Agreed);
             }
         }

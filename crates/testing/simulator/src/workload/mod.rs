@@ -8,6 +8,7 @@ mod ciphertext_archive;
 pub mod custodians;
 pub mod deletion_windows;
 pub(crate) mod features;
+pub(crate) mod late_approvals;
 mod operator;
 mod send_attempt;
 mod setup;

@@ -24,6 +24,7 @@ fn dedicated_clients_send_their_calls_under_faults() {
         maintenance: MaintenancePlan { renewals, ..MaintenancePlan::default() },
         stay_down: Vec::new(),
         faults: faults.map(|(at_ms, fault)| ScheduledFault { at_ms, fault }).into(),
+        late_approvals: None,
         ..SimulationPlan::from_seed(1)
     };
 

@@ -26,6 +26,7 @@ fn plan(seed: u64, after_calls: &[u64]) -> SimulationPlan {
         maintenance: MaintenancePlan { erasure, ..MaintenancePlan::default() },
         sites: Default::default(),
         offsite: None,
+        late_approvals: None,
         stay_down: Vec::new(),
         faults: vec![ScheduledFault {
             at_ms: 2_500,

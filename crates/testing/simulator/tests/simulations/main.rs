@@ -4,6 +4,7 @@
 
 mod calls;
 mod erasure;
+mod late_approvals;
 mod maintenance;
 mod measure;
 mod races;

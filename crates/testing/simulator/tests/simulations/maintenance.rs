@@ -27,6 +27,7 @@ fn plan() -> SimulationPlan {
         },
         sites: Default::default(),
         offsite: None,
+        late_approvals: None,
         stay_down: Vec::new(),
         faults: vec![
             ScheduledFault { at_ms: 2_500, fault: Fault::Split { side: vec![3], for_ms: 2_000 } },

@@ -38,6 +38,7 @@ fn directory(test: &str) -> PathBuf {
 /// Returns a plan that is cut down to its first few seconds.
 fn short() -> SimulationPlan {
     let mut plan = SimulationPlan::from_seed(5);
+    plan.late_approvals = None;
     plan.safety_ms = 5_000;
     plan.maintenance = MaintenancePlan::default();
     plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
