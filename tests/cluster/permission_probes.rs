@@ -333,12 +333,21 @@ rules! { |client, world|
     CreatePrincipal => client.create_principal(v1::CreatePrincipalRequest {
         name: "spare".into(), ..Default::default()
     });
+    OnboardPrincipal => client.onboard_principal(v1::OnboardPrincipalRequest {
+        name: "newcomer".into(), ..Default::default()
+    });
     GetPrincipal => client.get_principal("spare");
     ListPrincipals => client.list_principals(v1::ListPrincipalsRequest::default());
     UpdatePrincipal => client.update_principal(v1::UpdatePrincipalRequest {
         principal: "spare".into(), ..Default::default()
     });
     DisablePrincipal => client.disable_principal(v1::PrincipalRequest {
+        principal: "old".into(), ..Default::default()
+    });
+    SuspendPrincipal => client.suspend_principal(v1::PrincipalRequest {
+        principal: "old".into(), ..Default::default()
+    });
+    ResumePrincipal => client.resume_principal(v1::PrincipalRequest {
         principal: "old".into(), ..Default::default()
     });
     AddToGroup => client.add_to_group(of_spare());
@@ -436,6 +445,13 @@ rules! { |client, world|
     RemoveApprovalPolicy => client.remove_approval_policy(v1::RemoveApprovalPolicyRequest {
         scope: "key:orders".into(), ..Default::default()
     });
+    RequestKeyChanges => client.request_key_changes(v1::RequestKeyChangesRequest {
+        change: "disable".into(), keys: vec!["orders".into()], ..Default::default()
+    });
+    ListApprovalKeys => async {
+        let id = world.asked().await;
+        client.list_approval_keys(v1::ListApprovalKeysRequest { id, ..Default::default() }).await
+    };
     ListApprovals => client.list_approvals(v1::ListApprovalsRequest::default());
     GetApproval => async { client.get_approval(&world.asked().await).await };
     Approve => async {

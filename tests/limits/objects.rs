@@ -190,6 +190,19 @@ pub const SECTION: Section = Section {
             }),
         ),
         count(
+            "Approvers that one recovery appoints, and principals that it replaces",
+            state::PRINCIPALS_PER_APPOINTMENT,
+            In("tests/programs/test_onboarding.py"),
+        ),
+        count(
+            "Roles that one `principal create` grants",
+            state::ROLES_PER_ONBOARDING,
+            Size(|node, n| {
+                let roles = vec![json!({"role": "Viewer"}); n];
+                node.call("Access/OnboardPrincipal", json!({"name": "nora", "roles": roles}))
+            }),
+        ),
+        count(
             "Groups per principal",
             state::GROUPS_PER_PRINCIPAL,
             Count(|node, n| {

@@ -229,11 +229,9 @@ def test_approvals_guard_objects_and_a_policy_on_get_is_warned_about(site):
         assert ("will not start" in done.stderr) == warns
         if scope == "instance:default":
             site.run(*mary, "approval", "approve", json.loads(done.stdout)["approval_request"]["id"], "--yes")
-    for _ in range(5):
-        done = site.run("-o", "json", "kmip", "enroll", "nas", check=False)
-        if done.returncode != 4:
-            break
-        site.run(*mary, "approval", "approve", json.loads(done.stdout)["approval_request"]["id"], "--yes")
+    request = site.json("kmip", "enroll", "nas", check=False)["approval_request"]["id"]
+    site.run(*mary, "approval", "approve", request, "--yes")
+    done = site.run("kmip", "enroll", "nas")
     assert done.returncode == 0 and "will not start" in done.stderr and Client(site, "nas").locate() == []
 
 

@@ -138,6 +138,8 @@ pub const GROUPS_PER_PRINCIPAL: usize = 64;
 pub const TOKENS_PER_PRINCIPAL: usize = 1_000;
 /// Maximum non-token credentials per principal: a certificate, a signing key and a login for each device.
 pub const CREDENTIALS_PER_PRINCIPAL: usize = 32;
+/// Maximum role bindings of one onboarding, so that an approver can still read its description.
+pub const ROLES_PER_ONBOARDING: usize = 32;
 /// Maximum nodes waiting to join. Adding more at once would amount to a different cluster.
 pub const JOINING_MEMBERS: usize = 8;
 /// For how many log entries a withdrawn membership change may still take effect. The leader rereads the desired
@@ -199,6 +201,12 @@ pub const TOKENS_PER_SWEEP: usize = 4_096;
 pub const TOKENS_PER_TICK: usize = 256;
 /// Maximum stored approval requests per principal. At the limit, the oldest finished one is deleted.
 pub const APPROVALS_PER_PRINCIPAL: usize = 100;
+/// Maximum keys in one bulk request. Their IDs fit into one API message, and take 170 KB in the log and the state.
+pub const KEYS_PER_REQUEST: usize = 10_000;
+/// Maximum keys of a bulk request that one log entry changes. Each costs as much as an approved command.
+pub const KEYS_PER_BATCH: usize = 32;
+/// How long an approved bulk request outlasts its expiry, so that a late approval or a seal does not cut it short.
+pub const BULK_OVERTIME_MS: u64 = 7 * DAY_MS;
 /// Maximum principals scanned for approvers when an approval policy is set.
 pub const PRINCIPALS_SCANNED: usize = 10_000;
 /// The page size for scanning principals in search of approvers.
@@ -265,6 +273,10 @@ pub const RECOVERY_DELAY_MS: u64 = DAY_MS;
 pub const RECOVERY_HELD_MS: u64 = 30 * DAY_MS;
 /// The lifetime of the Administrator that a recovery creates: long enough to appoint a permanent one.
 pub const RECOVERED_ADMIN_MS: u64 = HOUR_MS;
+/// Maximum principals that one recovery appoints, and that it replaces: twice the largest quorum.
+pub const PRINCIPALS_PER_APPOINTMENT: usize = 16;
+/// The lifetime of the token of an approver whom a recovery appoints, which is the usual one. Its holder can renew it.
+pub const APPOINTEE_TOKEN_MS: u64 = 30 * DAY_MS;
 /// The number of recent erasures that can be listed. Older ones can still be looked up by their subject.
 pub const LISTED_ERASURES: u64 = 10_000;
 /// Maximum erasure receipts per member: two weeks of constant purging. A later receipt covers all earlier erasures.

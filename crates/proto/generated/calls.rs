@@ -8,6 +8,15 @@ type Answer = crate::v1::PrincipalAnswer;
 const PATH: &'static str = "/conclave.v1.Access/CreatePrincipal";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Access/OnboardPrincipal`.
+#[derive(Clone, Copy, Debug)]
+pub struct OnboardPrincipal;
+impl Rpc for OnboardPrincipal {
+type Request = crate::v1::OnboardPrincipalRequest;
+type Answer = crate::v1::PrincipalAnswer;
+const PATH: &'static str = "/conclave.v1.Access/OnboardPrincipal";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Access/GetPrincipal`.
 #[derive(Clone, Copy, Debug)]
 pub struct GetPrincipal;
@@ -42,6 +51,24 @@ impl Rpc for DisablePrincipal {
 type Request = crate::v1::PrincipalRequest;
 type Answer = crate::v1::PrincipalAnswer;
 const PATH: &'static str = "/conclave.v1.Access/DisablePrincipal";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Access/SuspendPrincipal`.
+#[derive(Clone, Copy, Debug)]
+pub struct SuspendPrincipal;
+impl Rpc for SuspendPrincipal {
+type Request = crate::v1::PrincipalRequest;
+type Answer = crate::v1::PrincipalAnswer;
+const PATH: &'static str = "/conclave.v1.Access/SuspendPrincipal";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Access/ResumePrincipal`.
+#[derive(Clone, Copy, Debug)]
+pub struct ResumePrincipal;
+impl Rpc for ResumePrincipal {
+type Request = crate::v1::PrincipalRequest;
+type Answer = crate::v1::PrincipalAnswer;
+const PATH: &'static str = "/conclave.v1.Access/ResumePrincipal";
 const EFFECT: Effect = Effect::Change;
 }
 /// `conclave.v1.Access/AddToGroup`.
@@ -354,10 +381,13 @@ const EFFECT: Effect = Effect::None;
 #[macro_export]
 macro_rules! access_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;
+onboard_principal(OnboardPrincipalRequest) -> PrincipalAnswer: OnboardPrincipal;
 get_principal(GetPrincipalRequest) -> PrincipalAnswer: GetPrincipal;
 list_principals(ListPrincipalsRequest) -> ListPrincipalsAnswer: ListPrincipals;
 update_principal(UpdatePrincipalRequest) -> PrincipalAnswer: UpdatePrincipal;
 disable_principal(PrincipalRequest) -> PrincipalAnswer: DisablePrincipal;
+suspend_principal(PrincipalRequest) -> PrincipalAnswer: SuspendPrincipal;
+resume_principal(PrincipalRequest) -> PrincipalAnswer: ResumePrincipal;
 add_to_group(GroupRequest) -> PrincipalAnswer: AddToGroup;
 remove_from_group(GroupRequest) -> PrincipalAnswer: RemoveFromGroup;
 set_home_ring(SetHomeRingRequest) -> HomeRingAnswer: SetHomeRing;
@@ -1672,6 +1702,24 @@ type Answer = crate::v1::ApprovalPolicyAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/AcceptApprovers";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Approvals/RequestKeyChanges`.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestKeyChanges;
+impl Rpc for RequestKeyChanges {
+type Request = crate::v1::RequestKeyChangesRequest;
+type Answer = crate::v1::RequestKeyChangesAnswer;
+const PATH: &'static str = "/conclave.v1.Approvals/RequestKeyChanges";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Approvals/ListApprovalKeys`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListApprovalKeys;
+impl Rpc for ListApprovalKeys {
+type Request = crate::v1::ListApprovalKeysRequest;
+type Answer = crate::v1::ListApprovalKeysAnswer;
+const PATH: &'static str = "/conclave.v1.Approvals/ListApprovalKeys";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Approvals/ListApprovals`.
 #[derive(Clone, Copy, Debug)]
 pub struct ListApprovals;
@@ -1727,6 +1775,8 @@ set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer: SetApprov
 remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer: RemoveApprovalPolicy;
 list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer: ListUnacceptedApprovers;
 accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer: AcceptApprovers;
+request_key_changes(RequestKeyChangesRequest) -> RequestKeyChangesAnswer: RequestKeyChanges;
+list_approval_keys(ListApprovalKeysRequest) -> ListApprovalKeysAnswer: ListApprovalKeys;
 list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer: ListApprovals;
 get_approval(GetApprovalRequest) -> ApprovalAnswer: GetApproval;
 approve(ApproveRequest) -> ApprovalAnswer: Approve;
@@ -1936,6 +1986,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::KeyRingRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::OnboardPrincipalRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::PreferSiteRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1967,6 +2020,9 @@ impl Change for crate::v1::RenewTokenRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::ReplaceKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::RequestKeyChangesRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::RevokeCertificateRequest {
@@ -2057,10 +2113,13 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 #[macro_export]
 macro_rules! public_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;
+onboard_principal(OnboardPrincipalRequest) -> PrincipalAnswer: OnboardPrincipal;
 get_principal(GetPrincipalRequest) -> PrincipalAnswer: GetPrincipal;
 list_principals(ListPrincipalsRequest) -> ListPrincipalsAnswer: ListPrincipals;
 update_principal(UpdatePrincipalRequest) -> PrincipalAnswer: UpdatePrincipal;
 disable_principal(PrincipalRequest) -> PrincipalAnswer: DisablePrincipal;
+suspend_principal(PrincipalRequest) -> PrincipalAnswer: SuspendPrincipal;
+resume_principal(PrincipalRequest) -> PrincipalAnswer: ResumePrincipal;
 add_to_group(GroupRequest) -> PrincipalAnswer: AddToGroup;
 remove_from_group(GroupRequest) -> PrincipalAnswer: RemoveFromGroup;
 set_home_ring(SetHomeRingRequest) -> HomeRingAnswer: SetHomeRing;
@@ -2222,6 +2281,8 @@ set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer: SetApprov
 remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer: RemoveApprovalPolicy;
 list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer: ListUnacceptedApprovers;
 accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer: AcceptApprovers;
+request_key_changes(RequestKeyChangesRequest) -> RequestKeyChangesAnswer: RequestKeyChanges;
+list_approval_keys(ListApprovalKeysRequest) -> ListApprovalKeysAnswer: ListApprovalKeys;
 list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer: ListApprovals;
 get_approval(GetApprovalRequest) -> ApprovalAnswer: GetApproval;
 approve(ApproveRequest) -> ApprovalAnswer: Approve;

@@ -25,6 +25,9 @@ pub struct Principal {
     /// The instance in which the principal got its first home ring, while it has one there. Its KMIP objects go there.
     #[prost(string, tag = "8")]
     pub home_instance: ::prost::alloc::string::String,
+    /// True if the principal is suspended, so that its roles count only for approvals.
+    #[prost(bool, tag = "9")]
+    pub suspended: bool,
 }
 /// The key ring of a principal's new keys in one instance, unless a request names another.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -100,6 +103,66 @@ pub struct CreatePrincipalRequest {
     /// requests that await its approval.
     #[prost(string, tag = "4")]
     pub email: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OnboardPrincipalRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Name of the principal, as in `CreatePrincipalRequest`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Optional address for notifications. An existing principal must have it already.
+    #[prost(string, tag = "3")]
+    pub email: ::prost::alloc::string::String,
+    /// Optional SAN URI of the principal's client certificates.
+    #[prost(string, tag = "4")]
+    pub cert_san: ::prost::alloc::string::String,
+    /// Optional `ISSUER:SUBJECT` of the principal's JWTs, as in `AddCredentialRequest`.
+    #[prost(string, tag = "5")]
+    pub jwt_subject: ::prost::alloc::string::String,
+    /// Optional 32-byte Ed25519 public key for signing approvals.
+    #[prost(bytes = "vec", tag = "6")]
+    pub signing_key: ::prost::alloc::vec::Vec<u8>,
+    /// Optional SHA-256 fingerprint of a KMIP client's certificate.
+    #[prost(bytes = "vec", tag = "7")]
+    pub cert_sha256: ::prost::alloc::vec::Vec<u8>,
+    /// Optional SHA-256 of the secret of a token that its holder has generated, as `conclave principal prepare` does. The
+    /// token's ID is the first 16 bytes of this hash, with the version and variant bits of a version 4 UUID.
+    #[prost(bytes = "vec", tag = "8")]
+    pub token_sha256: ::prost::alloc::vec::Vec<u8>,
+    /// Lifetime of that token in seconds, counted from when the call takes effect. Default: 30 days.
+    #[prost(uint64, tag = "9")]
+    pub token_ttl_s: u64,
+    /// The groups that the principal joins.
+    #[prost(string, repeated, tag = "10")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Optional name of the principal's home ring in the call's instance.
+    #[prost(string, tag = "11")]
+    pub home_ring: ::prost::alloc::string::String,
+    /// Whether to create the home ring if it does not exist. A role can then name it as its scope.
+    #[prost(bool, tag = "12")]
+    pub create_home_ring: bool,
+    /// The principal's roles, at most 32.
+    #[prost(message, repeated, tag = "13")]
+    pub roles: ::prost::alloc::vec::Vec<OnboardingRole>,
+    /// Whether an existing principal with this name gets the parts that it lacks. No role binding is replaced.
+    #[prost(bool, tag = "14")]
+    pub allow_existing: bool,
+}
+/// A role binding that `OnboardPrincipal` creates.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OnboardingRole {
+    /// The role to grant, as in `Binding.role`.
+    #[prost(string, tag = "1")]
+    pub role: ::prost::alloc::string::String,
+    /// As in `BindRoleRequest`.
+    #[prost(string, tag = "2")]
+    pub scope: ::prost::alloc::string::String,
+    /// Optional actions and encryption contexts to which the binding is limited.
+    #[prost(message, optional, tag = "3")]
+    pub restriction: ::core::option::Option<Restriction>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdatePrincipalRequest {
@@ -411,7 +474,8 @@ pub struct CreateTokenAnswer {
     /// The record of the token, without its secret.
     #[prost(message, optional, tag = "1")]
     pub token: ::core::option::Option<Token>,
-    /// The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry.
+    /// The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry, and to a call that repeats an
+    /// open approval request.
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
     /// Log index of the change, or of the state that was read.
@@ -541,7 +605,8 @@ pub struct Permission {
     #[prost(string, tag = "1")]
     pub action: ::prost::alloc::string::String,
     /// The number of principals that must approve, including the caller. 0 if no policy covers the action. A command
-    /// that could bypass an approval policy also requires approval, which this field does not show.
+    /// that could bypass an approval policy also requires approval, which this field does not show. Under `dual-control`,
+    /// it is also 0 if the need depends on the call, as that of `BindRole` does.
     #[prost(uint32, tag = "2")]
     pub approvers: u32,
 }
@@ -1160,6 +1225,33 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "CreatePrincipal"));
             self.inner.unary(req, path, codec).await
         }
+        /// Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does.
+        /// The caller needs the permission for each part, and one approval request covers them all. If the principal exists and
+        /// already has everything, the call succeeds and changes nothing. It requires feature level 15.
+        pub async fn onboard_principal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OnboardPrincipalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrincipalAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/OnboardPrincipal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "OnboardPrincipal"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns a principal with its groups and credentials.
         pub async fn get_principal(
             &mut self,
@@ -1258,6 +1350,57 @@ pub mod access_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Access", "DisablePrincipal"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Suspends another principal. It can still log in and take part in approvals, but can use no key and change nothing
+        /// else. Under the preset `dual-control`, a cluster-wide approver may suspend an approver without any other role.
+        pub async fn suspend_principal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrincipalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrincipalAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/SuspendPrincipal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "SuspendPrincipal"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a suspension. Under the preset `dual-control`, this needs approval, and any cluster-wide approver may request it.
+        pub async fn resume_principal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrincipalRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PrincipalAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/ResumePrincipal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "ResumePrincipal"));
             self.inner.unary(req, path, codec).await
         }
         /// Adds a principal to a group, which gives it the roles of that group. A group does not have to be created first.
@@ -1381,7 +1524,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "AddCredential"));
             self.inner.unary(req, path, codec).await
         }
-        /// Revokes a credential immediately, including on open connections.
+        /// Revokes a credential immediately, including on open connections. A principal needs no role to revoke its own.
         pub async fn revoke_credential(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeCredentialRequest>,
@@ -1695,6 +1838,7 @@ pub mod access_client {
             self.inner.unary(req, path, codec).await
         }
         /// Revokes a token, a session or an access key immediately. Revoking it a second time is not an error.
+        /// A principal needs no role to revoke its own.
         pub async fn revoke_token(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeTokenRequest>,
@@ -2115,6 +2259,13 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::CreatePrincipalRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
+        /// Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does.
+        /// The caller needs the permission for each part, and one approval request covers them all. If the principal exists and
+        /// already has everything, the call succeeds and changes nothing. It requires feature level 15.
+        async fn onboard_principal(
+            &self,
+            request: tonic::Request<super::OnboardPrincipalRequest>,
+        ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
         /// Returns a principal with its groups and credentials.
         async fn get_principal(
             &self,
@@ -2135,6 +2286,17 @@ pub mod access_server {
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
         /// Disables a principal. All its credentials stop working immediately.
         async fn disable_principal(
+            &self,
+            request: tonic::Request<super::PrincipalRequest>,
+        ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
+        /// Suspends another principal. It can still log in and take part in approvals, but can use no key and change nothing
+        /// else. Under the preset `dual-control`, a cluster-wide approver may suspend an approver without any other role.
+        async fn suspend_principal(
+            &self,
+            request: tonic::Request<super::PrincipalRequest>,
+        ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
+        /// Ends a suspension. Under the preset `dual-control`, this needs approval, and any cluster-wide approver may request it.
+        async fn resume_principal(
             &self,
             request: tonic::Request<super::PrincipalRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
@@ -2165,7 +2327,7 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::AddCredentialRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
-        /// Revokes a credential immediately, including on open connections.
+        /// Revokes a credential immediately, including on open connections. A principal needs no role to revoke its own.
         async fn revoke_credential(
             &self,
             request: tonic::Request<super::RevokeCredentialRequest>,
@@ -2259,6 +2421,7 @@ pub mod access_server {
             tonic::Status,
         >;
         /// Revokes a token, a session or an access key immediately. Revoking it a second time is not an error.
+        /// A principal needs no role to revoke its own.
         async fn revoke_token(
             &self,
             request: tonic::Request<super::RevokeTokenRequest>,
@@ -2507,6 +2670,51 @@ pub mod access_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Access/OnboardPrincipal" => {
+                    #[allow(non_camel_case_types)]
+                    struct OnboardPrincipalSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::OnboardPrincipalRequest>
+                    for OnboardPrincipalSvc<T> {
+                        type Response = super::PrincipalAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OnboardPrincipalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::onboard_principal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OnboardPrincipalSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/conclave.v1.Access/GetPrincipal" => {
                     #[allow(non_camel_case_types)]
                     struct GetPrincipalSvc<T: Access>(pub Arc<T>);
@@ -2670,6 +2878,92 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DisablePrincipalSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/SuspendPrincipal" => {
+                    #[allow(non_camel_case_types)]
+                    struct SuspendPrincipalSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::PrincipalRequest>
+                    for SuspendPrincipalSvc<T> {
+                        type Response = super::PrincipalAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PrincipalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::suspend_principal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SuspendPrincipalSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/ResumePrincipal" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumePrincipalSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::PrincipalRequest>
+                    for ResumePrincipalSvc<T> {
+                        type Response = super::PrincipalAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PrincipalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::resume_principal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumePrincipalSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4291,7 +4585,8 @@ pub struct Key {
     /// The resources that are registered as protected by the key, sorted by resource.
     #[prost(message, repeated, tag = "19")]
     pub registrations: ::prost::alloc::vec::Vec<Registration>,
-    /// Whether deleting the key requires approval by several principals. Once set, this is permanent.
+    /// Whether deleting the key requires approval by several principals, under the key's own policy or the cluster's. The
+    /// key's own policy is permanent.
     #[prost(bool, tag = "20")]
     pub dual_auth: bool,
     /// Whether `ExportKey` can return the key material.
@@ -14724,17 +15019,17 @@ pub struct DrillAnswer {
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitProofRequest {
     /// The same proof as in a drill, except that the signature also covers the intent.
     #[prost(message, optional, tag = "1")]
     pub proof: ::core::option::Option<DrillRequest>,
-    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub intent: ::core::option::Option<submit_proof_request::Intent>,
 }
 /// Nested message and enum types in `SubmitProofRequest`.
 pub mod submit_proof_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Intent {
         /// Cancels the unseal, rekey or wrapping key rotation with this ID.
         #[prost(string, tag = "2")]
@@ -14757,6 +15052,9 @@ pub mod submit_proof_request {
         /// Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result.
         #[prost(message, tag = "8")]
         EnableAutoUnseal(super::UnsealDevice),
+        /// Starts a recovery that will appoint these approvers. It requires feature level 15.
+        #[prost(message, tag = "9")]
+        Appoint(super::Appointment),
     }
 }
 /// The hardware under which each node stores the wrapping keys. Set either `tpm_pcrs` or both labels.
@@ -14850,6 +15148,35 @@ pub struct RecoveryToken {
     /// The SHA-256 hash of the token's secret.
     #[prost(bytes = "vec", tag = "2")]
     pub sha256: ::prost::alloc::vec::Vec<u8>,
+}
+/// The approvers whom a recovery appoints. Each becomes a new principal with the role that the approval policy requires.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Appointment {
+    /// The new approvers, 1 to 16. With those who remain, they must be as many as the policy requires.
+    #[prost(message, repeated, tag = "1")]
+    pub appointees: ::prost::alloc::vec::Vec<Appointee>,
+    /// Names of up to 16 principals that the recovery disables. They cannot stop it, unless they are all of several Managers.
+    #[prost(string, repeated, tag = "2")]
+    pub replaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of the instance whose policies get the approvers. Empty for the cluster's policy.
+    #[prost(string, tag = "3")]
+    pub instance: ::prost::alloc::string::String,
+    /// Whether the appointees also get the role Administrator.
+    #[prost(bool, tag = "4")]
+    pub as_administrators: bool,
+}
+/// A new approver, with the public parts of their credentials.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Appointee {
+    /// Name of the new principal.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The hash of the appointee's token, as in `OnboardPrincipalRequest`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub token_sha256: ::prost::alloc::vec::Vec<u8>,
+    /// A 32-byte Ed25519 public key. It is required if the policy requires signed approvals.
+    #[prost(bytes = "vec", tag = "3")]
+    pub signing_key: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RekeyRequest {
@@ -15022,8 +15349,8 @@ pub struct ChangeMemberRequest {
     /// Make the change even if the loss of a site would then do more harm.
     #[prost(bool, tag = "4")]
     pub force: bool,
-    /// For a promotion that is one of several: the IDs of all those learners. Each must be responding, and the check of the
-    /// sites compares the layout before the first promotion with that after the last. Only `node` is promoted.
+    /// Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout
+    /// must pass the check of the sites. Below feature level 15, only `node` is promoted, so send a request for each.
     #[prost(uint32, repeated, tag = "5")]
     pub promoted_together: ::prost::alloc::vec::Vec<u32>,
 }
@@ -15405,6 +15732,25 @@ pub struct ClusterStatus {
     /// IDs of the nodes that have an unexpired join token, or that the leader is adding or promoting.
     #[prost(uint32, repeated, tag = "26")]
     pub expected: ::prost::alloc::vec::Vec<u32>,
+    /// The membership changes that the leader has yet to complete.
+    #[prost(message, repeated, tag = "27")]
+    pub pending_changes: ::prost::alloc::vec::Vec<PendingMemberChange>,
+}
+/// A membership change that the cluster has accepted. The leader makes it as soon as it is safe.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingMemberChange {
+    /// ID of the node.
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    /// `admission`, `promotion`, `demotion` or `removal`.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Why the change waits, as the responding node sees the members. Empty if it sees no obstacle.
+    #[prost(string, tag = "3")]
+    pub obstacle: ::prost::alloc::string::String,
+    /// The action that the operator should take. Empty without an obstacle.
+    #[prost(string, tag = "4")]
+    pub next: ::prost::alloc::string::String,
 }
 /// Why a node has not joined its cluster yet.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15542,13 +15888,13 @@ pub struct RewrapProgress {
     pub total: u64,
 }
 /// A recovery, in which custodians restore administrator access or replace missing approvals.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Recovery {
     /// ID of the recovery.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// ID of the approval request whose missing approvals the recovery replaces. Empty if the recovery creates an
-    /// Administrator token.
+    /// Administrator token or appoints approvers.
     #[prost(string, tag = "2")]
     pub approval: ::prost::alloc::string::String,
     /// Index of the share that started the recovery.
@@ -15566,6 +15912,9 @@ pub struct Recovery {
     /// When the publicly visible waiting period ends. Unset if it has not started.
     #[prost(message, optional, tag = "7")]
     pub due_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Set if the recovery appoints approvers. `id` is a hash of it.
+    #[prost(message, optional, tag = "8")]
+    pub appointment: ::core::option::Option<Appointment>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ceremony {
@@ -18599,7 +18948,7 @@ pub struct ApprovalPolicy {
     /// What the policy protects: `cluster`, `instance:INSTANCE` or `key:KEY`.
     #[prost(string, tag = "1")]
     pub scope: ::prost::alloc::string::String,
-    /// `dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly.
+    /// `dual-control`, `dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly.
     #[prost(string, tag = "2")]
     pub preset: ::prost::alloc::string::String,
     /// The actions that require approval, such as "DeleteKey".
@@ -18716,7 +19065,8 @@ pub struct SetApprovalPolicyRequest {
     /// `cluster`, `instance:INSTANCE` or `key:KEY`.
     #[prost(string, tag = "2")]
     pub scope: ::prost::alloc::string::String,
-    /// `dual-delete` or `dual-destructive`. Set either `preset`, or `actions` and `approvers`.
+    /// `dual-control` (only in the scope `cluster`), `dual-delete` or `dual-destructive`.
+    /// Set either `preset`, or `actions` and `approvers`.
     #[prost(string, tag = "3")]
     pub preset: ::prost::alloc::string::String,
     /// The actions that require approval, such as "DeleteKey" or "Sign".
@@ -18767,7 +19117,8 @@ pub struct ApprovalPolicyAnswer {
     /// Whether KMIP clients keep objects in the scope.
     #[prost(bool, tag = "5")]
     pub has_objects: bool,
-    /// Set if the policy makes those clients wait for approval when they fetch their keys.
+    /// Set if the policy makes those clients wait for approval when they fetch their keys, or if it covers `Decrypt` for a
+    /// key that has allowed local encryption.
     #[prost(string, tag = "6")]
     pub warning: ::prost::alloc::string::String,
 }
@@ -18861,6 +19212,14 @@ pub struct Approval {
     /// example because it is newer than the request. Empty if it can. Returned only by `GetApproval`.
     #[prost(string, tag = "26")]
     pub credential_problem: ::prost::alloc::string::String,
+    /// Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members
+    /// of a group that gets a role. Signatures do not cover it. Returned only by `GetApproval`, while the request is open, to a
+    /// caller who can approve the request or list the role bindings of its target.
+    #[prost(string, repeated, tag = "29")]
+    pub context: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Set for a request that `RequestKeyChanges` opened. Its state is "granted" while the cluster changes the keys.
+    #[prost(message, optional, tag = "31")]
+    pub bulk: ::core::option::Option<BulkProgress>,
 }
 /// What an approver needs to know about the key of a request.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -18980,6 +19339,102 @@ pub struct ApprovalAnswer {
     /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
+}
+/// The progress of an approval request for many keys.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BulkProgress {
+    /// The number of keys in the request.
+    #[prost(uint32, tag = "1")]
+    pub total: u32,
+    /// The number of keys that have been changed.
+    #[prost(uint32, tag = "2")]
+    pub changed: u32,
+    /// The number of keys that have been skipped. `ListApprovalKeys` gives the reasons.
+    #[prost(uint32, tag = "3")]
+    pub skipped: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestKeyChangesRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// "enable", "disable" or "rotate".
+    #[prost(string, tag = "2")]
+    pub change: ::prost::alloc::string::String,
+    /// IDs or aliases of 1 to 10,000 keys. Keys that do not exist, or that the caller cannot change, are ignored.
+    #[prost(string, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Open no request, and only report which keys need approval.
+    #[prost(bool, tag = "4")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestKeyChangesAnswer {
+    /// The caller's requests that will change the keys: those that existed already, and then the new one.
+    #[prost(message, repeated, tag = "1")]
+    pub requests: ::prost::alloc::vec::Vec<RequestedKeys>,
+    /// IDs of the keys that need approval but are in no request. Apart from a dry run, that happens if there is only one, or
+    /// if the roles of the caller or of the approvers do not cover the key ring or instance that contains them all.
+    #[prost(string, repeated, tag = "2")]
+    pub unrequested_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Log index of the change, or of the state that was read.
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+    /// True if an earlier request with the same request ID opened the new request.
+    #[prost(bool, tag = "4")]
+    pub replayed: bool,
+}
+/// The keys of a call that wait for one approval request.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestedKeys {
+    /// ID of the approval request.
+    #[prost(string, tag = "1")]
+    pub approval_id: ::prost::alloc::string::String,
+    /// IDs of the keys.
+    #[prost(string, repeated, tag = "2")]
+    pub key_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListApprovalKeysRequest {
+    /// ID of the approval request.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Page size, 1 to 1000. Default: 100.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+    /// The `next_cursor` of the previous page. Empty for the first page.
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListApprovalKeysAnswer {
+    /// One page of keys, in the order of the list that approvers sign.
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<ApprovalKey>,
+    /// The `cursor` for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_cursor: ::prost::alloc::string::String,
+}
+/// One key of an approval request for many keys.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApprovalKey {
+    /// ID of the key.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The key's current first alias, which signatures do not cover. Empty if it has none, or has left the request's key ring.
+    #[prost(string, tag = "2")]
+    pub alias: ::prost::alloc::string::String,
+    /// "pending", "changed" or "skipped". It is "cancelled" if the request ended before the key's turn, and "purged" once the
+    /// key no longer exists.
+    #[prost(string, tag = "3")]
+    pub result: ::prost::alloc::string::String,
+    /// For a skipped key, the reason code.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    /// For a skipped key, the reason in words.
+    #[prost(string, tag = "5")]
+    pub message: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod approvals_client {
@@ -19268,6 +19723,60 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "AcceptApprovers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists
+        /// the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that
+        /// has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that
+        /// is in no request. The caller needs the action of that call. Requires feature level 15.
+        pub async fn request_key_changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RequestKeyChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RequestKeyChangesAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Approvals/RequestKeyChanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Approvals", "RequestKeyChanges"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the keys of a request that `RequestKeyChanges` opened, each with its result. Any other request has none. The
+        /// caller must be able to see the request in `ListApprovals`.
+        pub async fn list_approval_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListApprovalKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListApprovalKeysAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Approvals/ListApprovalKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Approvals", "ListApprovalKeys"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the approval requests that the caller created or has a role for.
         pub async fn list_approvals(
             &mut self,
@@ -19457,6 +19966,26 @@ pub mod approvals_server {
             request: tonic::Request<super::AcceptApproversRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ApprovalPolicyAnswer>,
+            tonic::Status,
+        >;
+        /// Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists
+        /// the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that
+        /// has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that
+        /// is in no request. The caller needs the action of that call. Requires feature level 15.
+        async fn request_key_changes(
+            &self,
+            request: tonic::Request<super::RequestKeyChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RequestKeyChangesAnswer>,
+            tonic::Status,
+        >;
+        /// Lists the keys of a request that `RequestKeyChanges` opened, each with its result. Any other request has none. The
+        /// caller must be able to see the request in `ListApprovals`.
+        async fn list_approval_keys(
+            &self,
+            request: tonic::Request<super::ListApprovalKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListApprovalKeysAnswer>,
             tonic::Status,
         >;
         /// Lists the approval requests that the caller created or has a role for.
@@ -19885,6 +20414,96 @@ pub mod approvals_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AcceptApproversSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Approvals/RequestKeyChanges" => {
+                    #[allow(non_camel_case_types)]
+                    struct RequestKeyChangesSvc<T: Approvals>(pub Arc<T>);
+                    impl<
+                        T: Approvals,
+                    > tonic::server::UnaryService<super::RequestKeyChangesRequest>
+                    for RequestKeyChangesSvc<T> {
+                        type Response = super::RequestKeyChangesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RequestKeyChangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Approvals>::request_key_changes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RequestKeyChangesSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Approvals/ListApprovalKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListApprovalKeysSvc<T: Approvals>(pub Arc<T>);
+                    impl<
+                        T: Approvals,
+                    > tonic::server::UnaryService<super::ListApprovalKeysRequest>
+                    for ListApprovalKeysSvc<T> {
+                        type Response = super::ListApprovalKeysAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListApprovalKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Approvals>::list_approval_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListApprovalKeysSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

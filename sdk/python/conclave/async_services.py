@@ -9,10 +9,13 @@ from ._threads import CallThreads
 class Access:
     def __init__(self, service: services.Access, threads: CallThreads) -> None:
         self.create_principal = threads.wrap(service.create_principal)
+        self.onboard_principal = threads.wrap(service.onboard_principal)
         self.get_principal = threads.wrap(service.get_principal)
         self.list_principals = threads.wrap(service.list_principals)
         self.update_principal = threads.wrap(service.update_principal)
         self.disable_principal = threads.wrap(service.disable_principal)
+        self.suspend_principal = threads.wrap(service.suspend_principal)
+        self.resume_principal = threads.wrap(service.resume_principal)
         self.add_to_group = threads.wrap(service.add_to_group)
         self.remove_from_group = threads.wrap(service.remove_from_group)
         self.set_home_ring = threads.wrap(service.set_home_ring)
@@ -194,6 +197,8 @@ class Approvals:
         self.remove_approval_policy = threads.wrap(service.remove_approval_policy)
         self.list_unaccepted_approvers = threads.wrap(service.list_unaccepted_approvers)
         self.accept_approvers = threads.wrap(service.accept_approvers)
+        self.request_key_changes = threads.wrap(service.request_key_changes)
+        self.list_approval_keys = threads.wrap(service.list_approval_keys)
         self.list_approvals = threads.wrap(service.list_approvals)
         self.get_approval = threads.wrap(service.get_approval)
         self.approve = threads.wrap(service.approve)

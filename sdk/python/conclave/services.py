@@ -16,6 +16,10 @@ class Access(Service):
         """Creates a principal: a person or an application that can hold credentials and roles. It starts with no role."""
         return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
 
+    def onboard_principal(self, *, request_id: str = "", name: str = "", email: str = "", cert_san: str = "", jwt_subject: str = "", signing_key: builtins.bytes = b"", cert_sha256: builtins.bytes = b"", token_sha256: builtins.bytes = b"", token_ttl_s: int = 0, groups: list[str] | None = None, home_ring: str = "", create_home_ring: bool = False, roles: list[v1.OnboardingRole] | None = None, allow_existing: bool = False) -> v1.PrincipalAnswer:
+        """Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does. The caller needs the permission for each part, and one approval request covers them all. If the principal exists and already has everything, the call succeeds and changes nothing. It requires feature level 15."""
+        return self._call("Access/OnboardPrincipal", Effect.CHANGE, v1.OnboardPrincipalRequest(request_id=request_id, name=name, email=email, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, cert_sha256=cert_sha256, token_sha256=token_sha256, token_ttl_s=token_ttl_s, groups=groups or [], home_ring=home_ring, create_home_ring=create_home_ring, roles=roles or [], allow_existing=allow_existing), v1.PrincipalAnswer)
+
     def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
         """Returns a principal with its groups and credentials."""
         return self._call("Access/GetPrincipal", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.PrincipalAnswer)
@@ -31,6 +35,14 @@ class Access(Service):
     def disable_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
         """Disables a principal. All its credentials stop working immediately."""
         return self._call("Access/DisablePrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
+
+    def suspend_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        """Suspends another principal. It can still log in and take part in approvals, but can use no key and change nothing else. Under the preset `dual-control`, a cluster-wide approver may suspend an approver without any other role."""
+        return self._call("Access/SuspendPrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
+
+    def resume_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        """Ends a suspension. Under the preset `dual-control`, this needs approval, and any cluster-wide approver may request it."""
+        return self._call("Access/ResumePrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
 
     def add_to_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
         """Adds a principal to a group, which gives it the roles of that group. A group does not have to be created first."""
@@ -53,7 +65,7 @@ class Access(Service):
         return self._call("Access/AddCredential", Effect.CHANGE, v1.AddCredentialRequest(request_id=request_id, principal=principal, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, jwt_subject_pattern=jwt_subject_pattern, cert_sha256=cert_sha256), v1.PrincipalAnswer)
 
     def revoke_credential(self, *, request_id: str = "", id: str = "") -> v1.PrincipalAnswer:
-        """Revokes a credential immediately, including on open connections."""
+        """Revokes a credential immediately, including on open connections. A principal needs no role to revoke its own."""
         return self._call("Access/RevokeCredential", Effect.CHANGE, v1.RevokeCredentialRequest(request_id=request_id, id=id), v1.PrincipalAnswer)
 
     def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "") -> v1.IssuerAnswer:
@@ -105,7 +117,7 @@ class Access(Service):
         return self._call("Access/ListTokens", Effect.NONE, v1.ListTokensRequest(principal=principal, limit=limit, cursor=cursor), v1.ListTokensAnswer)
 
     def revoke_token(self, *, request_id: str = "", token_id: str = "") -> v1.TokenAnswer:
-        """Revokes a token, a session or an access key immediately. Revoking it a second time is not an error."""
+        """Revokes a token, a session or an access key immediately. Revoking it a second time is not an error. A principal needs no role to revoke its own."""
         return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
 
     def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False) -> v1.CreateTokenAnswer:
@@ -548,9 +560,9 @@ class Operator(Service):
         """Verifies a signed challenge, which proves that a custodian still has a share without sending the share. Requires no authentication."""
         return self._call("Operator/Drill", Effect.ONCE, v1.DrillRequest(epoch=epoch, index=index, challenge=challenge, signature=signature), v1.DrillAnswer)
 
-    def submit_proof(self, *, proof: v1.DrillRequest | None = None, cancel: str | None = None, new_share: str | None = None, recover_admin: v1.RecoveryToken | None = None, recover_approval: str | None = None, sign_recovery: str | None = None, stop_recovery: str | None = None, enable_auto_unseal: v1.UnsealDevice | None = None) -> v1.DrillAnswer:
+    def submit_proof(self, *, proof: v1.DrillRequest | None = None, cancel: str | None = None, new_share: str | None = None, recover_admin: v1.RecoveryToken | None = None, recover_approval: str | None = None, sign_recovery: str | None = None, stop_recovery: str | None = None, enable_auto_unseal: v1.UnsealDevice | None = None, appoint: v1.Appointment | None = None) -> v1.DrillAnswer:
         """Submits a custodian's decision, signed with a share. The share itself is not sent. Requires no authentication."""
-        return self._call("Operator/SubmitProof", Effect.ONCE, v1.SubmitProofRequest(proof=proof, cancel=cancel, new_share=new_share, recover_admin=recover_admin, recover_approval=recover_approval, sign_recovery=sign_recovery, stop_recovery=stop_recovery, enable_auto_unseal=enable_auto_unseal), v1.DrillAnswer)
+        return self._call("Operator/SubmitProof", Effect.ONCE, v1.SubmitProofRequest(proof=proof, cancel=cancel, new_share=new_share, recover_admin=recover_admin, recover_approval=recover_approval, sign_recovery=sign_recovery, stop_recovery=stop_recovery, enable_auto_unseal=enable_auto_unseal, appoint=appoint), v1.DrillAnswer)
 
     def rekey(self, *, request_id: str = "", shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, allow_single_share: bool = False, excluded: list[int] | None = None) -> v1.CeremonyAnswer:
         """Starts a rekey, which creates a new root key, new shares and a new wrapping key. The current custodians then submit their shares with `SubmitShare`, and the new custodians verify theirs with `SubmitProof`."""
@@ -695,6 +707,14 @@ class Approvals(Service):
     def accept_approvers(self, *, request_id: str = "", scope: str = "", principals: list[str] | None = None, indexes: list[int] | None = None) -> v1.ApprovalPolicyAnswer:
         """Accepts the roles and credentials that `ListUnacceptedApprovers` lists, so that their holders can approve requests. The call itself requires approval under the same policies."""
         return self._call("Approvals/AcceptApprovers", Effect.CHANGE, v1.AcceptApproversRequest(request_id=request_id, scope=scope, principals=principals or [], indexes=indexes or []), v1.ApprovalPolicyAnswer)
+
+    def request_key_changes(self, *, request_id: str = "", change: str = "", keys: list[str] | None = None, dry_run: bool = False) -> v1.RequestKeyChangesAnswer:
+        """Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that is in no request. The caller needs the action of that call. Requires feature level 15."""
+        return self._call("Approvals/RequestKeyChanges", Effect.CHANGE, v1.RequestKeyChangesRequest(request_id=request_id, change=change, keys=keys or [], dry_run=dry_run), v1.RequestKeyChangesAnswer)
+
+    def list_approval_keys(self, *, id: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalKeysAnswer:
+        """Lists the keys of a request that `RequestKeyChanges` opened, each with its result. Any other request has none. The caller must be able to see the request in `ListApprovals`."""
+        return self._call("Approvals/ListApprovalKeys", Effect.NONE, v1.ListApprovalKeysRequest(id=id, limit=limit, cursor=cursor), v1.ListApprovalKeysAnswer)
 
     def list_approvals(self, *, state: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalsAnswer:
         """Lists the approval requests that the caller created or has a role for."""

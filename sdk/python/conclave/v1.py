@@ -185,6 +185,8 @@ class Principal:
     """At most one for each instance, sorted by instance."""
     home_instance: str = ""
     """The instance in which the principal got its first home ring, while it has one there. Its KMIP objects go there."""
+    suspended: bool = False
+    """True if the principal is suspended, so that its roles count only for approvals."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -243,6 +245,50 @@ class CreatePrincipalRequest:
     """Optional SAN URI of the client certificates that authenticate as this principal."""
     email: str = ""
     """Optional address for notifications about state changes of keys on which the principal has a role, and about requests that await its approval."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class OnboardPrincipalRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    name: str = ""
+    """Name of the principal, as in `CreatePrincipalRequest`."""
+    email: str = ""
+    """Optional address for notifications. An existing principal must have it already."""
+    cert_san: str = ""
+    """Optional SAN URI of the principal's client certificates."""
+    jwt_subject: str = ""
+    """Optional `ISSUER:SUBJECT` of the principal's JWTs, as in `AddCredentialRequest`."""
+    signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Optional 32-byte Ed25519 public key for signing approvals."""
+    cert_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Optional SHA-256 fingerprint of a KMIP client's certificate."""
+    token_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Optional SHA-256 of the secret of a token that its holder has generated, as `conclave principal prepare` does. The token's ID is the first 16 bytes of this hash, with the version and variant bits of a version 4 UUID."""
+    token_ttl_s: int = 0
+    """Lifetime of that token in seconds, counted from when the call takes effect. Default: 30 days."""
+    groups: list[str] = dataclasses.field(default_factory=list)
+    """The groups that the principal joins."""
+    home_ring: str = ""
+    """Optional name of the principal's home ring in the call's instance."""
+    create_home_ring: bool = False
+    """Whether to create the home ring if it does not exist. A role can then name it as its scope."""
+    roles: list[OnboardingRole] = dataclasses.field(default_factory=list)
+    """The principal's roles, at most 32."""
+    allow_existing: bool = False
+    """Whether an existing principal with this name gets the parts that it lacks. No role binding is replaced."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class OnboardingRole:
+    """A role binding that `OnboardPrincipal` creates."""
+
+    role: str = ""
+    """The role to grant, as in `Binding.role`."""
+    scope: str = ""
+    """As in `BindRoleRequest`."""
+    restriction: Restriction | None = None
+    """Optional actions and encryption contexts to which the binding is limited."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -479,7 +525,7 @@ class CreateTokenAnswer:
     token: Token | None = None
     """The record of the token, without its secret."""
     secret: str = dataclasses.field(default="", repr=False)
-    """The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry."""
+    """The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry, and to a call that repeats an open approval request."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
@@ -580,7 +626,7 @@ class Permission:
     action: str = ""
     """For example \"DisableKey\"."""
     approvers: int = 0
-    """The number of principals that must approve, including the caller. 0 if no policy covers the action. A command that could bypass an approval policy also requires approval, which this field does not show."""
+    """The number of principals that must approve, including the caller. 0 if no policy covers the action. A command that could bypass an approval policy also requires approval, which this field does not show. Under `dual-control`, it is also 0 if the need depends on the call, as that of `BindRole` does."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1004,7 +1050,7 @@ class Key:
     registrations: list[Registration] = dataclasses.field(default_factory=list)
     """The resources that are registered as protected by the key, sorted by resource."""
     dual_auth: bool = False
-    """Whether deleting the key requires approval by several principals. Once set, this is permanent."""
+    """Whether deleting the key requires approval by several principals, under the key's own policy or the cluster's. The key's own policy is permanent."""
     exportable: bool = False
     """Whether `ExportKey` can return the key material."""
     updated_at: datetime.datetime | None = None
@@ -3279,6 +3325,8 @@ class SubmitProofRequest:
     """Signs against the recovery with this ID."""
     enable_auto_unseal: UnsealDevice | None = None
     """Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result."""
+    appoint: Appointment | None = None
+    """Starts a recovery that will appoint these approvers. It requires feature level 15."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3361,6 +3409,32 @@ class RecoveryToken:
     """ID of the token, a UUID."""
     sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The SHA-256 hash of the token's secret."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Appointment:
+    """The approvers whom a recovery appoints. Each becomes a new principal with the role that the approval policy requires."""
+
+    appointees: list[Appointee] = dataclasses.field(default_factory=list)
+    """The new approvers, 1 to 16. With those who remain, they must be as many as the policy requires."""
+    replaces: list[str] = dataclasses.field(default_factory=list)
+    """Names of up to 16 principals that the recovery disables. They cannot stop it, unless they are all of several Managers."""
+    instance: str = ""
+    """Name of the instance whose policies get the approvers. Empty for the cluster's policy."""
+    as_administrators: bool = False
+    """Whether the appointees also get the role Administrator."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Appointee:
+    """A new approver, with the public parts of their credentials."""
+
+    name: str = ""
+    """Name of the new principal."""
+    token_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The hash of the appointee's token, as in `OnboardPrincipalRequest`."""
+    signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """A 32-byte Ed25519 public key. It is required if the policy requires signed approvals."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3494,7 +3568,7 @@ class ChangeMemberRequest:
     force: bool = False
     """Make the change even if the loss of a site would then do more harm."""
     promoted_together: list[int] = dataclasses.field(default_factory=list)
-    """For a promotion that is one of several: the IDs of all those learners. Each must be responding, and the check of the sites compares the layout before the first promotion with that after the last. Only `node` is promoted."""
+    """Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout must pass the check of the sites. Below feature level 15, only `node` is promoted, so send a request for each."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3803,6 +3877,22 @@ class ClusterStatus:
     """Set if the responding node is still waiting to join a cluster. The other fields then describe only that node's view."""
     expected: list[int] = dataclasses.field(default_factory=list)
     """IDs of the nodes that have an unexpired join token, or that the leader is adding or promoting."""
+    pending_changes: list[PendingMemberChange] = dataclasses.field(default_factory=list)
+    """The membership changes that the leader has yet to complete."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PendingMemberChange:
+    """A membership change that the cluster has accepted. The leader makes it as soon as it is safe."""
+
+    node: int = 0
+    """ID of the node."""
+    kind: str = ""
+    """`admission`, `promotion`, `demotion` or `removal`."""
+    obstacle: str = ""
+    """Why the change waits, as the responding node sees the members. Empty if it sees no obstacle."""
+    next: str = ""
+    """The action that the operator should take. Empty without an obstacle."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3924,7 +4014,7 @@ class Recovery:
     id: str = ""
     """ID of the recovery."""
     approval: str = ""
-    """ID of the approval request whose missing approvals the recovery replaces. Empty if the recovery creates an Administrator token."""
+    """ID of the approval request whose missing approvals the recovery replaces. Empty if the recovery creates an Administrator token or appoints approvers."""
     started_by: int = 0
     """Index of the share that started the recovery."""
     signed: list[int] = dataclasses.field(default_factory=list)
@@ -3935,6 +4025,8 @@ class Recovery:
     """The deadline for collecting enough signatures. Unset once enough custodians have signed."""
     due_at: datetime.datetime | None = None
     """When the publicly visible waiting period ends. Unset if it has not started."""
+    appointment: Appointment | None = None
+    """Set if the recovery appoints approvers. `id` is a hash of it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4080,7 +4172,7 @@ class ApprovalPolicy:
     scope: str = ""
     """What the policy protects: `cluster`, `instance:INSTANCE` or `key:KEY`."""
     preset: str = ""
-    """`dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly."""
+    """`dual-control`, `dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly."""
     actions: list[str] = dataclasses.field(default_factory=list)
     """The actions that require approval, such as \"DeleteKey\"."""
     approvers: int = 0
@@ -4179,7 +4271,7 @@ class SetApprovalPolicyRequest:
     scope: str = ""
     """`cluster`, `instance:INSTANCE` or `key:KEY`."""
     preset: str = ""
-    """`dual-delete` or `dual-destructive`. Set either `preset`, or `actions` and `approvers`."""
+    """`dual-control` (only in the scope `cluster`), `dual-delete` or `dual-destructive`. Set either `preset`, or `actions` and `approvers`."""
     actions: list[str] = dataclasses.field(default_factory=list)
     """The actions that require approval, such as \"DeleteKey\" or \"Sign\"."""
     approvers: int = 0
@@ -4215,7 +4307,7 @@ class ApprovalPolicyAnswer:
     has_objects: bool = False
     """Whether KMIP clients keep objects in the scope."""
     warning: str = ""
-    """Set if the policy makes those clients wait for approval when they fetch their keys."""
+    """Set if the policy makes those clients wait for approval when they fetch their keys, or if it covers `Decrypt` for a key that has allowed local encryption."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4276,6 +4368,10 @@ class Approval:
     """What the call would do that cannot be undone, in whole sentences. Empty if it has no such effect, or if the request is no longer open. Show it to approvers, and ask them to confirm."""
     credential_problem: str = ""
     """Why the credential of this call can neither approve nor reject the request although `waits_for_caller` is true, for example because it is newer than the request. Empty if it can. Returned only by `GetApproval`."""
+    context: list[str] = dataclasses.field(default_factory=list)
+    """Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members of a group that gets a role. Signatures do not cover it. Returned only by `GetApproval`, while the request is open, to a caller who can approve the request or list the role bindings of its target."""
+    bulk: BulkProgress | None = None
+    """Set for a request that `RequestKeyChanges` opened. Its state is \"granted\" while the cluster changes the keys."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4378,6 +4474,86 @@ class ApprovalAnswer:
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BulkProgress:
+    """The progress of an approval request for many keys."""
+
+    total: int = 0
+    """The number of keys in the request."""
+    changed: int = 0
+    """The number of keys that have been changed."""
+    skipped: int = 0
+    """The number of keys that have been skipped. `ListApprovalKeys` gives the reasons."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RequestKeyChangesRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    change: str = ""
+    """\"enable\", \"disable\" or \"rotate\"."""
+    keys: list[str] = dataclasses.field(default_factory=list)
+    """IDs or aliases of 1 to 10,000 keys. Keys that do not exist, or that the caller cannot change, are ignored."""
+    dry_run: bool = False
+    """Open no request, and only report which keys need approval."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RequestKeyChangesAnswer:
+    requests: list[RequestedKeys] = dataclasses.field(default_factory=list)
+    """The caller's requests that will change the keys: those that existed already, and then the new one."""
+    unrequested_key_ids: list[str] = dataclasses.field(default_factory=list)
+    """IDs of the keys that need approval but are in no request. Apart from a dry run, that happens if there is only one, or if the roles of the caller or of the approvers do not cover the key ring or instance that contains them all."""
+    log_index: int = 0
+    """Log index of the change, or of the state that was read."""
+    replayed: bool = False
+    """True if an earlier request with the same request ID opened the new request."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RequestedKeys:
+    """The keys of a call that wait for one approval request."""
+
+    approval_id: str = ""
+    """ID of the approval request."""
+    key_ids: list[str] = dataclasses.field(default_factory=list)
+    """IDs of the keys."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListApprovalKeysRequest:
+    id: str = ""
+    """ID of the approval request."""
+    limit: int = 0
+    """Page size, 1 to 1000. Default: 100."""
+    cursor: str = ""
+    """The `next_cursor` of the previous page. Empty for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListApprovalKeysAnswer:
+    keys: list[ApprovalKey] = dataclasses.field(default_factory=list)
+    """One page of keys, in the order of the list that approvers sign."""
+    next_cursor: str = ""
+    """The `cursor` for the next page. Empty on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ApprovalKey:
+    """One key of an approval request for many keys."""
+
+    id: str = ""
+    """ID of the key."""
+    alias: str = ""
+    """The key's current first alias, which signatures do not cover. Empty if it has none, or has left the request's key ring."""
+    result: str = ""
+    """\"pending\", \"changed\" or \"skipped\". It is \"cancelled\" if the request ended before the key's turn, and \"purged\" once the key no longer exists."""
+    reason: str = ""
+    """For a skipped key, the reason code."""
+    message: str = ""
+    """For a skipped key, the reason in words."""
 
 
 @dataclasses.dataclass(kw_only=True)

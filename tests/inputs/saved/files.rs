@@ -238,11 +238,17 @@ pub fn identities(cluster: &Cluster) -> Result<Vec<Kind>> {
     let jwt = issuer.token("mary", &[])?;
     let signature =
         data_encoding::BASE64URL_NOPAD.decode(jwt.rsplit('.').next().unwrap().as_bytes()).unwrap();
+    let newcomer = json(cluster, "principal prepare nora --token-out nora.token --out nora.json")?;
     let jwks: Value = serde_json::from_str(issuer.jwks()).unwrap();
     let verified = &["/valid", "/digest", "/signed_by"];
     Ok(vec![
         Kind::new("JWT", jwt + "\n", "key show orders --token-file input", &["/key/id"])
             .secret(signature),
+        Kind::replayed(
+            "public credentials",
+            format!("{newcomer:#}\n"),
+            "principal create nora --credentials input",
+        ),
         Kind::replayed("key set", format!("{jwks:#}\n"), &format!("{add_issuer} input")),
         Kind::replayed(
             "webhook secret",

@@ -8,3 +8,8 @@ sign-another() {
     conclave operator recover prove --id "$id" --share-file conclave-dev/shares/share-3.txt
     share=conclave-dev/shares/share-2.txt
 }
+
+# Gives the cluster an approval policy, unless it has one.
+ensure-policy() {
+    conclave policy list -o json | jq -e '.policies != []' || conclave policy set cluster --preset dual-control
+}

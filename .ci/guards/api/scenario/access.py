@@ -33,6 +33,9 @@ def principals(s: Session) -> None:
     s.ok("principal create app --cert-san conclave://dev/principal/app")
     s.ok("principal update app --email app@example.org")
     s.ok("principal group add services app")
+    if s.offers("principal prepare"):
+        s.ok("principal prepare nora --token-out nora.token --out nora.json")
+        s.ok("principal create nora --credentials nora.json --role Viewer@instance:default")
     if s.offers("principal home"):
         s.ok("principal home app --ring billing")
         s.ok("principal home app")
@@ -67,6 +70,9 @@ def principals(s: Session) -> None:
     s.ok("principal list")
     s.ok("role unbind Reader --group services --scope ring:billing")
     s.ok("principal group remove services app")
+    if s.offers("principal suspend"):
+        s.ok("principal suspend app")
+        s.ok("principal resume app")
     s.ok("principal disable app")
 
 

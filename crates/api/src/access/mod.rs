@@ -7,6 +7,7 @@ mod documents;
 mod home_rings;
 mod list_documents;
 mod list_permissions;
+mod onboarding;
 pub mod parse_credentials;
 pub(crate) mod parse_document;
 mod parse_restriction;

@@ -4,6 +4,7 @@ use super::KeysService;
 use super::new_material::{GivenMaterial, MaterialSource};
 use super::state_and_metadata::KeyChangeRequest;
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::dual_control::objects::hides_first;
 use conclave_core::feature_levels;
 use conclave_core::ids::{KeyId, RingId};
 use conclave_core::keys::model::ImportExportFlags;
@@ -24,11 +25,11 @@ use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render_object;
 use conclave_service::limits::{LIST_PAGE_BYTES, LIST_SCANNED};
-use conclave_service::request::call_context::CallContext;
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareContext};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector::{self, RingSelector};
-use conclave_service::request::validate;
+use conclave_service::request::validate::{self, KeySelector};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
@@ -138,6 +139,33 @@ impl KeysService {
         let request = KeyChangeRequest { asked, key: &key, action: change.action() };
         self.change_key(call, request, &|_, key| {
             Ok(Command::UpdateObject(UpdateObject { key, change: change.clone() }))
+        })
+        .await
+    }
+
+    /// Whether a deletion is a KMIP client's Destroy that hides its object without waiting. The state machine checks this again.
+    pub(super) fn hides_before_deletion(&self, call: &CallContext, key: &KeySelector) -> bool {
+        let point = self.ctx.local();
+        if !point.view.approval_policy().is_some_and(|policy| policy.is_dual_control()) {
+            return false;
+        }
+
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        point.key(call, &state, key).filter(|key| key.object.is_some()).is_some_and(|object| {
+            point.authenticate(call).is_ok_and(|who| hides_first(&state, &who, &object))
+        })
+    }
+
+    pub(super) async fn hide_object(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        key: &KeySelector,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let request = KeyChangeRequest { asked, key, action: ObjectChange::Hide.action() };
+        self.change_key(call, request, &|_, key| {
+            Ok(Command::UpdateObject(UpdateObject { key, change: ObjectChange::Hide }))
         })
         .await
     }

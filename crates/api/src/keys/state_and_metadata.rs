@@ -161,6 +161,12 @@ impl KeysService {
         let min_grace_s =
             validate::number("min_grace_s", request.min_grace_s, 0, &(1..=MAX_WINDOW_MS / 1_000))?;
         let min_grace_ms = Some(min_grace_s * 1_000).filter(|ms| *ms > 0);
+
+        let is_plain = !force && aliases.is_none() && min_grace_ms.is_none();
+        if is_plain && self.hides_before_deletion(call, &key) {
+            return self.hide_object(call, asked, &key).await;
+        }
+
         let action = Action::DeleteKey;
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {

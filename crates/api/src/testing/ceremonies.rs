@@ -54,9 +54,15 @@ impl FakeCluster {
             CustodianIntent::EnableAutoUnseal(device) => {
                 Wire::EnableAutoUnseal(render_device(&device))
             }
+            CustodianIntent::Appoint(appointment) => {
+                Wire::Appoint(conclave_service::seal::appointment::render(&appointment))
+            }
             CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
             CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
-            CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
+            CustodianIntent::Recover(id)
+            | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(id)) => {
+                Wire::SignRecovery(id.to_string())
+            }
             CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
             CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {
                 Wire::RecoverApproval(id.to_string())

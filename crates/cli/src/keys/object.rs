@@ -17,9 +17,14 @@ fn status(object: &v1::StoredObject) -> &'static str {
 
 /// Returns what a list shows in place of aliases.
 pub(super) fn label(object: &v1::StoredObject) -> String {
-    let revoked = if object.revoked_at.is_some() { ", revoked" } else { "" };
+    // The state of a deleted key says enough, but that of a disabled one does not.
+    let status = match object.revoked_at {
+        _ if object.hidden && object.state() == v1::KeyState::Disabled => ", hidden",
+        Some(_) => ", revoked",
+        None => "",
+    };
     let colon = if object.name.is_empty() { "" } else { ": " };
-    format!("(KMIP{revoked}{colon}{:.80})", object.name)
+    format!("(KMIP{status}{colon}{:.80})", object.name)
 }
 
 pub(super) fn fields(object: &v1::StoredObject) -> Vec<(&'static str, String)> {

@@ -13,6 +13,8 @@ use crate::pki::pinned::ClientCertificate;
 pub(super) const CERTIFICATE: &str = "client.pem";
 /// Marks a directory whose certificate has been pinned, so that a repeated command cannot undo a revocation.
 pub(super) const ENROLLED: &str = ".enrolled";
+/// Marks a directory whose certificate waits for approval together with its principal. If that exists, it has been pinned.
+pub(super) const REQUESTED: &str = ".requested";
 
 /// How a client reaches the cluster.
 pub(super) struct Servers<'a> {

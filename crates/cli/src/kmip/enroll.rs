@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use conclave_client::{Client, Error};
+use conclave_client::{Client, Error, Reason};
 use prost_types::Timestamp;
 use serde_json::json;
 
-use super::client_files::{self, CERTIFICATE, ENROLLED, Servers};
+use super::client_files::{self, CERTIFICATE, ENROLLED, REQUESTED, Servers};
 use super::principal::{ClientPrincipal, check_unused};
 use crate::access::certificate;
 use crate::approvals::policy::object_warning;
@@ -108,7 +108,10 @@ async fn enroll(
     };
     if !principal.has_pin(&fingerprint) {
         check_unused(client, &fingerprint).await?;
-        if let Some(dir) = dir.as_ref().filter(|it| it.join(ENROLLED).exists()) {
+        let was_pinned = |dir: &&PathBuf| {
+            dir.join(ENROLLED).exists() || (principal.exists() && dir.join(REQUESTED).exists())
+        };
+        if let Some(dir) = dir.as_ref().filter(was_pinned) {
             let path = dir.join(CERTIFICATE);
             return Err(CliError::usage(
                 format!(
@@ -123,16 +126,25 @@ async fn enroll(
         }
     }
     warn_of_policies(client, &principal.instance).await;
-    let finish = async {
-        principal.create(client).await?;
-        principal.pin(client, &fingerprint).await
-    };
-    let pin = finish.await.inspect_err(|_| {
-        output::note("the client is not enrolled yet; repeating this command continues here")
-    })?;
-    if let Some(marker) = dir.as_ref().map(|it| it.join(ENROLLED)).filter(|it| !it.exists()) {
-        std::fs::write(&marker, "").map_err(|error| CliError::file(&marker, "written", &error))?;
+
+    let enrolled = principal.enroll(client, &fingerprint).await;
+    match (&enrolled, &dir) {
+        (Ok(_), Some(dir)) => mark(dir, ENROLLED)?,
+        (Err(failure), Some(dir))
+            if principal.is_atomic && failure.error().reason == Reason::ApprovalRequired =>
+        {
+            if !principal.exists() {
+                mark(dir, REQUESTED)?;
+            }
+            output::note(&format!(
+                "The client's files are in {}; they will work once the request is approved",
+                dir.display()
+            ));
+        }
+        _ => {}
     }
+
+    let pin = enrolled?;
     let dir = dir.map(|it| it.display().to_string());
     let ClientPrincipal { name, instance, ring, .. } = &principal;
     let mut text = table::fields(&[
@@ -149,6 +161,14 @@ async fn enroll(
     }
     let json = json!({"principal": name, "instance": instance, "ring": ring, "credential_id": pin, "expires_at": time_json(expires_at), "dir": dir});
     Ok(CommandOutput::new(json, text))
+}
+
+fn mark(dir: &Path, name: &str) -> Result<(), CliError> {
+    let marker = dir.join(name);
+    if marker.exists() {
+        return Ok(());
+    }
+    std::fs::write(&marker, "").map_err(|error| CliError::file(&marker, "written", &error))
 }
 
 /// Returns the fingerprint and the expiry of a certificate.

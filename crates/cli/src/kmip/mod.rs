@@ -23,8 +23,8 @@ pub enum KmipSubcommand {
     /// You need the roles Administrator and Manager. The certificate is pinned by its fingerprint, and works only on the
     /// KMIP port.
     ///
-    /// The command skips what is already done, so repeat it after an approval or an error. To renew a certificate, repeat
-    /// it with the same options and a new --dir.
+    /// Under an approval policy, one request covers all of that. To renew a certificate, repeat the command
+    /// with the same options and a new --dir.
     Enroll(enroll::EnrollArgs),
     /// Create an active AES-256 key for a client that does not create its own
     Create {

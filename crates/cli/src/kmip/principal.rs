@@ -1,11 +1,13 @@
-//! Sets up the principal of a KMIP client. Each step is skipped if it is done, because repeating it could need approval again.
+//! Sets up the principal of a KMIP client. What it already has is left as it is.
 
 use conclave_client::{Client, Reason, v1};
 use conclave_core::access::credentials::{PIN_PREFIX, pin_id};
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::feature_levels;
 use conclave_formats::names;
 
 use crate::error::CliError;
+use crate::io::output;
 
 /// What KMIP's operations need. None of these undoes what an operator has done, or changes a policy.
 const ACTIONS: [Action; 9] = [
@@ -26,6 +28,8 @@ pub(super) struct ClientPrincipal {
     pub(super) instance: String,
     pub(super) ring: String,
     existing: Option<v1::Principal>,
+    /// Whether the cluster can enroll the client in one command.
+    pub(super) is_atomic: bool,
 }
 
 impl ClientPrincipal {
@@ -77,12 +81,69 @@ impl ClientPrincipal {
         names::ring_name(&ring).map_err(|error| {
             CliError::usage(error.to_string(), "name the client's key ring with --ring")
         })?;
-        Ok(Self { name: name.to_owned(), instance, ring, existing })
+
+        let is_atomic = client.get_caller().await?.feature_level >= feature_levels::ONBOARDING;
+        Ok(Self { name: name.to_owned(), instance, ring, existing, is_atomic })
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.existing.is_some()
+    }
+
+    /// Creates what the client lacks and pins its certificate, in one command. Returns the ID of the pin.
+    pub(super) async fn enroll(
+        &self,
+        client: &Client,
+        fingerprint: &[u8; 32],
+    ) -> Result<String, CliError> {
+        if !self.is_atomic {
+            return self.enroll_in_steps(client, fingerprint).await.inspect_err(|_| {
+                output::note(
+                    "the client is not enrolled yet; repeating this command continues here",
+                )
+            });
+        }
+
+        let request = v1::OnboardPrincipalRequest {
+            name: self.name.clone(),
+            cert_sha256: fingerprint.to_vec(),
+            home_ring: self.ring.clone(),
+            create_home_ring: true,
+            roles: self.missing_role(client).await?.into_iter().collect(),
+            allow_existing: self.existing.is_some(),
+            ..Default::default()
+        };
+        client.onboard_principal(request).await?;
+        Ok(pin_id(fingerprint))
+    }
+
+    /// Returns the client's role, unless it has one on its ring: an operator may have narrowed that.
+    async fn missing_role(&self, client: &Client) -> Result<Option<v1::OnboardingRole>, CliError> {
+        let subject = format!("principal:{}", self.name);
+        let scope = format!("ring:{}/{}", self.instance, self.ring);
+        let is_its_role = |bound: &v1::Binding| bound.subject == subject && bound.scope == scope;
+        if self.existing.is_some() && client.list_bindings().await?.iter().any(is_its_role) {
+            return Ok(None);
+        }
+
+        let actions = ACTIONS.map(|action| action.to_string()).into();
+        let restriction = Some(v1::Restriction { actions, ..Default::default() });
+        Ok(Some(v1::OnboardingRole { role: Role::Manager.to_string(), scope, restriction }))
+    }
+
+    /// Enrolls the client in a cluster that is not upgraded yet.
+    async fn enroll_in_steps(
+        &self,
+        client: &Client,
+        fingerprint: &[u8; 32],
+    ) -> Result<String, CliError> {
+        self.create(client).await?;
+        self.pin(client, fingerprint).await
     }
 
     /// Creates the key ring and the principal, with its role and its home ring.
-    pub(super) async fn create(&self, client: &Client) -> Result<(), CliError> {
-        let Self { name, instance, ring, existing } = self;
+    async fn create(&self, client: &Client) -> Result<(), CliError> {
+        let Self { name, instance, ring, existing, .. } = self;
         if client.list_key_rings().await?.rings.iter().all(|it| it.name != *ring) {
             client
                 .create_key_ring(v1::KeyRingRequest { name: ring.clone(), ..Default::default() })
@@ -110,22 +171,15 @@ impl ClientPrincipal {
                 })
                 .await?;
         }
-        let (subject, scope) = (format!("principal:{name}"), format!("ring:{instance}/{ring}"));
-        if existing.is_none()
-            || !client
-                .list_bindings()
-                .await?
-                .iter()
-                .any(|it| it.subject == subject && it.scope == scope)
+        if let Some(v1::OnboardingRole { role, scope, restriction }) =
+            self.missing_role(client).await?
         {
+            let subject = Some(v1::bind_narrowed_role_request::Subject::Principal(name.clone()));
             let request = v1::BindNarrowedRoleRequest {
-                role: Role::Manager.to_string(),
-                subject: Some(v1::bind_narrowed_role_request::Subject::Principal(name.clone())),
+                role,
+                subject,
                 scope,
-                restriction: Some(v1::Restriction {
-                    actions: ACTIONS.map(|it| it.to_string()).into(),
-                    ..Default::default()
-                }),
+                restriction,
                 ..Default::default()
             };
             client.bind_narrowed_role(request).await?;
@@ -134,11 +188,7 @@ impl ClientPrincipal {
     }
 
     /// Pins a certificate, and returns the ID of the credential.
-    pub(super) async fn pin(
-        &self,
-        client: &Client,
-        fingerprint: &[u8; 32],
-    ) -> Result<String, CliError> {
+    async fn pin(&self, client: &Client, fingerprint: &[u8; 32]) -> Result<String, CliError> {
         let id = pin_id(fingerprint);
         if !self.has_pin(fingerprint) {
             let credential =

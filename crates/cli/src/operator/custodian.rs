@@ -149,7 +149,11 @@ fn wire(intent: CustodianIntent) -> Wire {
     match intent {
         CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
         CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
-        CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
+        CustodianIntent::Appoint(new) => Wire::Appoint(super::appointment::to_message(*new)),
+        CustodianIntent::Recover(id)
+        | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(id)) => {
+            Wire::SignRecovery(id.to_string())
+        }
         CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
         CustodianIntent::EnableAutoUnseal(device) => Wire::EnableAutoUnseal(wire_device(device)),
         CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {

@@ -2,24 +2,23 @@
 
 use std::path::PathBuf;
 
+use super::appointment::{self, AppointmentArgs};
 use super::custodian::{self, CustodianClient};
 use super::share_input::ShareInputArgs;
+use crate::access::prepared_token;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::offline::OfflineRunner;
 use crate::status::seal;
-use aws_lc_rs::digest::{SHA256, digest};
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason, v1};
 use conclave_core::ids::{ApprovalId, TokenId};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::recovery_model::RecoveryGoal;
-use conclave_formats::token::{SECRET_LEN, Token};
 use serde_json::json;
 use uuid::Uuid;
-use zeroize::Zeroizing;
 
 /// Verbs of `operator recover`.
 #[derive(Debug, Subcommand)]
@@ -43,7 +42,7 @@ pub enum RecoverSubcommand {
 
 /// Arguments of `recover start`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("goal").required(true).args(["admin", "approval"]))]
+#[command(group = clap::ArgGroup::new("goal").required(true).args(["admin", "approval", "appoint"]))]
 pub struct StartArgs {
     /// Recover Administrator access: after the delay, the token in --token-out will be valid for one hour
     #[arg(long)]
@@ -59,6 +58,8 @@ pub struct StartArgs {
     /// ID of an approval request to execute after the delay, without its missing approvals
     #[arg(long, value_name = "ID")]
     approval: Option<Uuid>,
+    #[command(flatten)]
+    appointment: AppointmentArgs,
     #[command(flatten)]
     given: ShareInputArgs,
 }
@@ -124,19 +125,29 @@ async fn start(
     custodian: &CustodianClient,
     args: &StartArgs,
 ) -> Result<(serde_json::Value, String), CliError> {
-    let (goal, token) = match args.approval {
-        Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
-        None => {
-            let (goal, token) = new_token()?;
-            (
-                goal,
-                Some((OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?, token)),
-            )
+    let appointment = args.appointment.read()?;
+    let (goal, token) = match (&appointment, args.approval) {
+        (Some(new), _) => {
+            output::note(&format!("After this recovery, {}", appointment::to_text(new)));
+            (RecoveryGoal::Appointment(new.id()), None)
+        }
+        (None, Some(id)) => (RecoveryGoal::Approval(ApprovalId(id)), None),
+        (None, None) => {
+            let file = OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?;
+            let (token, hash) = prepared_token::generate()?;
+            (RecoveryGoal::Admin { token: TokenId(token.token_id()), hash }, Some((file, token)))
         }
     };
-    custodian
-        .sign(args.given.read_one().await?, Some(CustodianIntent::StartRecovery(goal)))
-        .await?;
+
+    let share = args.given.read_one().await?;
+    match appointment {
+        Some(new) => {
+            let signed = custodian.sign(share, Some(CustodianIntent::Appoint(Box::new(new)))).await;
+            signed.map_err(|failure| failure.with_next(appointment::advice))?
+        }
+        None => custodian.sign(share, Some(CustodianIntent::StartRecovery(goal))).await?,
+    };
+
     let path =
         token.map(|(file, token)| file.finish_with_line(&token.encode(), OverwritePolicy::Keep));
     let path = path.transpose()?;
@@ -152,22 +163,6 @@ async fn start(
     Ok((json!({"id": id, "token_file": path.map(|path| path.display().to_string())}), text))
 }
 
-/// Generates an Administrator recovery token locally; the cluster receives only the hash of its secret.
-fn new_token() -> Result<(RecoveryGoal, Token), CliError> {
-    let mut secret = Box::new(Zeroizing::new([0; SECRET_LEN]));
-    aws_lc_rs::rand::fill(&mut secret[..]).map_err(|_| {
-        Error::new(
-            Reason::LocalFile,
-            "the system random number generator failed",
-            "use another machine",
-        )
-    })?;
-    let mut hash = [0; 32];
-    hash.copy_from_slice(digest(&SHA256, &secret[..]).as_ref());
-    let id = Uuid::new_v4();
-    Ok((RecoveryGoal::Admin { token: TokenId(id), hash }, Token::new(id, secret)))
-}
-
 /// Signs for or against a recovery with the given shares, stopping at the threshold. Returns the recovery's id.
 async fn sign(
     custodian: &CustodianClient,
@@ -178,6 +173,12 @@ async fn sign(
     let now = custodian.seal().await?;
     let (needed, recovery) = (now.threshold as usize, chosen(now, args.id)?);
     let id = custodian::id(&recovery.id)?;
+    if is_for && recovery.appointment.is_some() && appointment::verified(&recovery).is_none() {
+        let problem = "the node shows an appointment that does not match the recovery's ID";
+        let next = "nothing was signed; tell the operator, and use another node";
+        return Err(Error::new(Reason::InvalidArgument, problem, next).into());
+    }
+
     let (intent, word, have) = match is_for {
         true => (CustodianIntent::Recover(id), "in favor of", recovery.signed.len()),
         false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),

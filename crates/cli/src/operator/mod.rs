@@ -2,6 +2,7 @@
 
 mod accept_clock_jump;
 mod add_members;
+pub(crate) mod appointment;
 mod assess;
 mod auto_unseal;
 mod certificates;

@@ -2,6 +2,7 @@
 
 use crate::io::output::CommandOutput;
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty};
+use crate::operator::appointment;
 use conclave_client::v1;
 use serde_json::{Value, json};
 
@@ -120,6 +121,12 @@ pub(crate) fn verb(kind: &str) -> &'static str {
 /// Describes the effect of the recovery that a custodian agrees to by signing.
 pub(crate) fn goal(recovery: &v1::Recovery) -> String {
     let v1::Recovery { id, approval, started_by, .. } = recovery;
+    if recovery.appointment.is_some() {
+        let text = appointment::verified(recovery).as_ref().map(appointment::to_text);
+        let text = text.as_deref().unwrap_or("its appointment does not match this ID");
+        return format!("recovery {id}: {text}");
+    }
+
     match approval.is_empty() {
         true => format!(
             "recovery {id}: the holder of share {started_by} will become an Administrator for one hour"
@@ -212,6 +219,7 @@ fn recovery_json(recovery: &v1::Recovery) -> Value {
     json!({
         "id": recovery.id,
         "approval": text_json(&recovery.approval),
+        "appointment": appointment::verified(recovery).as_ref().map(appointment::to_json),
         "started_by": recovery.started_by,
         "signed": recovery.signed,
         "against": recovery.against,

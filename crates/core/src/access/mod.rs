@@ -17,6 +17,7 @@ pub mod last_use;
 pub mod login;
 pub(crate) mod login_rules;
 pub mod model;
+pub mod onboarding;
 pub(crate) mod principal_helpers;
 pub mod request_charges;
 mod resource;
@@ -118,9 +119,37 @@ pub struct Authenticated {
     /// The console session, if the caller presented a session token.
     session: Option<Box<SessionConstraints>>,
     groups: BTreeSet<String>,
+    rights: RightsInEffect,
+}
+
+/// Which rights a caller has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RightsInEffect {
+    /// Those of its role bindings.
+    Bound,
+    /// Only those that a suspension leaves.
+    Suspended,
+    /// Those of an Administrator, for one command that [`crate::approvals::removal::authority`] covers.
+    Administrator,
+}
+
+impl RightsInEffect {
+    fn of(principal: &PrincipalRecord) -> Self {
+        if principal.is_suspended() { Self::Suspended } else { Self::Bound }
+    }
 }
 
 impl Authenticated {
+    /// Whether the caller is a suspended principal.
+    pub fn is_suspended(&self) -> bool {
+        self.rights == RightsInEffect::Suspended
+    }
+
+    /// Returns the same caller with the rights of an Administrator.
+    pub(crate) fn acting_as_administrator(&self) -> Self {
+        Self { rights: RightsInEffect::Administrator, ..self.clone() }
+    }
+
     /// The caller.
     pub fn caller(&self) -> &Caller {
         &self.caller
@@ -170,7 +199,12 @@ pub fn authenticate(
     caller: &Caller,
     now_ms: u64,
 ) -> Result<Authenticated, Refusal> {
-    let mut who = Authenticated { caller: caller.clone(), session: None, groups: BTreeSet::new() };
+    let mut who = Authenticated {
+        caller: caller.clone(),
+        session: None,
+        groups: BTreeSet::new(),
+        rights: RightsInEffect::Bound,
+    };
     if let Caller::Principal { principal, credential } = caller {
         let record = facts.principal(*principal).ok_or(Refusal::CredentialInvalid)?;
         if !Mutant::TrustCredential.active() {
@@ -182,6 +216,7 @@ pub fn authenticate(
                 return Err(Refusal::CredentialExpired);
             }
         }
+        who.rights = RightsInEffect::of(&record);
         who.groups = record.groups;
         if let Some(CredentialRef::Subject { groups, .. }) =
             who.credential().map(CredentialRef::origin)
@@ -214,10 +249,13 @@ pub(crate) fn on_behalf(
     asserted: &BTreeSet<String>,
 ) -> Result<Authenticated, Refusal> {
     let found = state.principal(principal).filter(|found| !found.disabled);
-    let mut groups = found.ok_or(Refusal::CredentialInvalid)?.groups;
+    let found = found.ok_or(Refusal::CredentialInvalid)?;
+
+    let rights = RightsInEffect::of(&found);
+    let mut groups = found.groups;
     groups.extend(asserted.iter().cloned());
     let caller = Caller::Principal { principal, credential: CredentialRef::Approval(approval) };
-    Ok(Authenticated { caller, session: None, groups })
+    Ok(Authenticated { caller, session: None, groups, rights })
 }
 
 /// Checks that a credential is valid for `principal`. Returns the session if it is a session token.

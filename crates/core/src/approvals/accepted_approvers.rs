@@ -5,12 +5,12 @@
 //! kinds need no acceptance, because the command that creates them already needs the policy's approval: a role bound
 //! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role.
 
+use super::ApprovalRecord;
 use super::entitlement::{Entitlement, EntitlementKind};
 use super::requirements::{
     ApprovalPolicySource, PolicyInForce, bindings_with_groups, in_force_within,
 };
 use super::statement::ApproverSignature;
-use super::{ApprovalRecord, PrivilegeImpact};
 use crate::access::caller::CredentialRef;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Grant, Scope, Subject};
@@ -193,12 +193,24 @@ fn forget_oldest(state: &State<'_>, principal: PrincipalId, indexes: &mut BTreeS
 /// When approvers grant a first role to a principal that is newer than their policy, accepts that principal with the
 /// login credentials that it had at request time. Call this after the request has executed.
 pub(crate) fn accept_newcomer(step: &mut ApplyContext, request: &ApprovalRecord) {
-    let state = step.read();
-    let (PrivilegeImpact::Role(role, scope), true) = (&request.stake, is_required(&state)) else {
+    if !is_required(&step.read()) {
         return;
+    }
+
+    let commands = match request.command() {
+        Command::OnboardPrincipal(onboarding) => onboarding.parts(),
+        command => vec![command],
     };
-    let Command::BindRole(bind) = request.command() else { return };
-    let Subject::Principal(principal) = &bind.grant.subject else { return };
+    for command in commands {
+        if let Command::BindRole(bind) = command {
+            accept_grantee(step, request, &bind.grant);
+        }
+    }
+}
+
+fn accept_grantee(step: &mut ApplyContext, request: &ApprovalRecord, grant: &Grant) {
+    let state = step.read();
+    let Grant { role, scope, subject: Subject::Principal(principal), .. } = grant else { return };
     let (id, place) = match *scope {
         Scope::Cluster => return,
         Scope::Instance(id) | Scope::Ring(id, _) => (id.0, Scope::Instance(id)),
@@ -220,7 +232,8 @@ pub(crate) fn accept_newcomer(step: &mut ApplyContext, request: &ApprovalRecord)
     let tokens = super::roster::live_tokens(&state, step.time.rights_ms());
     found.extend(tokens.get(&who.id).into_iter().flatten().flat_map(of_token));
     found.retain(|it| it.index < request.requested_index);
-    // Mark the principal as known in this scope, even if it has no login credential yet.
+    // Mark the principal as known in this scope, even if it has no login credential yet. This also accepts the other parts
+    // of an onboarding, which the approvers have seen and which have the same index.
     found.extend(each(who.id, [step.index], &EntitlementKind::Role(*role)));
     accept(step, id, &found);
 }

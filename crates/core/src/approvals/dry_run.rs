@@ -4,10 +4,11 @@
 use crate::access::Authenticated;
 use crate::ids::PrincipalId;
 use crate::machine::context::ApplyContext;
-use crate::machine::outcome::Refusal;
+use crate::machine::model::MachineRecord;
+use crate::machine::outcome::{Effect, Refusal};
 use crate::machine::rules::CommandRules;
 use crate::state::StateMut;
-use crate::state::overlay::DryRunOverlay;
+use crate::state::overlay::{DryRunOverlay, OverlayChanges};
 use std::collections::BTreeMap;
 
 /// # Errors
@@ -17,15 +18,48 @@ pub(crate) fn dry_run_command(
     who: &Authenticated,
     command: &dyn CommandRules,
 ) -> Result<(), Refusal> {
+    run(step, who, command).map(drop)
+}
+
+/// What a command would do.
+pub(super) struct DryRunResult<T = Effect> {
+    pub(super) effect: T,
+    pub(super) changed: OverlayChanges,
+    pub(super) machine: MachineRecord,
+}
+
+pub(super) fn run(
+    step: &ApplyContext,
+    who: &Authenticated,
+    command: &dyn CommandRules,
+) -> Result<DryRunResult, Refusal> {
+    on_overlay(step, |rehearsal| command.apply(rehearsal, who))
+}
+
+/// Returns the refusal that `work` would get, without changing the state.
+pub(crate) fn rehearse(
+    step: &ApplyContext,
+    work: impl FnOnce(&mut ApplyContext) -> Result<(), Refusal>,
+) -> Result<(), Refusal> {
+    on_overlay(step, work).map(drop)
+}
+
+fn on_overlay<T>(
+    step: &ApplyContext,
+    work: impl FnOnce(&mut ApplyContext) -> Result<T, Refusal>,
+) -> Result<DryRunResult<T>, Refusal> {
+    let mut machine = step.machine.clone();
     let mut records = DryRunOverlay { under: &*step.state.0, changed: BTreeMap::new() };
     let mut rehearsal = ApplyContext {
         state: &mut StateMut(&mut records),
-        machine: &mut step.machine.clone(),
+        machine: &mut machine,
         key: step.key.clone(),
         approved_by: vec![PrincipalId::NOBODY],
         held_event: None,
         held_history: None,
         ..*step
     };
-    command.apply(&mut rehearsal, who).map(|_| ())
+
+    let effect = work(&mut rehearsal)?;
+    Ok(DryRunResult { effect, changed: records.changed, machine })
 }

@@ -1,5 +1,6 @@
 //! The privilege impact of a command: how it could weaken or bypass approval policies.
 
+use super::policy::ApprovalPolicy;
 use crate::access::grant::{Scope, Subject};
 use crate::access::roles::{Action, Role};
 use crate::ids::KeyId;
@@ -56,6 +57,26 @@ pub enum PrivilegeImpact {
     /// approvals of a grant on that key, which inherits its instance's policy.
     #[n(11)]
     RolesOnNewKey(#[n(0)] Option<Role>),
+    /// The command changes a list of keys that have these policies of their own.
+    #[n(12)]
+    ListedKeys(#[n(0)] Vec<ApprovalPolicy>),
+    /// The command consists of other commands, and needs the approvals of each.
+    #[n(13)]
+    Parts(#[n(0)] Vec<PartImpact>),
+}
+
+/// What decides the approvals of one part of a command.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PartImpact {
+    /// The part's action.
+    #[n(0)]
+    pub action: Action,
+    /// The part's target.
+    #[n(1)]
+    pub scope: Scope,
+    /// The part's privilege impact.
+    #[n(2)]
+    pub stake: PrivilegeImpact,
 }
 
 /// Another action whose effect a command has on a key. The policies that cover that action apply to the command too.

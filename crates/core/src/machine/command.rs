@@ -172,6 +172,10 @@ commands! {
     100 = UpdateObject since 14,
     101 = ClearClaim since 15,
     102 = RecordBucket since 15,
+    103 = ChangeKeys since 15,
+    104 = ContinueKeyChanges since 15,
+    105 = SetSuspension since 15,
+    106 = OnboardPrincipal since 15,
 }
 
 encodable_compiled_once!(Command);

@@ -53,10 +53,12 @@ command_names! {
     CancelDeletion
     CancelRenewal
     CancelTrim
+    ChangeKeys
     CloseInstance
     CompleteRecovery
     CompleteUnseal
     ConfirmRestore
+    ContinueKeyChanges
     CountUses
     CreateAccessKey
     CreateGrant
@@ -87,6 +89,7 @@ command_names! {
     MigrateData
     NoteBackup
     NoteDeliveries
+    OnboardPrincipal
     ObjectToRecovery
     PromoteMember
     ProveNewShare
@@ -113,6 +116,7 @@ command_names! {
     ReserveUses
     RestoreBackup
     RestoreKey
+    ResumePrincipal
     RetireGrant
     RetireWrappingKey
     RevokeCertificate
@@ -149,6 +153,7 @@ command_names! {
     SetVersionEnabled
     SetVersionLimit
     ActivateObject
+    HideObject
     ReinstateObject
     RevokeObject
     UpdateObject
@@ -161,6 +166,7 @@ command_names! {
     StageRenewal
     StartRecovery
     StopRecovery
+    SuspendPrincipal
     SwitchShares
     SyncKey
     TakeImportParams

@@ -1,5 +1,6 @@
-//! Custodian recovery of an Administrator or of missing approvals. Callers must store the modified seal record.
+//! Custodian recovery of an Administrator, of approvers or of missing approvals. Callers must store the modified seal record.
 
+use super::appointment::Appointment;
 use super::model::SealRecord;
 use super::recovery_model::{Recovery, RecoveryGoal};
 use crate::approvals::{ApprovalRecord, ApprovalState};
@@ -15,8 +16,13 @@ pub(crate) fn start(
     step: &mut ApplyContext,
     seal: &mut SealRecord,
     goal: RecoveryGoal,
+    appointment: Option<&Appointment>,
     index: u8,
 ) -> Result<(), Refusal> {
+    // Only an appointment itself proves what its ID stands for.
+    if matches!(goal, RecoveryGoal::Appointment(_)) && appointment.is_none() {
+        return Err(CeremonyProblem::NotRunning.into());
+    }
     if seal.delayed_recovery().is_some() {
         return Err(CeremonyProblem::RecoveryRuns.into());
     }
@@ -33,6 +39,7 @@ pub(crate) fn start(
             against: BTreeSet::new(),
             expires_at_ms: now_ms.saturating_add(limits::RECOVERY_SIGNED_MS),
             due_at_ms: None,
+            appointment: appointment.cloned(),
         });
     }
     seal.recoveries = Some(all);

@@ -1,6 +1,8 @@
 //! Helpers common to the seal commands. Shares never reach the state machine; their signatures are verified against the
 //! share commitments.
 
+pub mod appointment;
+mod appointment_rules;
 pub mod auto_unseal;
 pub mod command_signing_key;
 pub(crate) mod commands;

@@ -1,5 +1,6 @@
 //! Break-glass recovery: custodians act in place of an Administrator or approvers who are no longer available.
 
+use super::appointment::Appointment;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, CeremonyId, TokenId};
 use minicbor::{Decode, Encode};
@@ -26,6 +27,9 @@ pub struct Recovery {
     /// The cluster time at which the announced delay ends, or `None` until enough shares have signed.
     #[n(5)]
     pub due_at_ms: Option<u64>,
+    /// What the goal [`RecoveryGoal::Appointment`] stands for.
+    #[n(6)]
+    pub appointment: Option<Appointment>,
 }
 
 /// The possible effects of a break-glass recovery.
@@ -44,6 +48,9 @@ pub enum RecoveryGoal {
     /// Waives the remaining approvals of this approval request.
     #[n(1)]
     Approval(#[n(0)] ApprovalId),
+    /// Carries out the [`Appointment`] with this ID.
+    #[n(2)]
+    Appointment(#[n(0)] CeremonyId),
 }
 
 impl RecoveryGoal {
@@ -53,6 +60,7 @@ impl RecoveryGoal {
         match self {
             Self::Admin { token, hash } => form.text("admin").bytes(token.bytes()).bytes(hash),
             Self::Approval(id) => form.text("approval").bytes(id.bytes()),
+            Self::Appointment(id) => return *id,
         };
         CeremonyId(form.id())
     }

@@ -58,6 +58,11 @@ pub enum TokenError {
     Input(#[from] InputError),
 }
 
+/// Returns the ID of a token that its holder has generated, from the SHA-256 of its secret.
+pub fn prepared_id(secret_sha256: &[u8; 32]) -> Uuid {
+    uuid::Builder::from_random_bytes(std::array::from_fn(|at| secret_sha256[at])).into_uuid()
+}
+
 impl Token {
     /// A token of the given id and secret.
     pub fn new(token_id: Uuid, secret: Box<Zeroizing<[u8; SECRET_LEN]>>) -> Token {

@@ -84,6 +84,7 @@ impl From<CallError> for Failure {
         let is_deleted =
             matches!(error.key_state(), Some(KeyState::PendingDeletion | KeyState::Destroyed));
         if is_deleted
+            || error.is_hidden_object()
             || error.is_no_object()
             || (cause == Reason::NotFound && error.object() == Some("Key"))
         {
@@ -105,7 +106,7 @@ impl From<CallError> for Failure {
             _ => R::PermissionDenied,
         };
         let message = match error.pending_approval() {
-            Some(id) => format!("the operation needs approval: conclave approval show {id}"),
+            Some(id) => format!("the operation needs approval: conclave approval approve {id}"),
             None if reason == R::AuthenticationNotSuccessful => {
                 format!("{}; see conclave kmip enroll --help", error.message())
             }

@@ -409,6 +409,9 @@ fn recovery(
         RecoveryGoal::Admin { .. } => {
             "grant a principal the Administrator role for one hour".to_owned()
         }
+        RecoveryGoal::Appointment(_) => {
+            "appoint new approvers and disable any whom they replace".to_owned()
+        }
         RecoveryGoal::Approval(id) => {
             format!("replace the missing approvals of request {id}")
         }

@@ -2,6 +2,7 @@
 
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
+use conclave_core::approvals::dual_control::objects::is_own_object;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_permit::ApprovalClearance;
@@ -33,6 +34,18 @@ pub(super) fn check_use(
         }
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))
+}
+
+/// Exempts a KMIP client's use of its own object from the preset `dual-control`. The key's own policy still applies.
+pub(super) fn clearance_of_owner(
+    point: &ViewAndTime,
+    who: &Authenticated,
+    key: &KeyRecord,
+    operation: Operation,
+) -> Option<ApprovalClearance> {
+    let is_exempt =
+        point.view.approval_policy()?.is_dual_control() && is_own_object(&*point.view, who, key);
+    ApprovalClearance::free(None, key, operation).filter(|_| is_exempt)
 }
 
 impl KeyUseAuthorizer {

@@ -3,6 +3,7 @@
 //! Shares are held only in [`CollectedShares`], in the memory of the single node that collects them. By design, a restart
 //! loses all ceremony state in this module, and custodians must then submit their shares again.
 
+pub mod appointment;
 pub mod auto_unseal;
 pub mod background_steps;
 #[cfg(debug_assertions)]

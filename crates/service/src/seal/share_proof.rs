@@ -101,8 +101,12 @@ impl CeremonyCoordinator {
     ) -> Result<v1::DrillAnswer, ApiError> {
         let intent = intent(request.intent)?;
         // A sealed cluster sends no notifications, so the recovery's delay would pass unnoticed.
-        if matches!(intent, CustodianIntent::StartRecovery(_) | CustodianIntent::Recover(_))
-            && !self.key_use.seal.is_open()
+        if matches!(
+            intent,
+            CustodianIntent::StartRecovery(_)
+                | CustodianIntent::Appoint(_)
+                | CustodianIntent::Recover(_)
+        ) && !self.key_use.seal.is_open()
         {
             return Err(ApiError::sealed());
         }
@@ -170,6 +174,9 @@ fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIn
             Given::EnableAutoUnseal(device) => CustodianIntent::EnableAutoUnseal(
                 super::auto_unseal::parse_device("enable_auto_unseal", device)?,
             ),
+            Given::Appoint(given) => {
+                CustodianIntent::Appoint(Box::new(super::appointment::parse(given)?))
+            }
             Given::RecoverApproval(id) => {
                 CustodianIntent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
             }

@@ -6,6 +6,7 @@ pub(crate) mod bind_role;
 mod create_principal;
 mod create_token;
 mod disable_principal;
+mod onboard_principal;
 mod put_access_document;
 mod remove_access_document;
 mod remove_issuer;
@@ -15,6 +16,7 @@ mod revoke_credential;
 mod revoke_token;
 mod set_group_member;
 mod set_home_ring;
+mod set_suspension;
 mod sign_in;
 mod sign_out;
 mod unbind_role;
@@ -22,9 +24,11 @@ use super::credentials::Credential;
 use super::document::AccessDocument;
 use super::grant::{DocumentId, Grant};
 use super::issuers::IssuerRecord;
+use super::onboarding::{NewHome, NewRole, NewToken, Newcomer};
 use super::restriction::Restriction;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// Creates a principal.
@@ -50,6 +54,17 @@ pub struct DisablePrincipal {
     /// The principal to disable.
     #[n(0)]
     pub principal: PrincipalId,
+}
+
+/// Suspends or resumes a principal. The roles of a suspended principal count only for approvals.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetSuspension {
+    /// The principal.
+    #[n(0)]
+    pub principal: PrincipalId,
+    /// Suspend (true) or resume (false).
+    #[n(1)]
+    pub suspended: bool,
 }
 
 /// Adds a principal to a group or removes it from the group.
@@ -259,4 +274,30 @@ pub struct SetHomeRing {
     /// Set (true) or remove (false).
     #[n(3)]
     pub is_home: bool,
+}
+
+/// Gives a principal its credentials, groups, home ring and roles in one step. It never takes anything away.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OnboardPrincipal {
+    /// A random value from the proposing node, from which the IDs of the new records are derived.
+    #[cbor(n(0), with = "crate::codec::uuid")]
+    pub seed: Uuid,
+    /// The principal.
+    #[n(1)]
+    pub principal: Newcomer,
+    /// Its new credentials other than a token.
+    #[n(2)]
+    pub credentials: Vec<Credential>,
+    /// Its new token.
+    #[n(3)]
+    pub token: Option<NewToken>,
+    /// The groups that it joins.
+    #[n(4)]
+    pub groups: BTreeSet<String>,
+    /// Its new home ring.
+    #[n(5)]
+    pub home: Option<NewHome>,
+    /// Its new role bindings.
+    #[n(6)]
+    pub roles: Vec<NewRole>,
 }

@@ -3,19 +3,19 @@
 use super::{ObjectChange, UpdateObject};
 use crate::approvals::description::format_values::{self, quoted};
 use crate::keys::lifecycle::KeyAction;
-use crate::keys::object::ObjectRecord;
 use crate::keys::object::attributes::{self, Attribute};
+use crate::keys::object::{ObjectRecord, hide};
 use crate::keys::{decide, on_key};
-use crate::limits;
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
+use crate::{feature_levels, limits};
 
 impl ObjectChange {
     /// The action that the change needs. An activation does without `EnableKey`, so that a client needs no right with which it
     /// could undo what an operator has done.
     pub fn action(&self) -> Action {
         match self {
-            Self::Revoke(..) => Action::DisableKey,
+            Self::Revoke(..) | Self::Hide => Action::DisableKey,
             Self::Reinstate => Action::EnableKey,
             _ => Action::UpdateKey,
         }
@@ -30,11 +30,11 @@ impl ObjectChange {
         match self {
             Self::AddAttribute(it) | Self::ModifyAttribute(it) => Some(&it.name),
             Self::DeleteAttribute(name, _) => Some(name),
-            Self::Activate(_) | Self::Revoke(..) | Self::Reinstate => None,
+            Self::Activate(_) | Self::Revoke(..) | Self::Reinstate | Self::Hide => None,
         }
     }
 
-    fn apply_to(&self, object: &mut ObjectRecord, now_ms: u64) -> Result<(), Refusal> {
+    pub(crate) fn apply_to(&self, object: &mut ObjectRecord, now_ms: u64) -> Result<(), Refusal> {
         let ObjectRecord { attributes: all, status, revocation_message, .. } = object;
         if all.iter().any(|it| it.is_fixed && Some(&*it.name) == self.attribute_name()) {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::FixedAttribute });
@@ -66,6 +66,7 @@ impl ObjectChange {
                 }
             }
             Self::Reinstate => (status.revoked, *revocation_message) = Default::default(),
+            Self::Hide => status.is_hidden = true,
         }
         status.attribute_changes =
             status.attribute_changes.saturating_add(self.is_of_attribute().into());
@@ -79,9 +80,14 @@ impl CommandRules for UpdateObject {
             ObjectChange::Activate(_) => CommandName::ActivateObject,
             ObjectChange::Revoke(..) => CommandName::RevokeObject,
             ObjectChange::Reinstate => CommandName::ReinstateObject,
+            ObjectChange::Hide => CommandName::HideObject,
             _ => CommandName::UpdateObject,
         };
         CommandSpec::of_key(name, self.change.action(), self.key)
+    }
+
+    fn since(&self) -> u32 {
+        if self.change == ObjectChange::Hide { feature_levels::DUAL_CONTROL } else { 1 }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -92,7 +98,11 @@ impl CommandRules for UpdateObject {
         }
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        if self.change == ObjectChange::Hide {
+            return hide::hide_and_request_deletion(step, who, self);
+        }
+
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Update, step.now_ms)?;
             let object = key
@@ -131,6 +141,7 @@ impl CommandRules for UpdateObject {
                 )
             }
             ObjectChange::Reinstate => format!("undo the revocation of {key}"),
+            ObjectChange::Hide => format!("disable and hide {key}, and request its deletion"),
         }
     }
 
@@ -141,6 +152,8 @@ impl CommandRules for UpdateObject {
     fn on_restore(&self) -> RestoreRule {
         if self.change.is_of_attribute() {
             RestoreRule::Lost
+        } else if self.change == ObjectChange::Hide {
+            RestoreRule::Holds(&[ReappliedChange::DisabledKeys])
         } else {
             RestoreRule::Holds(&[ReappliedChange::ObjectStatus])
         }

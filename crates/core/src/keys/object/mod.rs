@@ -2,6 +2,7 @@
 //! objects. The state machine does not interpret the attributes.
 
 pub mod attributes;
+pub(crate) mod hide;
 
 use minicbor::{Decode, Encode};
 
@@ -62,8 +63,8 @@ pub struct ObjectStatus {
     /// When and why the object was revoked.
     #[n(1)]
     pub revoked: Option<(u64, Revocation)>,
-    /// Set from a deletion until the key is usable again. A restore cancels all deletions, and clients would otherwise find
-    /// the objects that they have destroyed.
+    /// Set from a deletion, or a Destroy that awaits approval, until the key is usable again. A restore cancels all deletions,
+    /// and clients would otherwise find the objects that they have destroyed.
     #[n(2)]
     pub is_hidden: bool,
     /// How often the attributes have changed.

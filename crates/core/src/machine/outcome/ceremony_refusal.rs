@@ -67,6 +67,18 @@ pub enum CeremonyProblem {
     #[error("this share has already started another recovery")]
     #[n(13)]
     StartedAnother,
+    /// An appointment names a scope that needs no approvers.
+    #[error("there is no approval policy for which to appoint approvers")]
+    #[n(14)]
+    NoPolicy,
+    /// An appointee could not vote under a signed policy.
+    #[error("the approval policy requires signatures, but an appointee has no signing key")]
+    #[n(15)]
+    AppointeeCannotSign,
+    /// An appointment would not make its policies satisfiable.
+    #[error("the approval policy would still have fewer approvers than it requires")]
+    #[n(16)]
+    TooFewAppointees,
 }
 
 impl CeremonyProblem {
@@ -80,7 +92,9 @@ impl CeremonyProblem {
             P::UnsealRuns | P::TooFewProofs | P::CancelsTooOften => Reason::TooEarly,
             P::NoNewShare => Reason::ShareOldEpoch,
             P::NotValidYet => Reason::ShareWrong,
-            P::RequestExpiresFirst => Reason::InvalidArgument,
+            P::RequestExpiresFirst | P::NoPolicy | P::AppointeeCannotSign | P::TooFewAppointees => {
+                Reason::InvalidArgument
+            }
             P::Excluded | P::NoManager => Reason::PermissionDenied,
             P::NoCommandKey => Reason::FeatureLevel,
         }

@@ -24,7 +24,7 @@ impl CommandRules for CompleteRecovery {
         AuditFacts::one("ceremony", self.recovery)
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let goal = match seal.delayed_recovery().filter(|(it, _)| it.goal.id() == self.recovery) {
             Some((it, due_ms)) if step.now_ms > due_ms || Mutant::RecoversAtOnce.active() => {
@@ -35,6 +35,13 @@ impl CommandRules for CompleteRecovery {
         let done = match goal {
             RecoveryGoal::Admin { token, hash } => add_admin(step, token, hash)?,
             RecoveryGoal::Approval(request) => approve_by_recovery(step, request)?,
+            RecoveryGoal::Appointment(id) => {
+                step.check_clock_confirmed().map_err(|_| Refusal::NotDue)?;
+                let due = seal.delayed_recovery().and_then(|(due, _)| due.appointment.as_ref());
+                let is_done =
+                    due.is_some_and(|appointment| appointment.complete(step, who).is_ok());
+                is_done.then_some(Effect::Ceremony(id))
+            }
         };
         let news = if done.is_some() {
             CustodianRecoveryStatus::Done
@@ -91,6 +98,7 @@ fn add_admin(
         joined: None,
         home_rings: None,
         home_instance: None,
+        suspended: None,
     });
     step.state.put_token(&TokenRecord {
         id: token,

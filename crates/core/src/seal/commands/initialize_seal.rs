@@ -110,6 +110,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         joined: None,
         home_rings: None,
         home_instance: None,
+        suspended: None,
     });
     step.state.put_token(&TokenRecord {
         id: admin.token,

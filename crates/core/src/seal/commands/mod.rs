@@ -13,6 +13,7 @@ mod seal;
 mod stage_renewal;
 mod start_renewal;
 mod veto_recovery;
+use super::appointment::Appointment;
 use super::auto_unseal::UnsealDevice;
 use super::command_signing_key::CommandKey;
 use super::recovery_model::RecoveryGoal;
@@ -196,6 +197,9 @@ pub enum CustodianIntent {
     /// Vote to enable auto-unseal with this device.
     #[n(5)]
     EnableAutoUnseal(#[n(0)] UnsealDevice),
+    /// Start the recovery that makes this appointment.
+    #[n(6)]
+    Appoint(#[n(0)] Box<Appointment>),
 }
 
 /// Disables auto-unseal and discards the votes for it. Every node then erases its stored wrapping keys.

@@ -7,6 +7,7 @@ use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
+use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
 use crate::seal::{self, custodian_recovery, renewal};
 use crate::{feature_levels, limits};
@@ -18,6 +19,7 @@ impl CustodianIntent {
             Self::Cancel(id) => (CommandName::CancelCeremony, id),
             Self::NewShare(id) => (CommandName::ProveNewShare, id),
             Self::StartRecovery(goal) => (CommandName::StartRecovery, goal.id()),
+            Self::Appoint(ref appointment) => (CommandName::StartRecovery, appointment.id()),
             Self::Recover(id) => (CommandName::SignRecovery, id),
             Self::StopRecovery(id) => (CommandName::ObjectToRecovery, id),
             Self::EnableAutoUnseal(ref device) => (CommandName::SignAutoUnseal, device.id()),
@@ -103,6 +105,10 @@ impl CommandRules for ProveShare {
         match self.intent {
             None => 1,
             Some(CustodianIntent::EnableAutoUnseal(_)) => feature_levels::AUTO_UNSEAL,
+            Some(
+                CustodianIntent::Appoint(_)
+                | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(_)),
+            ) => feature_levels::ONBOARDING,
             Some(_) => feature_levels::CEREMONIES,
         }
     }
@@ -118,7 +124,7 @@ impl CommandRules for ProveShare {
         subject.and("share", self.index)
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         self.check_signature(&seal)?;
         let (now_ms, index) = (step.time.unscaled_ms, self.index);
@@ -136,7 +142,12 @@ impl CommandRules for ProveShare {
             Some(CustodianIntent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
             Some(CustodianIntent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
             Some(CustodianIntent::StartRecovery(goal)) => {
-                custodian_recovery::start(step, &mut seal, goal, index)?
+                custodian_recovery::start(step, &mut seal, goal, None, index)?
+            }
+            Some(CustodianIntent::Appoint(ref appointment)) => {
+                appointment.check(step, who)?;
+                let goal = RecoveryGoal::Appointment(appointment.id());
+                custodian_recovery::start(step, &mut seal, goal, Some(appointment), index)?
             }
             Some(CustodianIntent::Recover(id)) => {
                 custodian_recovery::sign(step, &mut seal, id, index)?

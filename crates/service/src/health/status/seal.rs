@@ -114,8 +114,9 @@ fn recovery(recovery: &Recovery) -> v1::Recovery {
         id: recovery.goal.id().to_string(),
         approval: match recovery.goal {
             RecoveryGoal::Approval(id) => id.to_string(),
-            RecoveryGoal::Admin { .. } => String::new(),
+            RecoveryGoal::Admin { .. } | RecoveryGoal::Appointment(_) => String::new(),
         },
+        appointment: recovery.appointment.as_ref().map(crate::seal::appointment::render),
         started_by: recovery.started_by.into(),
         signed: indexes(&recovery.signed),
         against: indexes(&recovery.against),

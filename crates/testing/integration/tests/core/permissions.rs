@@ -6,8 +6,8 @@ use conclave_core::access::{Resource, authenticate, authorize};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
     CancelDeletion, ClearClaim, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow,
-    DisableAutoUnseal, DisableKey, EnableKey, PurgeKey, RestoreKey, RotationChange,
-    ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
+    DisableAutoUnseal, DisableKey, EnableKey, OnboardPrincipal, PurgeKey, RestoreKey,
+    RotationChange, ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
@@ -219,6 +219,15 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
         ("", scheduled_rotation("orders", 2), nothing),
         ("", Command::Seal(Seal), nothing),
         ("", Command::DisableAutoUnseal(DisableAutoUnseal), nothing),
+        (
+            "",
+            Command::OnboardPrincipal(OnboardPrincipal {
+                home: None,
+                roles: Vec::new(),
+                ..crate::core::onboarding::newcomer("nora", Scope::Cluster)
+            }),
+            nothing,
+        ),
         ("", Command::ClearClaim(ClearClaim { claim: ClaimId(1) }), nothing),
         ("", Command::CreateKey(create_in("shop", "new")), nothing),
         (", in the ring", Command::CreateKey(in_ring), nothing),
@@ -268,6 +277,8 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
         }),
         ("", create_principal("new"), nothing),
         ("", disable_principal("somebody"), nothing),
+        ("", suspend("somebody"), nothing),
+        ("", resume("somebody"), nothing),
         ("", join("shop", "somebody"), nothing),
         ("", create_token("somebody", "t", DAY), nothing),
         ("", revoke("somebody"), nothing),

@@ -7,10 +7,10 @@
 //!
 //! * For each principal and request ID, the audit log has at most one record that decides the response: a success or a
 //!   stored rejection. A second is allowed only if the first may have expired from the idempotency table
-//!   (`IDEMPOTENCY_RETENTION_MS` of cluster time).
+//!   (`IDEMPOTENCY_RETENTION_MS` of cluster time). A bulk request has one more for each of its keys.
 //! * Log indexes increase strictly along the audit log. The exceptions share an entry with the command that follows
 //!   them: a key's due timers, the action released by the last approval, and the share switch after the last proof of a
-//!   rekey.
+//!   rekey. The keys of one batch of a bulk request share an entry too, and so do the parts of one command.
 //! * A key exists if and only if it was created exactly once and not purged. Its revision equals the number of its
 //!   changes (successful commands and timers), its primary version is its rotations plus one, and its last-change index
 //!   is that of the latest change.
@@ -23,7 +23,7 @@ use super::member_state::{self, MemberAuditLog};
 use crate::evidence::{MemberFinalState, RunEvidence};
 use conclave_checker::violation::Violation;
 use conclave_core::audit::model::AuditRecord;
-use conclave_core::ids::KeyId;
+use conclave_core::ids::{KeyId, RequestId};
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,12 +50,14 @@ fn of_member(end: &MemberFinalState) -> Vec<Violation> {
 
 /// Describes the requests whose outcome was decided twice.
 fn repeated(chain: &MemberAuditLog) -> Vec<String> {
+    let bulk = bulk_requests(chain);
     let mut settled: BTreeMap<_, &AuditRecord> = BTreeMap::new();
     let mut texts = Vec::new();
-    for record in
-        chain.records().iter().filter(|record| member_state::is_stored_for_retries(record))
-    {
-        let Some(first) = settled.insert((record.principal, record.request), record) else {
+    let commands = chain.records().iter().filter(|record| whole_of(record).is_none());
+    for record in commands.filter(|record| member_state::is_stored_for_retries(record)) {
+        let listed_key = record.key.filter(|_| bulk.contains(&record.request));
+        let Some(first) = settled.insert((listed_key, record.principal, record.request), record)
+        else {
             continue;
         };
         if record.at_ms < first.at_ms.saturating_add(IDEMPOTENCY_RETENTION_MS) {
@@ -72,16 +74,31 @@ fn repeated(chain: &MemberAuditLog) -> Vec<String> {
     texts
 }
 
+/// The request IDs of the bulk requests that were approved.
+fn bulk_requests(chain: &MemberAuditLog) -> BTreeSet<RequestId> {
+    let approved = chain.done().filter(|record| record.action == "ChangeKeys");
+    approved.map(|record| record.request).collect()
+}
+
+/// The command of which a record describes a part. That command's own record decides the response.
+fn whole_of(record: &AuditRecord) -> Option<&String> {
+    record.about.as_ref()?.0.get("part_of")
+}
+
 fn shown(record: &AuditRecord) -> String {
     format!("{} {}", record.action, record.refused.as_deref().unwrap_or("done"))
 }
 
 fn out_of_order(chain: &MemberAuditLog) -> Vec<String> {
+    let bulk = bulk_requests(chain);
+
     // One log entry can write several records: a key's due timers precede a command on it, the last approval executes
     // the approved action, and the last proof of a rekey switches the shares.
     let is_one_entry = |pair: &[AuditRecord]| {
         pair[0].index == pair[1].index
             && (member_state::is_timer(&pair[0])
+                || (pair[0].request == pair[1].request && bulk.contains(&pair[0].request))
+                || whole_of(&pair[0]) == whole_of(&pair[1]).or(Some(&pair[1].action))
                 || pair[1].action == "Approve"
                 || pair[0].action == "SwitchShares")
     };

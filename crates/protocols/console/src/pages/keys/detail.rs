@@ -216,6 +216,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         (CommandName::UpdateObject.as_str(), "Attribute changed"),
         (CommandName::ActivateObject.as_str(), "Activated"),
         (CommandName::RevokeObject.as_str(), "Revoked"),
+        (CommandName::HideObject.as_str(), "Hidden by its client"),
         (CommandName::ReinstateObject.as_str(), "Revocation undone"),
         (CommandName::SetCertificate.as_str(), "Certificate changed"),
         (CommandName::LockKeyExport.as_str(), "Locked against export"),

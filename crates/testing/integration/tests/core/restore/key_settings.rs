@@ -389,6 +389,22 @@ fn a_restore_keeps_the_shorter_cache_age() {
 }
 
 #[test]
+fn an_object_whose_destroy_awaits_approval_stays_hidden_and_is_named() {
+    use crate::core::dual_control_objects::{destroy, with_client};
+
+    let earlier = with_client(conclave_core::approvals::policy::ApprovalPreset::DualControl);
+    let mut lost = earlier.clone();
+    destroy(&mut lost, "disk").unwrap();
+
+    for backup in [&earlier, &lost] {
+        let (script, report) = restored(backup, Some(&lost));
+        assert_eq!(script.state_of("disk"), lost.state_of("disk"));
+        assert!(script.key("disk").object_status().unwrap().is_hidden);
+        assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::Hidden));
+    }
+}
+
+#[test]
 fn a_revoked_and_destroyed_object_stays_so_and_is_named() {
     let mut backup = ScriptedCluster::unsealed();
     backup.admin().send(Command::CreateKey(create_object("disk", Default::default()))).unwrap();

@@ -6,6 +6,7 @@ use crate::core::rights;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::login::Login;
 use conclave_core::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::onboarding::{NewHome, NewRole, NewToken, Newcomer};
 use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::Action;
 use conclave_core::events::model::NotificationDestination;
@@ -69,9 +70,40 @@ impl Workload {
         self.by_staff(Command::CreatePrincipal(command))
     }
 
+    pub(super) fn onboard_principal(&mut self) -> (Caller, Command) {
+        let principal = match self.guest().filter(|_| self.flip()) {
+            Some(guest) => Newcomer::Existing(guest.id),
+            None => Newcomer::New { name: self.text(), mail: self.maybe(50, Self::address) },
+        };
+        let instance = self.open_instance();
+        let home = self.maybe(50, |workload| NewHome::New(instance, workload.text()));
+        let scope = home.is_none().then_some(Scope::Instance(instance));
+        let role = *self.rng.pick(&[Role::Reader, Role::Writer, Role::Manager]);
+
+        let command = OnboardPrincipal {
+            seed: self.fresh_id(),
+            principal,
+            credentials: Vec::from_iter(
+                self.maybe(50, |workload| Credential::SigningKey(workload.secret_hash())),
+            ),
+            token: self
+                .maybe(50, |workload| NewToken { hash: workload.secret_hash(), ttl_ms: DAY }),
+            groups: self.flip().then(|| GROUPS[0].to_owned()).into_iter().collect(),
+            home,
+            roles: vec![NewRole { role, scope, restriction: None }],
+        };
+        self.by_staff(Command::OnboardPrincipal(command))
+    }
+
     pub(super) fn disable_principal(&mut self) -> (Caller, Command) {
         let principal = or_create!(self.guest(), self.create_principal()).id;
         self.by_staff(Command::DisablePrincipal(DisablePrincipal { principal }))
+    }
+
+    pub(super) fn set_suspension(&mut self) -> (Caller, Command) {
+        let guest = or_create!(self.guest(), self.create_principal());
+        let command = SetSuspension { principal: guest.id, suspended: !guest.is_suspended() };
+        self.by_staff(Command::SetSuspension(command))
     }
 
     pub(super) fn set_group_member(&mut self) -> (Caller, Command) {

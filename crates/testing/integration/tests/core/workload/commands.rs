@@ -65,9 +65,13 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::RejectApproval => (2, Workload::reject_approval),
         K::WithdrawApproval => (2, Workload::withdraw_approval),
         K::AcceptApprovers => (2, Workload::accept_approvers),
+        K::ChangeKeys => (3, Workload::change_keys),
+        K::ContinueKeyChanges => (1, Workload::continue_key_changes),
         // Access.
         K::CreatePrincipal => (3, Workload::create_principal),
+        K::OnboardPrincipal => (2, Workload::onboard_principal),
         K::DisablePrincipal => (1, Workload::disable_principal),
+        K::SetSuspension => (1, Workload::set_suspension),
         K::SetGroupMember => (2, Workload::set_group_member),
         K::SetHomeRing => (3, Workload::set_home_ring),
         K::CreateToken => (4, Workload::create_token),

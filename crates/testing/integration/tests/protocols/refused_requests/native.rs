@@ -370,10 +370,12 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
         || json!({"name": w.name(), "url": format!("https://{}.example.org", w.new_name())});
     Some(rpc.request(match rpc {
         CreatePrincipal => json!({"name": w.name(), "certSan": w.maybe(certificate()), "email": w.rarely("a@example.org")}),
+        OnboardPrincipal => json!({"name": w.name(), "certSan": w.maybe(certificate()), "groups": ["staff"],
+            "homeRing": w.maybe(w.ring().await), "roles": [{"role": "Reader", "scope": "cluster"}]}),
         UpdatePrincipal => json!({"principal": "rita", "email": "rita@example.org"}),
         SetHomeRing => json!({"principal": w.principal().await, "ring": w.maybe(w.ring().await)}),
         GetHomeRing => return None,
-        DisablePrincipal => json!({"principal": w.principal().await}),
+        DisablePrincipal | SuspendPrincipal | ResumePrincipal => json!({"principal": w.principal().await}),
         AddToGroup => json!({"principal": w.principal().await, "group": "staff"}),
         RemoveFromGroup => {
             let request = json!({"principal": w.principal().await, "group": "staff"});
@@ -431,12 +433,17 @@ async fn approvals(rpc: Approvals, w: Rc<World>) -> Option<Request> {
             w.prepare::<rpc::BindRole>(binding).await;
             json!({"scope": scope, "principals": [newcomer]})
         }
+        RequestKeyChanges => {
+            let keys = [w.key().await.id, w.key().await.id, w.key().await.id];
+            json!({"change": w.pick(&["enable", "disable", "rotate"]), "keys": keys})
+        }
         Approve | RejectApproval | WithdrawApproval => json!({"id": w.approval().await}),
         ListApprovalPolicies
         | ListKeyApprovalPolicies
         | GetApprovalPolicy
         | ListUnacceptedApprovers
         | ListApprovals
+        | ListApprovalKeys
         | GetApproval => return None,
     }))
 }

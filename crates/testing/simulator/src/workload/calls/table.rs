@@ -76,7 +76,10 @@ pub(super) fn row(call: Call) -> Row {
         Encapsulate | Decapsulate => generated!(crypto::encapsulation),
 
         CreatePrincipal | UpdatePrincipal | AddToGroup | RemoveFromGroup | DisablePrincipal
-        | GetPrincipal | ListPrincipals => generated!(access::principal),
+        | SuspendPrincipal | ResumePrincipal | GetPrincipal | ListPrincipals => {
+            generated!(access::principal)
+        }
+        OnboardPrincipal => generated!(access::onboarding),
         AddIssuer | ListIssuers | AddCredential | RevokeCredential | RemoveIssuer => {
             generated!(access::issuer)
         }
@@ -108,6 +111,7 @@ pub(super) fn row(call: Call) -> Row {
         | RemoveApprovalPolicy
         | RejectApproval
         | GetApproval => generated!(approvals::rejection),
+        RequestKeyChanges | ListApprovalKeys => generated!(approvals::many_keys),
         BindRole | ListUnacceptedApprovers | AcceptApprovers | Approve => {
             generated!(approvals::new_approver)
         }

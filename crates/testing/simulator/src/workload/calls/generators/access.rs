@@ -15,6 +15,9 @@ pub async fn principal(client: &mut CallClient) -> Step {
     client.send(Admin, UpdatePrincipal, json!({"principal": name, "email": email})).await?;
     client.send(Admin, AddToGroup, membership.clone()).await?;
     client.send(Admin, RemoveFromGroup, membership).await?;
+    let suspended = client.send(Admin, SuspendPrincipal, json!({"principal": name})).await?;
+    client.check("`suspended` after a suspension", &suspended["principal"]["suspended"], true);
+    client.send(Admin, ResumePrincipal, json!({"principal": name})).await?;
     client.send(Admin, DisablePrincipal, json!({"principal": name})).await?;
 
     let read = client.send(Admin, GetPrincipal, json!({"principal": name})).await?;
@@ -22,6 +25,18 @@ pub async fn principal(client: &mut CallClient) -> Step {
     client.check("`disabled` of a disabled principal", &read["principal"]["disabled"], true);
     client.check_length("groups", &read["principal"]["groups"], 0);
     client.send(Admin, ListPrincipals, first_page()).await?;
+    Ok(())
+}
+
+pub async fn onboarding(client: &mut CallClient) -> Step {
+    let name = client.new_name();
+    let roles = json!([{"role": "Viewer"}]);
+    let request = json!({"name": name, "groups": ["drawn-group"], "roles": roles});
+    client.send(Admin, OnboardPrincipal, request).await?;
+
+    let read = client.send(Admin, GetPrincipal, json!({"principal": name})).await?;
+    client.check_length("groups", &read["principal"]["groups"], 1);
+    client.send(Admin, UnbindRole, json!({"principal": name, "role": "Viewer"})).await?;
     Ok(())
 }
 

@@ -1,0 +1,203 @@
+//! The RPC that onboards a principal in one command.
+
+use super::{AccessService, parse_credentials, parse_restriction};
+use crate::events::parse;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::model::PrincipalRecord;
+use conclave_core::access::onboarding::{NewHome, NewRole, NewToken, Newcomer};
+use conclave_core::access::roles::Action;
+use conclave_core::limits::{GROUPS_PER_PRINCIPAL, ROLES_PER_ONBOARDING};
+use conclave_core::machine::command::{Command, Grant, OnboardPrincipal, Subject};
+use conclave_core::ports::platform::random_uuid;
+use conclave_proto::v1::add_credential_request::Credential as GivenCredential;
+use conclave_proto::{rpc, v1};
+use conclave_service::config::ApiConfig;
+use conclave_service::error::ApiError;
+use conclave_service::limits::{TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
+use conclave_service::request::call_context::CallContext;
+use conclave_service::request::mutation::{Mutation, PrepareContext};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector::{self, RingSelector, ScopeSelector};
+use conclave_service::request::validate;
+
+impl AccessService {
+    pub(super) async fn onboard_principal(
+        &self,
+        call: &CallContext,
+        request: &v1::OnboardPrincipalRequest,
+    ) -> Result<v1::PrincipalAnswer, ApiError> {
+        let asked = call.asked::<rpc::OnboardPrincipal>(request)?;
+        validate::principal_name(&request.name)?;
+        check_count("groups", request.groups.len(), GROUPS_PER_PRINCIPAL)?;
+        check_count("roles", request.roles.len(), ROLES_PER_ONBOARDING)?;
+
+        let mail = parse::optional_mail(&request.email)?;
+        let groups = request.groups.iter().map(|group| validate::group(group));
+        let unresolved = OnboardPrincipal {
+            seed: random_uuid(&*self.entropy),
+            principal: Newcomer::New { name: request.name.clone(), mail: mail.clone() },
+            credentials: credentials(request, &self.ctx.config)?,
+            token: token(request)?,
+            groups: groups.collect::<Result<_, _>>()?,
+            home: None,
+            roles: Vec::new(),
+        };
+
+        let mut prepare = |basis: &PrepareContext<'_>| {
+            let mut whole = OnboardPrincipal { home: home(basis, request)?, ..unresolved.clone() };
+            for given in &request.roles {
+                let role = role(basis, given, whole.home.as_ref())?;
+                if !whole.roles.contains(&role) {
+                    whole.roles.push(role);
+                }
+            }
+
+            let existing = basis.state.principal_named(&request.name);
+            let rest = existing
+                .and_then(|id| basis.state.principal(id))
+                .filter(|found| !found.disabled && (mail.is_none() || found.mail == mail))
+                .map(|found| remainder(basis, whole.clone(), &found))
+                .filter(|rest| request.allow_existing || !rest.gives_access());
+            Ok(Command::OnboardPrincipal(rest.unwrap_or(whole)))
+        };
+
+        // The command leaves out what the principal has already, which a stale state would get wrong.
+        call.credential()?;
+        self.ctx.fresh(call).await?;
+        let mutation =
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
+        let done = self.mutations.run(mutation, &mut prepare).await?;
+        self.principal_answer(call, done, Some(unresolved.principal_id())).await
+    }
+}
+
+fn check_count(field: &str, count: usize, limit: usize) -> Result<(), ApiError> {
+    if count > limit {
+        return Err(ApiError::field(field, format!("at most {limit} are allowed; got {count}")));
+    }
+    Ok(())
+}
+
+fn credentials(
+    request: &v1::OnboardPrincipalRequest,
+    config: &ApiConfig,
+) -> Result<Vec<Credential>, ApiError> {
+    let v1::OnboardPrincipalRequest { cert_san, jwt_subject, signing_key, cert_sha256, .. } =
+        request.clone();
+    let given = [
+        (!cert_san.is_empty()).then_some(GivenCredential::CertSan(cert_san)),
+        (!jwt_subject.is_empty()).then_some(GivenCredential::JwtSubject(jwt_subject)),
+        (!signing_key.is_empty()).then_some(GivenCredential::SigningKey(signing_key)),
+        (!cert_sha256.is_empty()).then_some(GivenCredential::CertSha256(cert_sha256)),
+    ];
+
+    given.iter().flatten().map(|one| parse_credentials::credential(Some(one), config)).collect()
+}
+
+fn token(request: &v1::OnboardPrincipalRequest) -> Result<Option<NewToken>, ApiError> {
+    let hash = validate::sha256("token_sha256", &request.token_sha256)?;
+    if hash.is_none() && request.token_ttl_s != 0 {
+        return Err(ApiError::field("token_ttl_s", "requires token_sha256"));
+    }
+
+    let ttl_s =
+        validate::number("token_ttl_s", request.token_ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
+    Ok(hash.map(|hash| NewToken { hash, ttl_ms: ttl_s * 1_000 }))
+}
+
+fn home(
+    basis: &PrepareContext<'_>,
+    request: &v1::OnboardPrincipalRequest,
+) -> Result<Option<NewHome>, ApiError> {
+    if request.home_ring.is_empty() {
+        if request.create_home_ring {
+            return Err(ApiError::field("create_home_ring", "requires home_ring"));
+        }
+        return Ok(None);
+    }
+
+    let selector = selector::ring(&request.home_ring)?;
+    if let RingSelector::Name(name) = &selector
+        && request.create_home_ring
+        && basis.ring(&selector).is_err()
+    {
+        authorize(basis, Action::ManageRings, AccessTarget::Here)?;
+        return Ok(Some(NewHome::New(basis.point.within(basis.call)?, name.clone())));
+    }
+
+    authorize(basis, Action::BindRole, AccessTarget::Ring(&selector))?;
+    let (instance, ring) = basis.ring(&selector)?;
+    Ok(Some(NewHome::Existing(instance, ring)))
+}
+
+fn role(
+    basis: &PrepareContext<'_>,
+    given: &v1::OnboardingRole,
+    home: Option<&NewHome>,
+) -> Result<NewRole, ApiError> {
+    let role = validate::role(&given.role)?;
+    let restriction = given.restriction.as_ref();
+    let restriction = restriction.map(|limits| parse_restriction::restriction(Some(limits), role));
+    let restriction = restriction.transpose()?.map(Box::new);
+
+    let selector = selector::scope(&given.scope)?;
+    if is_new_home(basis, &selector, home) {
+        return Ok(NewRole { role, scope: None, restriction });
+    }
+
+    authorize(basis, Action::BindRole, AccessTarget::Scope(&selector))?;
+    Ok(NewRole { role, scope: Some(basis.scope(&selector)?), restriction })
+}
+
+fn is_new_home(basis: &PrepareContext<'_>, scope: &ScopeSelector, home: Option<&NewHome>) -> bool {
+    let Some(NewHome::New(instance, name)) = home else { return false };
+    match scope {
+        ScopeSelector::Ring(RingSelector::Name(ring)) => ring == name,
+        ScopeSelector::RingIn(within, RingSelector::Name(ring)) => {
+            ring == name && basis.point.instance(Some(within)) == Some(*instance)
+        }
+        _ => false,
+    }
+}
+
+/// Makes the checks of a part's own call. The state machine repeats the permission, but cannot check an instance's networks.
+fn authorize(
+    basis: &PrepareContext<'_>,
+    action: Action,
+    on: AccessTarget<'_>,
+) -> Result<(), ApiError> {
+    basis.point.authorize_on(basis.call, action, &basis.state, on).map(drop)
+}
+
+/// Returns the parts of an onboarding that an existing principal lacks.
+fn remainder(
+    basis: &PrepareContext<'_>,
+    mut onboarding: OnboardPrincipal,
+    principal: &PrincipalRecord,
+) -> OnboardPrincipal {
+    let state = &basis.state;
+    let has_token = |new: &mut NewToken| {
+        let found = state.token(new.id());
+        found.is_some_and(|token| token.principal == principal.id && token.over_ms.is_none())
+    };
+    let has_home = |new: &mut NewHome| match *new {
+        NewHome::Existing(instance, ring) => {
+            principal.home_ring(instance) == Some(ring) && principal.home_instance.is_some()
+        }
+        NewHome::New(..) => false,
+    };
+    let has_role = |new: &NewRole| {
+        let subject = Subject::Principal(principal.id);
+        let grant = new.scope.map(|scope| Grant { role: new.role, subject, scope, source: None });
+        let found = grant.and_then(|grant| state.binding(&grant));
+        found.is_some_and(|bound| bound.until_ms.is_none() && bound.restriction == new.restriction)
+    };
+
+    onboarding.principal = Newcomer::Existing(principal.id);
+    onboarding.credentials.retain(|new| principal.credentials().all(|held| held != *new));
+    onboarding.token.take_if(has_token);
+    onboarding.groups.retain(|group| !principal.groups.contains(group));
+    onboarding.home.take_if(has_home);
+    onboarding.roles.retain(|new| !has_role(new));
+    onboarding
+}

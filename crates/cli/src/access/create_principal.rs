@@ -1,0 +1,148 @@
+//! `conclave principal create`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use conclave_client::{Client, Error, Reason, v1};
+
+use super::{ed25519_key_file, prepared_token, public_credentials};
+use crate::error::CliError;
+use crate::io::value_formats::parse_duration;
+use crate::io::{output, output_file};
+
+/// Arguments of `principal create`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("new_token").args(["credentials", "token_out"]))]
+pub struct CreateArgs {
+    /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -
+    name: String,
+    /// Let client certificates with this subject alternative name (SAN) authenticate as the principal. The URI has
+    /// the form `conclave://CLUSTER/principal/NAME`
+    #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
+    cert_san: String,
+    /// Email address for notifications: state changes of keys on which the principal has a role, and approval
+    /// requests
+    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
+    email: String,
+    /// Grant a role on the cluster, or in the scope after the @, as in Reader@ring:billing. Can be repeated
+    #[arg(long = "role", value_name = "ROLE[@SCOPE]", value_parser = parse_role)]
+    roles: Vec<v1::OnboardingRole>,
+    /// Add the principal to a group. Can be repeated
+    #[arg(long = "group", value_name = "GROUP")]
+    groups: Vec<String>,
+    /// Key ring into which the principal's new keys go
+    #[arg(long, value_name = "RING", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    home_ring: Option<String>,
+    /// File with the public credentials that the newcomer has made with `conclave principal prepare`
+    #[arg(long, value_name = "FILE", conflicts_with = "signing_key")]
+    credentials: Option<PathBuf>,
+    /// Let JWTs authenticate as the principal. Give the issuer's name and the JWTs' `sub` claim, such as corp:mary
+    #[arg(long, value_name = "ISSUER:SUB", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    jwt_sub: Option<String>,
+    /// File with the Ed25519 public key that verifies the principal's signed approvals, as OpenSSH (.pub), PEM, DER or
+    /// JWK
+    #[arg(long, value_name = "FILE")]
+    signing_key: Option<PathBuf>,
+    /// Create a token, and write it to this file (mode 0600). A repeated command keeps the token in that file
+    #[arg(long, value_name = "FILE")]
+    token_out: Option<PathBuf>,
+    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days" [default: 30d]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "new_token")]
+    ttl: Option<Duration>,
+}
+
+pub(super) async fn run(
+    args: CreateArgs,
+    request_id: String,
+    client: &Client,
+) -> Result<v1::PrincipalAnswer, CliError> {
+    // A cluster that is not upgraded yet has only this call.
+    if args.is_bare() {
+        let CreateArgs { name, cert_san, email, .. } = args;
+        let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
+        return Ok(client.create_principal(request).await?);
+    }
+
+    let mut request = args.request(request_id)?;
+    let Some(path) = &args.token_out else { return Ok(client.onboard_principal(request).await?) };
+
+    // The file comes first, so that no failure can lose the secret of a valid token.
+    let token = prepared_token::save_or_reuse(path)?;
+    request.token_sha256 = token.hash.to_vec();
+    let answer = client.onboard_principal(request).await;
+
+    match &answer {
+        Err(error) if error.reason == Reason::ApprovalRequired => output::note(&format!(
+            "The token is in {}; it will work once the request is approved",
+            path.display()
+        )),
+        Err(error) if token.is_new_file && was_refused(error) => {
+            std::fs::remove_file(output_file::follow_links(path)).ok();
+        }
+        _ => {}
+    }
+    Ok(answer?)
+}
+
+impl CreateArgs {
+    fn is_bare(&self) -> bool {
+        let files = [&self.credentials, &self.signing_key, &self.token_out];
+        self.roles.is_empty()
+            && self.groups.is_empty()
+            && self.home_ring.is_none()
+            && self.jwt_sub.is_none()
+            && files.iter().all(|file| file.is_none())
+    }
+
+    fn request(&self, request_id: String) -> Result<v1::OnboardPrincipalRequest, CliError> {
+        let prepared = self.credentials.as_deref().map(public_credentials::read).transpose()?;
+        if let Some(other) = prepared.as_ref().filter(|newcomer| newcomer.name != self.name) {
+            let problem =
+                format!("these credentials were prepared for {}, not {}", other.name, self.name);
+            return Err(CliError::usage(problem, "correct the name or --credentials"));
+        }
+
+        let signing_key = match &self.signing_key {
+            Some(path) => Some(ed25519_key_file::public_key(path)?),
+            None => prepared.as_ref().and_then(|newcomer| newcomer.signing_key),
+        };
+
+        Ok(v1::OnboardPrincipalRequest {
+            request_id,
+            name: self.name.clone(),
+            email: self.email.clone(),
+            cert_san: self.cert_san.clone(),
+            jwt_subject: self.jwt_sub.clone().unwrap_or_default(),
+            signing_key: signing_key.map(Vec::from).unwrap_or_default(),
+            token_sha256: prepared.map(|newcomer| newcomer.token_hash.to_vec()).unwrap_or_default(),
+            token_ttl_s: self.ttl.map_or(0, |ttl| ttl.as_secs()),
+            groups: self.groups.clone(),
+            home_ring: self.home_ring.clone().unwrap_or_default(),
+            roles: self.roles.clone(),
+            ..Default::default()
+        })
+    }
+}
+
+/// Whether the call has certainly had no effect.
+fn was_refused(error: &Error) -> bool {
+    matches!(
+        error.reason,
+        Reason::InvalidArgument
+            | Reason::Unauthenticated
+            | Reason::PermissionDenied
+            | Reason::NotFound
+            | Reason::AlreadyExists
+            | Reason::FeatureLevel
+    ) || error.code_name() == "UNIMPLEMENTED"
+}
+
+fn parse_role(text: &str) -> Result<v1::OnboardingRole, &'static str> {
+    let (role, scope) = text.split_once('@').unwrap_or((text, "cluster"));
+    // An empty scope means the cluster, which an unset shell variable must not grant.
+    if role.is_empty() || scope.is_empty() {
+        return Err("expected ROLE or ROLE@SCOPE, such as Reader@instance:shop");
+    }
+    Ok(v1::OnboardingRole { role: role.to_owned(), scope: scope.to_owned(), restriction: None })
+}

@@ -1,0 +1,135 @@
+//! Onboarding a principal: several commands that are approved together, and of which all or none take effect.
+
+use super::OnboardPrincipal;
+use crate::access::onboarding::{NewHome, Newcomer};
+use crate::approvals::description::{self, NameResolver};
+use crate::approvals::privilege_impact::PartImpact;
+use crate::approvals::{self, PrivilegeImpact};
+use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
+use crate::machine::command::Command;
+use crate::machine::prelude::*;
+use crate::machine::{apply, parts};
+use crate::{access, limits};
+
+impl CommandRules for OnboardPrincipal {
+    fn about(&self) -> CommandSpec {
+        let name = CommandName::OnboardPrincipal;
+        CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
+        let impact = |part: &Command| {
+            let scope = part.rules().about().acts_on.scope();
+            Some(PartImpact { action: part.action()?, scope, stake: part.rules().stake(step) })
+        };
+        PrivilegeImpact::Parts(self.parts().iter().filter_map(impact).collect())
+    }
+
+    /// Each part has an audit record of its own, with its facts.
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("principal", self.principal_id())
+    }
+
+    fn issues_credentials(&self) -> bool {
+        true
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        if let Newcomer::Existing(id) = self.principal {
+            access::principal_helpers::find(step.state, id)?;
+        }
+        if self.home.is_none() && self.roles.iter().any(|role| role.scope.is_none()) {
+            return Err(Refusal::NotFound { what: ObjectKind::Ring });
+        }
+        LimitKind::Bindings.check(self.roles.len(), limits::ROLES_PER_ONBOARDING)?;
+
+        // A part depends on those before it, so only a dry run shows whether all of them succeed.
+        approvals::rehearse(step, |step| self.run_parts(step, who))?;
+        self.run_parts(step, who)?;
+        Ok(Effect::Principal(self.principal_id()))
+    }
+
+    fn describe(&self, words: &CommandDescriber) -> String {
+        let names = NewNames { onboarding: self, known: words.names };
+        let describe = |part: &Command| match part {
+            // Its own description would say that the principal has no credential.
+            Command::CreatePrincipal(new) if new.mail.is_none() => {
+                format!("create the principal {}", new.name)
+            }
+            part => description::describe(part, &names),
+        };
+
+        let parts: Vec<_> = self.parts().iter().map(describe).collect();
+        if parts.is_empty() {
+            return format!("leave {} unchanged", words.principal(&self.principal_id()));
+        }
+        parts.join("; ")
+    }
+
+    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
+        None
+    }
+
+    fn on_restore(&self) -> RestoreRule {
+        RestoreRule::Lost
+    }
+}
+
+impl OnboardPrincipal {
+    fn run_parts(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
+        for part in self.parts() {
+            let rules = part.rules();
+            step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
+            apply::permit(step, who, rules)?;
+            apply::permit_widening(step, who, rules)?;
+
+            // Replacing a binding could narrow it, and removals have approval rules of their own.
+            if let Command::BindRole(bind) = &part
+                && let Some(former) = step.read().binding(&bind.grant)
+                && former.is_current(step.time.rights_ms())
+            {
+                return Err(Refusal::AlreadyExists { what: ObjectKind::Binding });
+            }
+
+            rules.apply(step, who)?;
+            parts::audit(step, CommandName::OnboardPrincipal, &part, None);
+        }
+
+        step.key = None;
+        Ok(())
+    }
+}
+
+/// Adds the names of what an onboarding creates, which no state has yet.
+struct NewNames<'a> {
+    onboarding: &'a OnboardPrincipal,
+    known: &'a dyn NameResolver,
+}
+
+impl NameResolver for NewNames<'_> {
+    fn time(&self, at_ms: u64) -> String {
+        self.known.time(at_ms)
+    }
+
+    fn key(&self, id: KeyId) -> String {
+        self.known.key(id)
+    }
+
+    fn instance(&self, id: InstanceId) -> String {
+        self.known.instance(id)
+    }
+
+    fn ring(&self, id: RingId) -> String {
+        match (&self.onboarding.home, self.onboarding.home_ring()) {
+            (Some(NewHome::New(_, name)), Some((_, new))) if new == id => name.clone(),
+            _ => self.known.ring(id),
+        }
+    }
+
+    fn principal(&self, id: PrincipalId) -> String {
+        match &self.onboarding.principal {
+            Newcomer::New { name, .. } if id == self.onboarding.principal_id() => name.clone(),
+            _ => self.known.principal(id),
+        }
+    }
+}

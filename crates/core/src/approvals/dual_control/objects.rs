@@ -1,0 +1,90 @@
+//! What the preset lets a KMIP client do with its own objects. Two people have approved the client's pin and its home ring, and
+//! nobody is there to approve when its machine boots.
+
+use crate::access::caller::CredentialRef;
+use crate::access::credentials::PIN_PREFIX;
+use crate::access::roles::Action;
+use crate::access::{AccessLookup, Authenticated};
+use crate::ids::{InstanceId, RingId};
+use crate::keys::lifecycle::KeyState;
+use crate::keys::model::KeyRecord;
+use crate::machine::command::{CreateKey, UpdateObject};
+use crate::machine::context::ApplyContext;
+use crate::state::State;
+
+/// Whether the caller is a pinned client, and `key` is an object in its home ring.
+pub fn is_own_object(facts: &dyn AccessLookup, who: &Authenticated, key: &KeyRecord) -> bool {
+    key.object.is_some()
+        && who.credential().is_some_and(is_pin)
+        && is_at_home(facts, who, key.instance, key.ring)
+}
+
+/// Whether the caller's deletion of `key` hides it at once, and waits for approval afterwards. Hiding disables the key, so a
+/// policy of the key that covers that prevents it.
+pub fn hides_first(state: &State<'_>, who: &Authenticated, key: &KeyRecord) -> bool {
+    let may_disable = key.approvals.as_ref().is_none_or(|own| !own.covers(Action::DisableKey))
+        && (key.state != KeyState::Deactivated || key.policy.disable_deactivated);
+
+    super::is_on(state) && is_own_object(state, who, key) && may_disable
+}
+
+/// Whether the command's key is an object of the pinned client that calls, or that has made the approved request.
+pub(super) fn is_by_owner(step: &ApplyContext, who: &Authenticated) -> bool {
+    let object = step.key.as_ref().filter(|key| key.object.is_some());
+    object.is_some_and(|key| is_by_client_of(step, who, key.instance, key.ring))
+}
+
+/// Whether somebody other than the ring's client stores an object whose bytes they know, or whose name is in use. A client
+/// takes the newest object that it locates, so that one could replace its key.
+pub(super) fn plants(step: &ApplyContext, who: &Authenticated, create: &CreateKey) -> bool {
+    let Some(object) = create.options.as_ref().and_then(|options| options.object.as_ref()) else {
+        return false;
+    };
+    if is_by_client_of(step, who, create.instance, create.ring) {
+        return false;
+    }
+
+    let is_in_use = |name| {
+        let wanted = std::slice::from_ref(name);
+        !step.read().locate_objects(create.ring, wanted, None, 1, 1).0.is_empty()
+    };
+    create.origin.is_some_and(|origin| origin.imported)
+        || object.attributes.iter().filter(|attribute| attribute.name == "Name").any(is_in_use)
+}
+
+/// Whether somebody other than its client changes the attributes by which an object is located.
+pub(super) fn renames(step: &ApplyContext, who: &Authenticated, update: &UpdateObject) -> bool {
+    update.change.is_of_attribute() && !is_by_owner(step, who)
+}
+
+fn is_by_client_of(
+    step: &ApplyContext,
+    who: &Authenticated,
+    instance: InstanceId,
+    ring: RingId,
+) -> bool {
+    let state = step.read();
+    let is_pinned = match who.credential() {
+        Some(CredentialRef::Approval(id)) => {
+            state.approval(*id).is_some_and(|request| is_pin(&request.credential))
+        }
+        credential => credential.is_some_and(is_pin),
+    };
+
+    is_pinned && is_at_home(&state, who, instance, ring)
+}
+
+fn is_pin(credential: &CredentialRef) -> bool {
+    matches!(credential, CredentialRef::Certificate(id, _) if id.starts_with(PIN_PREFIX))
+}
+
+fn is_at_home(
+    facts: &dyn AccessLookup,
+    who: &Authenticated,
+    instance: InstanceId,
+    ring: RingId,
+) -> bool {
+    facts.principal(who.caller().principal()).is_some_and(|client| {
+        client.home_instance == Some(instance) && client.home_ring(instance) == Some(ring)
+    })
+}

@@ -1,0 +1,85 @@
+"""The life of a real PyKMIP client under the signed preset `dual-control`."""
+
+import json
+
+import pytest
+from kmip.core import enums
+from kmip.core.factories.attributes import AttributeFactory
+from kmip.pie.client import ProxyKmipClient
+from kmip.pie.exceptions import KmipOperationFailure
+from kmip.pie.objects import SymmetricKey
+
+AES = enums.CryptographicAlgorithm.AES
+KEY = bytes(range(32))
+
+
+def name(text):
+    return AttributeFactory().create_attribute(enums.AttributeType.NAME, text, 0)
+
+
+def test_a_client_lives_without_waiting_and_people_approve_the_rest(site):
+    folder = site.development_cluster("--nodes", "1", "--policy", "dual-control", "--signed")
+    port = json.loads((folder / "dev.json").read_text())["nodes"][0]["kmip"].rpartition(":")[2]
+
+    def open_requests():
+        return [request["id"] for request in site.json("approval", "list", "--state", "open")["requests"]]
+
+    def sign(request):
+        for person in "admin", "approver-1":
+            assert request in open_requests()
+            login = [] if person == "admin" else ["--token-file", folder / f"{person}.token"]
+            site.run(*login, "approval", "approve", request, "--sign-key", folder / f"{person}.sign-key", "--yes")
+
+    def waits(*command):
+        done = site.run("-o", "json", *command, check=False)
+        assert done.returncode == 4 and "will not start" not in done.stderr, done.stderr
+        return json.loads(done.stdout)["approval_request"]["id"]
+
+    def connect(directory):
+        return site.cleanup.enter_context(ProxyKmipClient(config_file=str(site.directory / directory / "pykmip.conf")))
+
+    enroll = ["kmip", "enroll", "db", "--port", port]
+    request = waits(*enroll)
+    assert waits(*enroll) == request and "kmip-db" not in site.run("key-ring", "list").stdout
+    sign(request)
+
+    client = connect("db")
+    created = client.create(AES, 256, name="master")
+    registered = client.register(SymmetricKey(AES, 256, KEY, name="draft"))
+    client.modify_attribute(registered, attribute=name("volume"))
+    client.activate(created)
+    material = client.get(created).value
+    assert client.locate(attributes=[name("volume")]) == [registered] and client.get(registered).value == KEY
+    client.revoke(enums.RevocationReasonCode.SUPERSEDED, created)
+    assert open_requests() == []
+
+    # The name is free at once, and two people start the deletion.
+    client.destroy(created)
+    for call in client.get, client.get_attributes, client.destroy:
+        with pytest.raises(KmipOperationFailure, match="ITEM_NOT_FOUND"):
+            call(created)
+    successor = client.create(AES, 256, name="master")
+    assert client.locate(attributes=[name("master")]) == [successor]
+    assert "KMIP, hidden: master" in site.run("key", "list").stdout
+    [deletion] = open_requests()
+    sign(deletion)
+    site.run("key", "cancel-deletion", created)
+    sign(waits("key", "enable", created))
+    assert client.get(created).value == material
+
+    # A renewal is one request, and repeating the first enrollment does not undo the revocation of its pin.
+    [old] = site.json("principal", "credential", "list", "db")["credentials"]
+    sign(waits(*enroll, "--dir", "renewed"))
+    site.run(*enroll, "--dir", "renewed")
+    site.run("principal", "credential", "revoke", old["id"])
+    assert "has been revoked" in site.run(*enroll, check=False).stderr
+    client = connect("renewed")
+    assert client.get(registered).value == KEY and open_requests() == []
+
+    # Neither a token nor a role on another ring has the exemption.
+    sign(waits("token", "create", "db", "--token-out", "db.token"))
+    waits("--token-file", "db.token", "key", "export", registered, "--out", "exported")
+    foreign = site.json("kmip", "create", "other", "--ring", "default")["key"]["id"]
+    sign(waits("role", "bind", "ReaderPlus", "--principal", "db"))
+    with pytest.raises(KmipOperationFailure, match="needs approval"):
+        client.get(foreign)
