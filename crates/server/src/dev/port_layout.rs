@@ -193,7 +193,9 @@ impl DevPortLayout {
         };
         let nodes: Option<Vec<DevNodePorts>> = members.iter().map(place).collect();
         let layout = Self { nodes: nodes.ok_or_else(unusable)? };
-        if layout.nodes.is_empty() || layout.members() != members {
+        let without_sites =
+            members.into_iter().map(|member| InitialMember { site: None, ..member });
+        if layout.nodes.is_empty() || !without_sites.eq(layout.members()) {
             Err(unusable())
         } else {
             Ok(Some(layout))
@@ -320,7 +322,8 @@ mod tests {
     async fn the_layout_of_a_folder_stays() {
         let (_parent, folder) = folder();
         let first = DevPortLayout::settle(&folder, Some(3), Some(0)).await.unwrap();
-        certs_and_configs::prepare(&folder, &first, None, &[]).unwrap();
+        let sites = ["a", "b", "c"].map(String::from);
+        certs_and_configs::prepare(&folder, &first, None, &sites).unwrap();
         for (nodes, base) in [(None, None), (Some(3), Some(0)), (None, Some(first.nodes[0].port))] {
             assert_eq!(DevPortLayout::settle(&folder, nodes, base).await.unwrap(), first);
         }
