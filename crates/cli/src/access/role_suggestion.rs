@@ -60,6 +60,10 @@ fn comments(answer: &v1::SuggestRolesAnswer) -> String {
     let kept = |it: &v1::KeptBinding| about(it.binding.as_ref(), &it.description);
     section("Left unchanged:", answer.kept.iter().map(kept).collect());
     section("Warnings:", answer.warnings.iter().map(|it| it.description.clone()).collect());
+
+    if answer.changes.len() > 1 {
+        lines.push("If a command waits for approval, run them all again afterwards.".to_owned());
+    }
     lines.push(match answer.changes.is_empty() {
         true => "There is nothing to change.".to_owned(),
         false => "Nothing has been changed. To apply the suggestion, run:".to_owned(),

@@ -435,7 +435,7 @@ mod tests {
             json!({"id": "a1", "command": "DeleteKey", "target": "key:k1",
                 "description": "delete key orders", "digest": "5f", "requested_by": "wendy",
                 "reason": "CHG-7", "instance": "shop", "key_id": "k1", "key_aliases": ["orders", "sales"],
-                "context": [], "impact": null, "irreversible": null,
+                "bulk": null, "context": [], "impact": null, "irreversible": null,
                 "requested_at": "2026-11-21T10:00:00Z",
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
                 "needed": 3, "missing": 1, "role": "Manager", "signed": false, "state": "open",

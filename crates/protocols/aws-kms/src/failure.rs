@@ -139,6 +139,14 @@ impl Failure {
         Self { kind, ..self }
     }
 
+    /// Tells the caller of a creation that waits for approval how to learn the new object's ID.
+    pub(crate) fn of_creation(mut self) -> Self {
+        if self.reason() == Some(Reason::ApprovalRequired) {
+            self.message += " (afterwards, repeat the call once to get the new ID)";
+        }
+        self
+    }
+
     pub(crate) fn json(&self) -> String {
         json!({"__type": self.kind, "message": self.message}).to_string()
     }
@@ -158,7 +166,6 @@ fn with_commands(advice: &str) -> String {
     let commands = [
         ("`BindRole`", "conclave role bind"),
         ("`SetHomeRing`", "conclave principal home"),
-        ("`Approve`", "conclave approval approve"),
         ("`SubmitShare`", "conclave operator unseal"),
     ];
     commands.iter().fold(advice.to_owned(), |text, (call, command)| text.replace(call, command))

@@ -208,7 +208,7 @@ impl From<v1::ItemRefusal> for Failure {
         Self::of_api(
             parse_reason(&item.reason),
             &item.message,
-            &item.next,
+            &CallError::for_other_protocols(&item.next),
             item.metadata.get("object").map(String::as_str),
         )
     }

@@ -115,10 +115,19 @@ impl ApiError {
         Self::new(Reason::NotInitialized, wait.text, wait.next)
     }
 
-    /// Returns the error for an operation that was not run because it awaits the given approval request.
+    /// Returns the error for a change that was not made because it awaits the given approval request.
     pub(crate) fn waits(approval: ApprovalId) -> Self {
+        Self::approval_required(approval, "the change runs by itself once it is approved")
+    }
+
+    /// Returns the error for a key use that awaits the given approval request.
+    pub(crate) fn use_waits(approval: ApprovalId) -> Self {
+        Self::approval_required(approval, "repeat the call once it is approved")
+    }
+
+    fn approval_required(approval: ApprovalId, afterwards: &str) -> Self {
         let message = "this operation requires approval and has not been executed yet";
-        let next = format!("ask the approvers to run: `Approve` {approval}");
+        let next = format!("{afterwards}; ask the approvers to run: `Approve` {approval}");
         Self::new(Reason::ApprovalRequired, message, next).with("approval", approval.to_string())
     }
 

@@ -49,7 +49,7 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
     let made = request.change::<rpc::CreateGrant>(call).await.map_err(|failure| {
         match failure.reason() {
             Some(Reason::SamePrincipal) => failure.renamed("AccessDeniedException"),
-            _ => rename_unknown(failure, INVALID_ARN),
+            _ => rename_unknown(failure, INVALID_ARN).of_creation(),
         }
     })?;
     // A token only names the grant, which is in effect on all nodes already. As in AWS, each call returns another one.

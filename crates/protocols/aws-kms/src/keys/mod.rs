@@ -59,10 +59,9 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
         options: Some(v1::KeyOptions { awaits_import, extras, ..Default::default() }),
         ..Default::default()
     };
-    metadata(
-        request,
-        &policies::create_key(request, call, spec.algorithm).await?.key.unwrap_or_default(),
-    )
+
+    let created = policies::create_key(request, call, spec.algorithm).await;
+    metadata(request, &created.map_err(Failure::of_creation)?.key.unwrap_or_default())
 }
 
 pub(crate) async fn describe(request: &AwsRequest) -> AwsResult {

@@ -1,7 +1,7 @@
 //! The two ends of a migration, and the reasons why a key is not copied.
 
 use super::source::{Source, SourceError};
-use conclave_client::{Client, Error};
+use conclave_client::{Client, Error, Reason};
 use conclave_conventions::advice::with_cli_names;
 use tonic::Code;
 
@@ -25,6 +25,13 @@ impl From<Error> for CopyError {
         match error.code {
             Code::Unavailable | Code::Unauthenticated | Code::DeadlineExceeded => {
                 Self::Fatal(Box::new(error))
+            }
+            // The approval makes one change, but the copy may need more, and must still be verified.
+            _ if error.reason == Reason::ApprovalRequired => {
+                let id = error.metadata.get("approval").map_or("ID", String::as_str);
+                Self::Key(format!(
+                    "a step waits for approval; run this command again after the approvers have run: conclave approval approve {id}"
+                ))
             }
             _ => Self::Key(format!("{}; {}", error.message, with_cli_names(&error.next))),
         }

@@ -1,0 +1,94 @@
+//! Tells a requester who must approve, whether they must sign, and what to do afterwards.
+
+use conclave_client::v1;
+use conclave_core::machine::command_name::CommandName;
+
+/// Returns the next step for a request.
+pub(crate) fn next(approval: &v1::Approval) -> String {
+    let option = if approval.signed { " --sign-key FILE" } else { "" };
+    let must_repeat = approval.command == CommandName::UseKey.as_str();
+    let afterwards = match must_repeat {
+        true => "then you run this command again",
+        false => "the cluster then makes the change, so you need not repeat this command",
+    };
+
+    // A retry with the same request ID names the same approval request, even after it has ended.
+    match approval.state.as_str() {
+        "open" => {
+            let who = who_approves(approval);
+            format!("{who}: conclave approval approve {}{option}; {afterwards}", approval.id)
+        }
+        "granted" if approval.bulk.is_some() => {
+            format!("the cluster is changing the keys; see: conclave approval show {}", approval.id)
+        }
+        "executed" if !must_repeat => "nothing; the change was approved and made".to_owned(),
+        _ => "to go on, run this command again, without --request-id".to_owned(),
+    }
+}
+
+fn who_approves(approval: &v1::Approval) -> String {
+    let role = &approval.role;
+    let others = |count: u32| match count {
+        1 => format!("another {role}"),
+        _ => format!("{count} other {role}s"),
+    };
+
+    // Nodes of early releases do not report how many approvals are missing.
+    let given = u32::from(!approval.signed);
+    let missing = approval.missing.unwrap_or(approval.needed.saturating_sub(given)).max(1);
+    let has_signed = approval.agreements.iter().any(|vote| vote.principal == approval.requested_by);
+    let may_sign = approval.signed && !approval.by_access_key && !has_signed;
+
+    match (may_sign, missing) {
+        (true, 1) => format!("you or {} runs", others(1)),
+        (true, _) => format!("you and {}, or {}, each run", others(missing - 1), others(missing)),
+        (false, 1) => format!("{} runs", others(1)),
+        (false, _) => format!("{} each run", others(missing)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(signed: bool, missing: u32) -> v1::Approval {
+        v1::Approval {
+            id: "a1".to_owned(),
+            state: "open".to_owned(),
+            role: "Manager".to_owned(),
+            requested_by: "wendy".to_owned(),
+            missing: Some(missing),
+            signed,
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn the_advice_counts_the_missing_approvers_and_asks_for_signatures() {
+        let own_vote = v1::Agreement { principal: "wendy".to_owned(), ..Default::default() };
+
+        for (approval, who) in [
+            (request(false, 1), "another Manager runs:"),
+            (request(false, 2), "2 other Managers each run:"),
+            (request(true, 2), "you and another Manager, or 2 other Managers, each run:"),
+            (request(true, 1), "you or another Manager runs:"),
+            (v1::Approval { agreements: vec![own_vote], ..request(true, 1) }, "another Manager"),
+            (v1::Approval { by_access_key: true, ..request(true, 2) }, "2 other Managers"),
+        ] {
+            let advice = next(&approval);
+            assert!(advice.starts_with(who), "{advice}");
+            assert_eq!(advice.contains("a1 --sign-key FILE"), approval.signed, "{advice}");
+        }
+    }
+
+    #[test]
+    fn the_advice_says_whether_to_repeat_the_command() {
+        let change = request(false, 1);
+        let key_use = v1::Approval { command: "UseKey".to_owned(), ..change.clone() };
+        let executed = v1::Approval { state: "executed".to_owned(), ..change.clone() };
+
+        assert!(next(&change).ends_with("you need not repeat this command"));
+        assert!(next(&key_use).ends_with("run this command again"));
+        assert!(next(&executed).starts_with("nothing"));
+    }
+}
