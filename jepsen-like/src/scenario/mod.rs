@@ -25,6 +25,7 @@ pub mod revocation;
 pub mod seal_unseal_cycles;
 pub mod soak;
 pub mod upgrade;
+mod upgrade_approvals;
 pub mod usage_limit;
 
 /// The inputs of a scenario: the binaries, the scale and the seed.

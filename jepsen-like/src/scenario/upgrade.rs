@@ -1,11 +1,13 @@
 //! A cluster of an earlier release is upgraded one node at a time, under load.
 //!
 //! The steps are those of `docs/operations/upgrade.md`. Leadership passes between the releases in both directions, by
-//! transfers and by elections, and the second node is stopped while it leads.
+//! transfers and by elections, and the second node is stopped while it leads. Approval requests of the earlier release are
+//! completed through nodes of both releases, and after the feature level has risen.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::upgrade_approvals::{EarlierApprovals, feature_level};
 use super::{ScenarioContext, ScenarioReport};
 use crate::binary::BinaryUnderTest;
 use crate::cli::CliRunner;
@@ -28,6 +30,8 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
 const PREFIX: &str = "upgrade";
 /// The key for encrypt/decrypt round trips. It is rotated at each step, so both releases create versions of it.
 const KEY: &str = "data";
+/// How often the upgrade pauses to complete approval requests.
+const APPROVAL_STAGES: usize = 3;
 const CREATE_SIGNING_KEY: [&str; 5] = ["key", "create", "signer", "--algorithm", "ed25519"];
 
 /// Runs the scenario.
@@ -44,6 +48,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
     let operator = cluster.cli().token(&cluster.create_operator()?);
     cluster.cli().ok(&["key", "create", KEY])?;
     let old_can_sign = cluster.cli().run(&["sign", "--help"])?.done().is_ok();
+    let mut approvals = EarlierApprovals::create(cluster, APPROVAL_STAGES)?;
     let access = ClusterConnector::new(cluster, &cluster.ids());
     let sessions = access.with_failover().sessions(TIMEOUT)?;
     let plan = LifecycleWorkloadConfig {
@@ -64,7 +69,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
         round_trips: &round_trips,
         calls_per_step: context.scale.pick(50, 500),
     };
-    let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes());
+    let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes(&mut approvals));
     let history = load.stop()?;
     history.save(&cluster.dir().join("upgrade.jsonl"))?;
     // Report a failed call first: it stalls its client, and explains more than the resulting timeout.
@@ -83,6 +88,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
     let mut report = ScenarioReport::default();
     report.count("keys", tally.keys as u64);
     report.count("acknowledged", tally.acknowledged as u64);
+    report.count("approval_requests", approvals.completed);
     report.count("round_trips", done);
     report.count("decrypted_again", decrypted);
     report.count("longest_change_ms", longest.unwrap_or_default().as_millis() as u64);
@@ -110,13 +116,15 @@ struct RollingUpgrade<'a> {
 }
 
 impl RollingUpgrade<'_> {
-    fn all_nodes(&mut self) -> Result<()> {
+    fn all_nodes(&mut self, approvals: &mut EarlierApprovals) -> Result<()> {
+        let old_level = feature_level(&self.cluster.cli())?;
         self.serve()?;
         let second = self.cluster.wait_leader(&self.cluster.ids())?;
         let followers = self.cluster.others(&[second]);
         let (first, last) = (followers[0], followers[1]);
 
         self.replace(first)?;
+        approvals.complete_stage(self.cluster, &self.new_cli(first))?;
         self.new_algorithms_are_refused(first)?;
         self.lead(first)?;
         self.new_algorithms_are_refused(first)?;
@@ -128,6 +136,7 @@ impl RollingUpgrade<'_> {
         self.replace(second)?;
         self.lead(second)?;
         self.new_algorithms_are_refused(second)?;
+        approvals.complete_stage(self.cluster, &self.new_cli(last))?;
         // A new node votes for an old one.
         self.elect(last, first)?;
         self.lead(first)?;
@@ -135,6 +144,12 @@ impl RollingUpgrade<'_> {
 
         self.replace(last)?;
         let cli = self.new_cli(second);
+        wait_until(PROGRESS_WITHIN, "a higher feature level", || match feature_level(&cli) {
+            Ok(level) if level > old_level => Ok(()),
+            other => Err(format!("{other:?}")),
+        })?;
+        approvals.complete_stage(self.cluster, &cli)?;
+
         wait_until(PROGRESS_WITHIN, "a signing key", || {
             cli.ok(&CREATE_SIGNING_KEY).map_err(|it| it.to_string())
         })?;
