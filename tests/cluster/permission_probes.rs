@@ -446,7 +446,7 @@ rules! { |client, world|
         scope: "key:orders".into(), ..Default::default()
     });
     RequestKeyChanges => client.request_key_changes(v1::RequestKeyChangesRequest {
-        change: "disable".into(), keys: vec!["orders".into()], ..Default::default()
+        change: "disable".into(), keys: "orders".into(), ..Default::default()
     });
     ListApprovalKeys => async {
         let id = world.asked().await;

@@ -29,6 +29,7 @@ const INTERNAL_SUFFIXES: &[&str] = &[
     "_PER_SWEEP",
     "_DEFAULT",
     "_PER_TICK",
+    "KEYS_PER_BATCH",
     "_PER_ENTRY",
     "_PER_SEGMENT",
     "_PER_PURGE",

@@ -94,6 +94,14 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
+                "Keys in one approval request",
+                state::KEYS_PER_REQUEST,
+                Size(|node, n| {
+                    let request = json!({"change": "enable", "keys": vec!["data"; n].join(",")});
+                    node.call("Approvals/RequestKeyChanges", request)
+                }),
+            ),
+            count(
                 "Changes in one `CheckKeyChanges` call",
                 service::CHANGES_CHECKED,
                 Size(|node, n| {

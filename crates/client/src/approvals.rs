@@ -52,6 +52,19 @@ impl Client {
         /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer = call(ListApprovals);
 
+        /// Opens one approval request for those of up to 10,000 keys whose change needs approval. It changes no key, so make
+        /// a call of its own for each key that is in none of the returned requests.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
+        fn request_key_changes(RequestKeyChangesRequest) -> RequestKeyChangesAnswer = change(RequestKeyChanges);
+
+        /// Lists one page of the keys of such a request, each with its result.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn list_approval_keys(ListApprovalKeysRequest) -> ListApprovalKeysAnswer = call(ListApprovalKeys);
+
         /// Approves another principal's request. If this is the last approval needed, the command is executed.
         ///
         /// # Errors

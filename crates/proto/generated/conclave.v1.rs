@@ -19362,9 +19362,10 @@ pub struct RequestKeyChangesRequest {
     /// "enable", "disable" or "rotate".
     #[prost(string, tag = "2")]
     pub change: ::prost::alloc::string::String,
-    /// IDs or aliases of 1 to 10,000 keys. Keys that do not exist, or that the caller cannot change, are ignored.
-    #[prost(string, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// IDs or aliases of 1 to 10,000 keys, separated by commas, because a list in a request can have only 1,000 items. Keys
+    /// that do not exist, or that the caller cannot change, are ignored.
+    #[prost(string, tag = "3")]
+    pub keys: ::prost::alloc::string::String,
     /// Open no request, and only report which keys need approval.
     #[prost(bool, tag = "4")]
     pub dry_run: bool,

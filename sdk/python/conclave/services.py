@@ -708,9 +708,9 @@ class Approvals(Service):
         """Accepts the roles and credentials that `ListUnacceptedApprovers` lists, so that their holders can approve requests. The call itself requires approval under the same policies."""
         return self._call("Approvals/AcceptApprovers", Effect.CHANGE, v1.AcceptApproversRequest(request_id=request_id, scope=scope, principals=principals or [], indexes=indexes or []), v1.ApprovalPolicyAnswer)
 
-    def request_key_changes(self, *, request_id: str = "", change: str = "", keys: list[str] | None = None, dry_run: bool = False) -> v1.RequestKeyChangesAnswer:
+    def request_key_changes(self, *, request_id: str = "", change: str = "", keys: str = "", dry_run: bool = False) -> v1.RequestKeyChangesAnswer:
         """Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that is in no request. The caller needs the action of that call. Requires feature level 15."""
-        return self._call("Approvals/RequestKeyChanges", Effect.CHANGE, v1.RequestKeyChangesRequest(request_id=request_id, change=change, keys=keys or [], dry_run=dry_run), v1.RequestKeyChangesAnswer)
+        return self._call("Approvals/RequestKeyChanges", Effect.CHANGE, v1.RequestKeyChangesRequest(request_id=request_id, change=change, keys=keys, dry_run=dry_run), v1.RequestKeyChangesAnswer)
 
     def list_approval_keys(self, *, id: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalKeysAnswer:
         """Lists the keys of a request that `RequestKeyChanges` opened, each with its result. Any other request has none. The caller must be able to see the request in `ListApprovals`."""

@@ -4494,8 +4494,8 @@ class RequestKeyChangesRequest:
     """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
     change: str = ""
     """\"enable\", \"disable\" or \"rotate\"."""
-    keys: list[str] = dataclasses.field(default_factory=list)
-    """IDs or aliases of 1 to 10,000 keys. Keys that do not exist, or that the caller cannot change, are ignored."""
+    keys: str = ""
+    """IDs or aliases of 1 to 10,000 keys, separated by commas, because a list in a request can have only 1,000 items. Keys that do not exist, or that the caller cannot change, are ignored."""
     dry_run: bool = False
     """Open no request, and only report which keys need approval."""
 

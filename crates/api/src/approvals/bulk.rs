@@ -185,19 +185,19 @@ impl ApprovalsService {
     }
 }
 
-fn selectors(keys: &[String]) -> Result<Vec<KeySelector>, ApiError> {
+fn selectors(keys: &str) -> Result<Vec<KeySelector>, ApiError> {
     if keys.is_empty() {
         return Err(ApiError::field("keys", "must name at least one key"));
     }
-    if keys.len() > KEYS_PER_REQUEST {
-        let message = format!(
-            "{} keys were given, but a request can have at most {KEYS_PER_REQUEST}",
-            keys.len()
-        );
+
+    let count = keys.split(',').count();
+    if count > KEYS_PER_REQUEST {
+        let message =
+            format!("{count} keys were given, but a request can have at most {KEYS_PER_REQUEST}");
         let next = "split the keys over several requests";
         return Err(ApiError::new(Reason::InvalidArgument, message, next).with("field", "keys"));
     }
-    keys.iter().map(|key| validate::key(key)).collect()
+    keys.split(',').map(|key| validate::key(key.trim())).collect()
 }
 
 fn requested_keys<'a>(

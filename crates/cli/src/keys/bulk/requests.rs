@@ -90,7 +90,7 @@ fn groups<'a>(
 fn request(change: BulkChange, ids: &[String]) -> v1::RequestKeyChangesRequest {
     v1::RequestKeyChangesRequest {
         change: change.verb().to_owned(),
-        keys: ids.to_vec(),
+        keys: ids.join(","),
         ..Default::default()
     }
 }
@@ -106,7 +106,9 @@ async fn send(
     match within_rate_limit(|| client.request_key_changes(request.clone())).await {
         Ok(answer) => {
             for opened in &answer.requests {
-                record(keys, &opened.key_ids, || KeyResult::Waiting(opened.approval_id.clone()));
+                record(keys, opened.key_ids.iter().map(String::as_str).collect(), || {
+                    KeyResult::Waiting(opened.approval_id.clone())
+                });
             }
             return Ok(answer.unrequested_key_ids);
         }
@@ -117,14 +119,17 @@ async fn send(
                     error.reason,
                     Reason::FeatureLevel | Reason::PermissionDenied | Reason::NotFound
                 ) => {}
-        Err(error) => record(keys, &request.keys, || KeyResult::Failed(error.clone())),
+        // An emergency stop must not depend on this question.
+        Err(_) if request.dry_run && request.change == BulkChange::Disable.verb() => {}
+        Err(error) => {
+            record(keys, request.keys.split(',').collect(), || KeyResult::Failed(error.clone()))
+        }
     }
     Ok(Vec::new())
 }
 
-fn record(keys: &mut [SelectedKey], ids: &[String], result: impl Fn() -> KeyResult) {
-    let ids: BTreeSet<&String> = ids.iter().collect();
-    for key in keys.iter_mut().filter(|key| ids.contains(&key.id)) {
+fn record(keys: &mut [SelectedKey], ids: BTreeSet<&str>, result: impl Fn() -> KeyResult) {
+    for key in keys.iter_mut().filter(|key| ids.contains(key.id.as_str())) {
         key.result = result();
     }
 }

@@ -260,6 +260,25 @@ async fn a_guarded_action_waits_for_a_second_person() {
 }
 
 #[tokio::test]
+async fn an_approver_sees_each_key_of_a_bulk_request() {
+    let node = node().await;
+    let keys = [node.admin.key("orders").await, node.admin.key("sales").await];
+    let bob = Browser::signed_in(&node, &node.admin.colleague("bob", "Manager").await).await;
+    node.admin.guard("DisableKey").await;
+
+    let request = v1::RequestKeyChangesRequest {
+        change: "disable".into(),
+        keys: keys.join(","),
+        ..Default::default()
+    };
+    let opened = node.admin.request_key_changes(request).await.unwrap();
+    let path = format!("/approvals/{}", opened.requests[0].approval_id);
+
+    bob.get(&path).await.has("Disable 2 keys").has(&keys[0]).has(&keys[1]).has("sales");
+    bob.complete(&path, &[("do", "approve")]).await.has("The cluster is changing the keys");
+}
+
+#[tokio::test]
 async fn an_approver_sees_what_cannot_be_undone_and_types_the_name() {
     let node = node().await;
     let scheduled = v1::PolicyChange { preset: "scheduled".to_owned(), ..Default::default() };
@@ -656,4 +675,36 @@ async fn a_description_from_the_aws_api_is_shown_safely_and_survives_an_edit_of_
     browser.submit(&path, &fields).await.is(303);
     let changed = node.admin.look(key).await.unwrap();
     assert_eq!((changed.description, changed.labels.len()), (text, 1));
+}
+
+#[tokio::test]
+async fn a_suspension_reaches_a_running_session() {
+    let node = node().await;
+    node.admin.key("orders").await;
+    let admin = Browser::signed_in(&node, &node.admin).await;
+    let ann = Browser::signed_in(&node, &node.admin.colleague("ann", "Manager").await).await;
+    let page = "/access/principal?principal=ann";
+
+    admin.complete(page, &[("do", "suspend")]).await.has(">Suspended<").has("Resume principal");
+    ann.get("").await.is(200).has("Your principal is suspended");
+    ann.get("/approvals").await.is(200);
+    ann.submit("/keys/orders/disable", &[("name", "orders")]).await.is(403);
+
+    admin.complete(page, &[("do", "resume")]).await.lacks(">Suspended<");
+    ann.get("/keys/orders").await.is(200).lacks("Your principal is suspended");
+}
+
+#[tokio::test]
+async fn a_change_that_leaves_too_few_approvers_is_confirmed_first() {
+    let node = node().await;
+    let ann = node.admin.colleague("ann", "Manager").await;
+    node.admin.guard("DeleteKey").await;
+    let admin = Browser::signed_in(&node, &node.admin).await;
+    let page = "/access/disable?principal=ann";
+
+    let question = admin.submit(page, &[("name", "ann")]).await.has("needs 2 and will have 1");
+    question.has("name=\"name\" value=\"ann\"").has("name=\"accept_lockout\"");
+    ann.key("orders").await;
+
+    admin.complete(page, &[("name", "ann"), ("accept_lockout", "yes")]).await.has(">Disabled<");
 }

@@ -9,7 +9,7 @@ fn request(change: &str, keys: &[String]) -> v1::RequestKeyChangesRequest {
     v1::RequestKeyChangesRequest {
         request_id: request_id(),
         change: change.into(),
-        keys: keys.to_vec(),
+        keys: keys.join(","),
         dry_run: false,
     }
 }
@@ -49,7 +49,7 @@ async fn any_node_continues_a_rotation_after_a_seal_and_a_new_wrapping_key() {
     assert!(!advance(&cluster, 1).await);
 
     for share in &shares[..3] {
-        cluster.submit(0, share).await.unwrap();
+        cluster.submit(1, share).await.unwrap();
     }
     assert!(advance(&cluster, 1).await);
     cluster.rotate_wrapping_key(&admin, &shares).await;

@@ -435,7 +435,7 @@ async fn approvals(rpc: Approvals, w: Rc<World>) -> Option<Request> {
         }
         RequestKeyChanges => {
             let keys = [w.key().await.id, w.key().await.id, w.key().await.id];
-            json!({"change": w.pick(&["enable", "disable", "rotate"]), "keys": keys})
+            json!({"change": w.pick(&["enable", "disable", "rotate"]), "keys": keys.join(",")})
         }
         Approve | RejectApproval | WithdrawApproval => json!({"id": w.approval().await}),
         ListApprovalPolicies

@@ -216,7 +216,7 @@ impl CallClient {
     }
 
     fn acknowledge(&self, call: Call, request: RequestId, response: &Value) {
-        if response.get(PENDING_APPROVAL).is_none() {
+        if response.get(PENDING_APPROVAL).is_none() && call != Call::RequestKeyChanges {
             let index = response["logIndex"].as_u64().expect("each change returns its log index");
             let acknowledged = AcknowledgedCall { path: call.path(), request, index };
             self.inner.workload.recorder.acknowledge(acknowledged);

@@ -1,8 +1,8 @@
-//! Generators for approval policies. Each uses a new instance, so that no other request needs approval.
+//! Generators for approval policies. Each uses a new instance or new keys, so that no other request needs approval.
 
 use serde_json::json;
 
-use super::{create_instance, create_principal, first_page, send_with_approval};
+use super::{create_instance, create_key, create_principal, first_page, send_with_approval};
 use crate::workload::calls::call::Call::*;
 use crate::workload::calls::client::Actor::{Admin, Manager};
 use crate::workload::calls::client::{CallClient, PENDING_APPROVAL, Step};
@@ -35,6 +35,50 @@ pub async fn new_approver(client: &mut CallClient) -> Step {
 
     let request = json!({"scope": scope, "principals": [principal]});
     send_with_approval(client, AcceptApprovers, request).await
+}
+
+/// Changes two guarded keys with one approval. Sometimes the second key changes first, and must then be skipped.
+pub async fn many_keys(client: &mut CallClient) -> Step {
+    let mut keys = Vec::new();
+    for _ in 0..2 {
+        let key = create_key(client, json!({})).await?;
+        let policy = json!({"scope": format!("key:{key}"), "actions": ["DisableKey", "RotateKey"], "approvers": 2});
+        client.send(Admin, SetApprovalPolicy, policy).await?;
+        keys.push(key);
+    }
+    keys.sort();
+
+    let rotates = client.dice().chance(50);
+    let request =
+        json!({"change": if rotates { "rotate" } else { "disable" }, "keys": keys.join(",")});
+    let requested = client.send(Admin, RequestKeyChanges, request).await?;
+    client.check_length("requests for two keys", &requested["requests"], 1);
+    let approval = json!({"id": requested["requests"][0]["approvalId"]});
+
+    let interferes = client.dice().chance(50);
+    if interferes {
+        let alias = client.new_name();
+        client.send(Manager, AddAlias, json!({"key": keys[1], "alias": alias})).await?;
+    }
+    client.send(Manager, Approve, approval.clone()).await?;
+
+    let listed = loop {
+        let listed = client.send(Manager, ListApprovalKeys, approval.clone()).await?;
+        if listed["keys"][1]["result"] != "pending" {
+            break listed;
+        }
+        client.pause().await;
+    };
+    let expected = if interferes { "skipped" } else { "changed" };
+    client.check("the result of the second key", &listed["keys"][1]["result"], expected);
+
+    let read = client.send(Manager, GetKey, json!({"key": keys[0]})).await?;
+    client.check(
+        "the version after a bulk request",
+        &read["key"]["primaryVersion"],
+        1 + u32::from(rotates),
+    );
+    Ok(())
 }
 
 /// Creates an instance with an approval policy, and returns its scope.
