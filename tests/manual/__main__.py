@@ -98,7 +98,7 @@ def tracked_pages() -> list[Path]:
 def with_cluster(pages: list[Path]) -> list[Path]:
     """Returns the pages on which a policy can be set, and prints why the others are left out."""
     reasons = {path: "it starts no cluster" for path in pages if not page.has_cluster(path, path.read_text())}
-    reasons |= {path: "`.ci/run kubernetes systemd` runs it" for path in tracked_files() if needs_more(path)}
+    reasons |= {path: "it needs Kubernetes or real systemd" for path in tracked_files() if needs_more(path)}
 
     for path, reason in reasons.items():
         print(f"note   {name_of(path)}: left out: {reason}")

@@ -20,7 +20,7 @@ FAILURES = f"{FOLDER}/failures"
 ORDERS = f"{FOLDER}/orders"
 APPROVERS = ("second", "third")
 
-REQUEST = re.compile(r"(?:approval approve|`Approve`) ([0-9a-f-]{36})")
+REQUEST = re.compile(r"approval approve ([0-9a-f-]{36})")
 REPEAT = re.compile(r"run this command again|repeat the call")
 NEVER_WAITS = re.compile(r"\b(encrypt|decrypt|key disable|token renew|operator (seal|drill|snapshot save))\b")
 RESULT_OPTIONS = ("--out", "--token-out", "--plain-out", "--wrapped-out")

@@ -53,9 +53,10 @@ class PolicySession(Session):
         if not self.has_policy:
             raise PageError(1, "the policy was never set, because no cluster has served")
 
-        # Some pages end with a sealed cluster.
-        self.check(1, "_is-unsealed || unseal; _approvers finish || true")
-        self.check_jobs(1)
+        try:
+            self.check(1, "check-requests")
+        finally:
+            self.check_jobs(1)
         self.approved = len(approvers.named())
 
     def start_policy(self, line: int) -> None:
@@ -66,6 +67,8 @@ class PolicySession(Session):
         case = special_cases.find(command.text)
         before = len(approvers.named())
         self.instruct(case, page_approves=treatment.status == WAITING)
+        if case.first_step:
+            self.check(command.line, case.first_step)
         outcome, problem = super().execute(command, host, text, treatment)
 
         job = f"{approvers.FOLDER}/program-{before}"

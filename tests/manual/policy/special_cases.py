@@ -14,6 +14,8 @@ class SpecialCase:
     changes: int = 1
     # Run the command again after an approval, whatever the error says.
     repeats: bool = False
+    # A command that the protocol requires before this one.
+    first_step: str = ""
     # The program makes one call, so the approval completes its job.
     is_one_call: bool = False
     # The page shows how the requester signs.
@@ -22,22 +24,29 @@ class SpecialCase:
     named_by: str = ""
 
 
+TWO_STEPS = "Key Protect refuses a deletion until setKeyForDeletion is called, as its error says"
+SILENT_DESTROY = "KMIP's Destroy succeeds at once, so the approvers find its request in their list"
+OPEN_DELETIONS = """conclave approval list --state open -o json |
+    jq -r '.requests[] | select(.command == "DeleteKey") | "approval approve " + .id'"""
+
 SPECIAL_CASES = [
     SpecialCase(r"^sh narrow\.sh", "the script says to run it again after an approval", repeats=True),
-    SpecialCase(r"^kp \S+ -X DELETE", "curl shows the status of the waiting call", is_one_call=True),
+    SpecialCase(
+        r"^kp keys/billing -X DELETE",
+        TWO_STEPS,
+        first_step="kp keys/billing/actions/setKeyForDeletion -X POST --fail",
+        is_one_call=True,
+    ),
+    SpecialCase(r"^node manage\.mjs delete", TWO_STEPS, first_step="node manage.mjs authorize $id"),
     SpecialCase(r"key delete deeds", "the page collects all signatures itself", page_signs=True),
     SpecialCase(
         r"^tofu -chdir=(aws|vault) (apply|destroy)",
-        "Terraform is run again after an approval, and changes several resources",
-        changes=4,
+        "Terraform is run again after an approval, and changes up to three resources",
+        changes=3,
         repeats=True,
     ),
-    SpecialCase(
-        r"python3 (mistake\.py|destroy\.py|-W ignore check_barbican\.py)",
-        "KMIP's Destroy succeeds at once, so the approvers find its request in their list",
-        named_by="conclave approval list --state open -o json | "
-        """jq -r '.requests[] | select(.command == "DeleteKey") | "approval approve " + .id'""",
-    ),
+    SpecialCase(r"python3 (mistake|destroy)\.py", SILENT_DESTROY, named_by=OPEN_DELETIONS),
+    SpecialCase(r"check_barbican\.py", SILENT_DESTROY, changes=6, named_by=OPEN_DELETIONS),
 ]
 
 

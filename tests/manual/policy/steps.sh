@@ -22,9 +22,21 @@ start-policy() {
     # A migrated cluster raises its feature level only after the unseal.
     wait-for conclave policy set cluster --preset "$1" --signed --yes
 
+    _intercept-conclave
+    echo started
+}
+
+# Fails if a request is unnamed or still open. The page may have sealed the cluster, or disabled its own principal.
+check-requests() {
+    local -x CONCLAVE_TOKEN_FILE=$POLICY_FOLDER/second.token
+    _is-unsealed || unseal
+    _approvers finish
+}
+
+_intercept-conclave() {
+    # shellcheck disable=SC2329 # The page calls it.
     conclave() { _conclave-under-policy "$@"; }
     export -f conclave _conclave-under-policy _signing-key _run-job _approvers
-    echo started
 }
 
 _is-unsealed() {
