@@ -99,6 +99,8 @@ fn key_protects_dual_authorization() -> Result<()> {
 
 fn a_repeated_command_keeps_its_secret(cluster: &Cluster, mary: &CliRunner) -> Result<()> {
     let admin = cluster.cli();
+    admin.ok(&["role", "bind", "Operator", "--principal", "wendy"])?;
+    let operator = cluster.cli().token(&cluster.dir().join("wendy.token"));
     let actions = "ManagePrincipals,ManageMembers";
     admin.ok(&[
         "policy",
@@ -111,16 +113,16 @@ fn a_repeated_command_keeps_its_secret(cluster: &Cluster, mary: &CliRunner) -> R
         "--yes",
     ])?;
 
-    for (command, file) in [
-        ("token create wendy --token-out", "kept.token"),
-        ("access-key create wendy --out", "kept.credentials"),
-        ("operator members add 4 --token-out", "kept.join"),
+    for (cli, command, file) in [
+        (&admin, "token create wendy --token-out", "kept.token"),
+        (&admin, "access-key create wendy --out", "kept.credentials"),
+        (&operator, "operator members add 4 --token-out", "kept.join"),
     ] {
         let words =
             |file: &'static str| Vec::from_iter(command.split(' ').chain([file, "-o", "json"]));
-        let id = waits(&admin.run(&words(file))?)?["id"].clone();
+        let id = waits(&cli.run(&words(file))?)?["id"].clone();
         for output in [file, "unwritten"] {
-            let request = waits(&admin.run(&words(output))?)?;
+            let request = waits(&cli.run(&words(output))?)?;
             ensure(request["id"] == id, || format!("{command} has asked again: {request}"))?;
         }
         ensure(!cluster.dir().join("unwritten").exists(), || {
@@ -128,7 +130,7 @@ fn a_repeated_command_keeps_its_secret(cluster: &Cluster, mary: &CliRunner) -> R
         })?;
 
         decide(mary, "approve", id.as_str().unwrap_or_default(), "executed")?;
-        admin.ok(&words(file))?;
+        cli.ok(&words(file))?;
     }
 
     cluster.cli().token(&cluster.dir().join("kept.token")).ok(&["key", "list"])?;

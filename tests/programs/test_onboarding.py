@@ -43,6 +43,10 @@ def test_a_team_is_appointed_by_one_recovery_and_onboards_with_one_request(site)
     assert prepared["nora"]["token_id"] in review and prepared["nora"]["signing_key"] in review
     sign(request, "alice", "bob")
 
+    unsigned = waits("policy", "set", "cluster", "--preset", "dual-control")
+    assert "it requires no signatures" in site.run("approval", "show", unsigned).stdout
+    site.run("approval", "withdraw", unsigned)
+
     application = ["principal", "create", "app", "--role", "Reader@instance:default", "--token-out", "app.token"]
     request = waits(*application)
     token = (site.directory / "app.token").read_text()

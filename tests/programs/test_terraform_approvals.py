@@ -33,6 +33,7 @@ class Approvers:
 
     def __init__(self, site, preset):
         self.site = site
+        self.preset = preset
         self.approved = {}
         for name in self.NAMES:
             key = Ed25519PrivateKey.generate()
@@ -54,7 +55,7 @@ class Approvers:
         self.approved[request_id] = request["description"]
 
     def assert_all_were_named(self):
-        assert self.approved
+        assert self.approved or self.preset == "dual-destructive"
         assert {request["id"] for request in self.site.json("approval", "list")["requests"]} == self.approved.keys()
 
 

@@ -4,7 +4,7 @@
 //! each name with the equivalent command or option.
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 75] = [
+const CLI_EQUIVALENTS: [(&str, &str); 76] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -38,6 +38,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 75] = [
     ("RemoveAccessPolicy", "conclave role revoke aws-policy:ID --key KEY"),
     ("ReopenInstance", "conclave instance reopen INSTANCE"),
     ("RestoreKey", "conclave key restore KEY"),
+    ("ResumePrincipal", "conclave principal resume PRINCIPAL"),
     ("RevokeGrant", "conclave role revoke aws-grant:ID --key KEY"),
     ("RotateKey", "conclave key rotate KEY"),
     ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),

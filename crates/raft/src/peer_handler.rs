@@ -299,6 +299,7 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
             | Command::CountUses(_)
             | Command::ReserveUses(_)
             | Command::RotateAtLimit(_)
+            | Command::ContinueKeyChanges(_)
             | Command::NoteBackup(_)
             | Command::RecordBucket(_)
             | Command::AttestErasure(_)

@@ -17,6 +17,7 @@ pub(crate) mod parse_options;
 mod publication;
 mod read;
 mod renewal;
+mod repeated_import;
 mod scan;
 mod state_and_metadata;
 mod usage;

@@ -16,7 +16,10 @@ const PAGES: &[(&str, &[&str])] = &[
     ("clients/vault-migration", &["migrate vault"]),
     ("guide/access", &["principal", "role"]),
     ("guide/approvals", &["policy", "approval"]),
-    ("guide/approvers", &["policy accept", "policy unaccepted"]),
+    (
+        "guide/approvers",
+        &["principal suspend", "principal resume", "policy accept", "policy unaccepted"],
+    ),
     ("guide/certificates", &["key csr", "key certificate"]),
     ("guide/credentials", &["token", "principal credential"]),
     (

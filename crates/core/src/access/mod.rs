@@ -18,6 +18,7 @@ pub mod login;
 pub(crate) mod login_rules;
 pub mod model;
 pub mod onboarding;
+mod onboarding_parts;
 pub(crate) mod principal_helpers;
 pub mod request_charges;
 mod resource;

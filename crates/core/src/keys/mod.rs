@@ -14,6 +14,7 @@ pub mod metadata;
 pub mod model;
 pub mod object;
 pub mod operation;
+pub mod promised_result;
 mod public_only;
 pub mod publication;
 mod repeated_import;

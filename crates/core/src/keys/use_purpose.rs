@@ -5,8 +5,6 @@
 use super::operation::Operation;
 use super::result_form::{EncryptionTarget, VersionPart, VersionSet};
 use crate::access::roles::Action;
-use crate::approvals::description::CommandDescriber;
-use crate::codec::hex;
 use crate::feature_levels;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
@@ -262,113 +260,6 @@ impl KeyUsePurpose {
     /// The action that the caller's roles must permit.
     pub fn action(&self) -> Action {
         self.operation().key_use().expect("every purpose is a key use").action
-    }
-
-    /// Describes the use of `key` in words, for approvers.
-    pub(crate) fn describe(&self, key: &str, words: &CommandDescriber) -> String {
-        let derived = |context: &Option<[u8; 32]>| match context {
-            Some(context) => format!("{key}, for one context (SHA-256 {})", hex(context)),
-            None => key.to_owned(),
-        };
-        match self {
-            Self::Encrypt { bytes, context } => {
-                format!("encrypt one {bytes}-byte plaintext with {}", derived(context))
-            }
-            Self::DataKey { bytes, context } => {
-                format!(
-                    "generate one {bytes}-byte data key with {}, and return its plaintext",
-                    derived(context)
-                )
-            }
-            Self::Decrypt { ciphertext } => {
-                format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
-            }
-            Self::Rewrap { ciphertext } => {
-                format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
-            }
-            Self::Export { version } => {
-                format!("export the material of version {version} of {key} once, in plaintext")
-            }
-            Self::Sign { version, scheme, digest } => {
-                format!(
-                    "sign one message ({scheme}, digest {}) with version {version} of {key}",
-                    hex(digest)
-                )
-            }
-            Self::Verify { signature, version, message } => {
-                format!(
-                    "verify one signature (SHA-256 {}) of one message (SHA-256 {}) with version {version} of {key}",
-                    hex(signature),
-                    hex(message)
-                )
-            }
-            Self::Mac { version, message } => {
-                format!(
-                    "make a MAC of one message (SHA-256 {}) with version {version} of {key}",
-                    hex(message)
-                )
-            }
-            Self::PublicKey { version } => {
-                format!("get the public key of version {version} of {key}")
-            }
-            Self::DecryptAsymmetric { version, ciphertext }
-            | Self::Decapsulate { version, ciphertext } => {
-                format!(
-                    "decrypt one ciphertext (SHA-256 {}) with version {version} of {key}",
-                    hex(ciphertext)
-                )
-            }
-            Self::SharedSecret { version, peer } => {
-                format!(
-                    "derive one secret from a public key (SHA-256 {}) with version {version} of {key}",
-                    hex(peer)
-                )
-            }
-            Self::Encapsulate => format!("encapsulate one secret with {key}"),
-            Self::DataKeyPair { algorithm, context } => {
-                format!(
-                    "generate one {algorithm} data key pair with {}, and return its plaintext",
-                    derived(context)
-                )
-            }
-            Self::Versions { versions, part } => match part {
-                VersionPart::Material => {
-                    format!("export the material of {versions} of {key} once, in plaintext")
-                }
-                VersionPart::HmacKey => {
-                    format!("export only the HMAC key of {versions} of {key} once, in plaintext")
-                }
-                VersionPart::Wrapped { destination, version, public_key } => format!(
-                    "export the material of {versions} of {key} once, wrapped for version {version} of {} \
-                     (public key with SHA-256 {})",
-                    words.key(destination),
-                    hex(public_key)
-                ),
-                VersionPart::PublicKey => format!("get the public keys of {versions} of {key}"),
-            },
-            Self::ReEncrypt { ciphertext, version, to } => {
-                let version = version.map(|number| format!("version {number} of "));
-                let associated_data = match &to.associated_data {
-                    Some(hash) => format!("one encryption context (SHA-256 {})", hex(hash)),
-                    None => "no encryption context".to_owned(),
-                };
-                format!(
-                    "re-encrypt one ciphertext (SHA-256 {}) from {}{key} to {} with {associated_data}, \
-                     without returning its plaintext",
-                    hex(ciphertext),
-                    version.unwrap_or_default(),
-                    words.key(&to.key)
-                )
-            }
-            Self::WrappedDataKey { bytes, context } => format!(
-                "generate one {bytes}-byte data key with {}, without returning its plaintext",
-                derived(context)
-            ),
-            Self::WrappedDataKeyPair { algorithm, context } => format!(
-                "generate one {algorithm} data key pair with {}, without returning its plaintext",
-                derived(context)
-            ),
-        }
     }
 }
 

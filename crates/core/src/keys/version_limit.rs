@@ -44,7 +44,7 @@ impl KeyRecord {
         self.version_numbers().take_while(|version| *version >= oldest).map(|_| 1).sum()
     }
 
-    pub(super) fn has_room_for_version(&self) -> bool {
+    pub(crate) fn has_room_for_version(&self) -> bool {
         self.version_count() < self.version_limit()
     }
 

@@ -73,13 +73,29 @@ pub(super) fn wait(
         return Ok(None);
     }
 
-    let asked = would_work
-        .and_then(|()| approvals::ask(step, who, name.as_str(), guarded, &needs, encoded));
+    let asked = would_work.and_then(|()| {
+        approvals::new_request::ask(step, who, name.as_str(), guarded, &needs, encoded)
+    });
+    if asked.is_ok() && guarded.takes_two {
+        reserve_imported_material(step, command)?;
+    }
+
     // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
     if command.key().is_some() && !action.is_use() {
         note_in_history(step, name.as_str(), &asked);
     }
     asked.map(|approval| Some(Effect::Waits { approval }))
+}
+
+/// Records the wrapped file of a waiting import as its key's. Anybody with a copy could otherwise import it into a key of their
+/// own before the approval.
+fn reserve_imported_material(step: &mut ApplyContext, command: &Command) -> Result<(), Refusal> {
+    let Command::RotateKey(rotate) = command else { return Ok(()) };
+    let Some((import, mut key)) = rotate.wrapped_import.zip(step.key.clone()) else {
+        return Ok(());
+    };
+
+    import.admit(step, &mut key)
 }
 
 /// Records in the history of the command's key that the command waits, or why it cannot.

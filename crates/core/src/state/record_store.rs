@@ -132,6 +132,10 @@ crate::named_enum::named_enum! {
     CertificateChains = 54 => "certificate_chains",
     /// Ring id, hash of an attribute, inverted key id (16 bytes each) -> nothing: the objects with that attribute.
     ObjectAttributes = 55 => "object_attributes",
+    /// Approval id (16 bytes) -> the list of keys of a bulk request.
+    BulkKeys = 56 => "bulk_keys",
+    /// Approval id (16 bytes) -> nothing: the approved bulk requests that have keys left.
+    BulkQueue = 57 => "bulk_queue",
 }
 
 impl Table {

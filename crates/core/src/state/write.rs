@@ -226,6 +226,7 @@ impl StateMut<'_> {
         self.move_approval(record, Some(record.next_ms()));
         self.put(Table::Approvals, record.id.bytes(), record);
         self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
+        self.index_bulk_request(record);
     }
 
     /// Removes an approval request and its index entries.
@@ -233,6 +234,7 @@ impl StateMut<'_> {
         self.move_approval(record, None);
         self.0.delete(Table::Approvals, record.id.bytes());
         self.0.delete(Table::ApprovalsOf, &requester_index_key(record));
+        self.delete_bulk_request(record);
     }
 
     fn move_approval(&mut self, record: &ApprovalRecord, after: Option<u64>) {

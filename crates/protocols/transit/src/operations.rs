@@ -5,7 +5,7 @@ use crate::params::{Params, base64};
 use crate::portable::alias_of;
 use crate::request::TransitRequest;
 use crate::response::{Failure, Reply, TransitResult};
-use conclave_core::keys::result_form::{PromisedResult, ResultForm};
+use conclave_core::keys::promised_result::{PromisedResult, ResultForm};
 use conclave_crypto::transit::hash::TransitHash;
 use conclave_formats::Reason;
 use conclave_proto::dispatch::MAX_ITEMS;

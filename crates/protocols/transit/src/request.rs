@@ -3,7 +3,7 @@
 use crate::limits::MAX_JSON_VALUES;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
-use conclave_core::keys::result_form::PromisedResult;
+use conclave_core::keys::promised_result::PromisedResult;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_formats::Reason;
 use conclave_formats::approval_reason;

@@ -11,6 +11,7 @@ use conclave_core::access::document::AccessDocument;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord};
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::description::quoted;
+use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::result_form::VersionPart;
@@ -118,11 +119,39 @@ impl AccessContext<'_> {
             },
             Command::SetApprovalPolicy(set) => {
                 let policy = set.policy.as_ref();
+                if let Some(new) = policy {
+                    self.add_weakening(set.scope, new);
+                }
+
                 let warning =
                     policy.and_then(|new| local_encryption::warning(self.state, set.scope, new));
                 self.sentences.extend(warning.map(|text| format!("Note that {text}.")));
             }
             _ => {}
+        }
+    }
+
+    /// A new policy replaces the whole of the current one, so an omitted option can weaken it by mistake.
+    fn add_weakening(&mut self, scope: Scope, new: &ApprovalPolicy) {
+        let current = match scope {
+            Scope::Cluster => self.state.approval_policy(),
+            Scope::Instance(id) => self.state.instance(id).and_then(|instance| instance.approvals),
+            Scope::Ring(..) | Scope::Key(_) => None,
+        };
+        let Some(current) = current else { return };
+
+        let losses = [
+            (current.signed && !new.signed, "it requires no signatures"),
+            (current.quorum > new.quorum, "it needs fewer approvers"),
+            (!new.covers_all_of(&current), "it covers fewer commands"),
+        ];
+        let losses: Vec<_> = losses
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| text.to_owned())
+            .collect();
+        if !losses.is_empty() {
+            self.add("The new policy is weaker than the current one".to_owned(), losses);
         }
     }
 

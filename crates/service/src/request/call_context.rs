@@ -26,7 +26,7 @@ use conclave_core::audit::journal::DataPlaneRecord;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::keys::material_expiry::ImportTerms;
-use conclave_core::keys::result_form::PromisedResult;
+use conclave_core::keys::promised_result::PromisedResult;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::{AppliedStateRecords, Replica};

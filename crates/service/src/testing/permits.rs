@@ -34,6 +34,7 @@ impl AccessLookup for FakeAccessFacts {
             joined: None,
             home_rings: None,
             home_instance: None,
+            suspended: None,
         })
     }
 

@@ -55,6 +55,7 @@ impl CommandRules for CreatePrincipal {
             joined: None,
             home_rings: None,
             home_instance: None,
+            suspended: None,
         };
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);

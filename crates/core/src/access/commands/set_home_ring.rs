@@ -75,7 +75,7 @@ impl SetHomeRing {
     ) -> Result<(), Refusal> {
         let (state, now_ms) = (step.read(), step.time.rights_ms());
         let present = Resource::Ring(self.instance, principal.ring_for_new_keys(self.instance));
-        let of_principal = HeldRoles::by(&state, principal.id, &principal.groups, now_ms);
+        let of_principal = HeldRoles::bound_to(&state, principal.id, &principal.groups, now_ms);
         let is_in_use = principal.home_ring(self.instance).is_some()
             || of_principal.permit(Action::CreateKey, present).is_ok();
         let may_change = HeldRoles::of(&state, who, now_ms)

@@ -4,6 +4,7 @@ use super::SetSuspension;
 use crate::access::grant::Subject;
 use crate::access::principal_helpers;
 use crate::approvals::PrivilegeImpact;
+use crate::machine::outcome::PreconditionProblem;
 use crate::machine::prelude::*;
 use crate::seal;
 
@@ -38,6 +39,9 @@ impl CommandRules for SetSuspension {
         }
         seal::confirmed(step.state)?;
         let mut record = principal_helpers::find(step.state, self.principal)?;
+        if record.disabled && !self.suspended {
+            return Err(Refusal::Precondition(PreconditionProblem::PrincipalDisabled));
+        }
 
         record.suspended = self.suspended.then_some(true);
         step.state.put_principal(&record);

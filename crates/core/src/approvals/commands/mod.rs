@@ -2,14 +2,18 @@
 
 mod accept_approvers;
 pub(crate) mod approve;
+mod change_keys;
+mod continue_key_changes;
 mod reject_request;
 mod set_approval_policy;
 mod withdraw_request;
+use super::bulk::model::{BulkAction, KeyList};
 use super::entitlement::Entitlement;
 use super::policy::ApprovalPolicy;
 use super::statement::ApproverSignature;
 use crate::access::grant::Scope;
-use crate::ids::ApprovalId;
+use crate::ids::{ApprovalId, InstanceId, RingId};
+use crate::keys::commands::RotateKey;
 use minicbor::{Decode, Encode};
 
 /// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
@@ -64,4 +68,39 @@ pub struct AcceptApprovers {
     /// The exact entitlements to accept. Any that a principal gains while approval is pending are not accepted.
     #[n(1)]
     pub entitlements: Vec<Entitlement>,
+}
+
+/// Opens one approval request for the same change to many keys; see [`super::bulk`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeKeys {
+    /// The change.
+    #[n(0)]
+    pub action: BulkAction,
+    /// The instance of the keys.
+    #[n(1)]
+    pub instance: InstanceId,
+    /// The key ring of the keys, if they all have the same.
+    #[n(2)]
+    pub ring: Option<RingId>,
+    /// The keys.
+    #[n(3)]
+    pub keys: KeyList,
+    /// The log index of the newest change to any of the keys. A key that changes later is skipped.
+    #[n(4)]
+    pub unchanged_since: u64,
+    /// The keys' own policies on the action. They decide when the work starts. Leaving one out gains nothing, because
+    /// each key is checked against its actual policy.
+    #[n(5)]
+    pub policies: Vec<ApprovalPolicy>,
+}
+
+/// Changes the next keys of an approved [`ChangeKeys`] request. Any unsealed node may propose it, any number of times.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ContinueKeyChanges {
+    /// The request.
+    #[n(0)]
+    pub approval: ApprovalId,
+    /// For a rotation, the new versions of the next keys. The batch ends before the first key that lacks one.
+    #[n(1)]
+    pub rotations: Vec<RotateKey>,
 }

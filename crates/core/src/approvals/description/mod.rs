@@ -5,6 +5,7 @@
 
 pub(crate) mod format_values;
 pub(crate) mod irreversible;
+mod key_use;
 
 pub use format_values::quoted;
 pub use irreversible::irreversible_effects;

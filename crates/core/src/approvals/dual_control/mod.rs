@@ -40,17 +40,14 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         }
         Command::SetGroupMember(set) => set.member || removes_approver(),
         Command::BindRole(bind) => access::widens_binding(step, bind) || removes_approver(),
-        Command::PutAccessDocument(put) => {
-            access::widens_document(step, who, put) || removes_approver()
-        }
+        Command::PutAccessDocument(put) => access::widens_document(step, who, put),
 
         // Taking access away.
         Command::DisablePrincipal(_)
         | Command::RevokeToken(_)
         | Command::RevokeCredential(_)
         | Command::RemoveIssuer(_)
-        | Command::UnbindRole(_)
-        | Command::RemoveAccessDocument(_) => removes_approver(),
+        | Command::UnbindRole(_) => removes_approver(),
 
         // Destroying, or bringing a destruction closer. An expiry is permanent once it is reached.
         Command::DeleteKey(_)
@@ -108,6 +105,7 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
 
         // Stopping.
         Command::DisableKey(_)
+        | Command::RemoveAccessDocument(_)
         | Command::LockKeyExport(_)
         | Command::Seal(_)
         | Command::DisableAutoUnseal(_) => false,

@@ -34,22 +34,21 @@ pub(super) fn is_by_owner(step: &ApplyContext, who: &Authenticated) -> bool {
     object.is_some_and(|key| is_by_client_of(step, who, key.instance, key.ring))
 }
 
-/// Whether somebody other than the ring's client stores an object whose bytes they know, or whose name is in use. A client
-/// takes the newest object that it locates, so that one could replace its key.
+/// Whether somebody other than the ring's client stores an object whose bytes they know, or adds one to a client's objects. A
+/// client locates by any attribute and takes the newest match, so the new object could replace its key.
 pub(super) fn plants(step: &ApplyContext, who: &Authenticated, create: &CreateKey) -> bool {
-    let Some(object) = create.options.as_ref().and_then(|options| options.object.as_ref()) else {
-        return false;
-    };
-    if is_by_client_of(step, who, create.instance, create.ring) {
+    let is_object = create.options.as_ref().is_some_and(|options| options.object.is_some());
+    if !is_object || is_by_client_of(step, who, create.instance, create.ring) {
         return false;
     }
 
-    let is_in_use = |name| {
-        let wanted = std::slice::from_ref(name);
-        !step.read().locate_objects(create.ring, wanted, None, 1, 1).0.is_empty()
+    let state = step.read();
+    let has_keys = !state.keys_in(create.ring, None, 1).is_empty();
+    let is_home = || {
+        let principals = state.principals(None, usize::MAX);
+        principals.iter().any(|client| client.home_ring(create.instance) == Some(create.ring))
     };
-    create.origin.is_some_and(|origin| origin.imported)
-        || object.attributes.iter().filter(|attribute| attribute.name == "Name").any(is_in_use)
+    create.origin.is_some_and(|origin| origin.imported) || (has_keys && is_home())
 }
 
 /// Whether somebody other than its client changes the attributes by which an object is located.

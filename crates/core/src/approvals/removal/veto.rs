@@ -2,13 +2,14 @@
 
 use super::Removal;
 use crate::access::caller::CredentialRef;
+use crate::access::credentials::Credential;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::PrincipalRecord;
 use crate::access::restriction::Rights;
 use crate::access::roles::{Action, Role};
 use crate::access::{Authenticated, HeldRoles, Resource};
-use crate::approvals::ApprovalRecord;
 use crate::approvals::requirements::{in_force, key_of};
+use crate::approvals::{ApprovalRecord, roster};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
@@ -78,16 +79,24 @@ pub(crate) fn check_appointment(
     Ok(())
 }
 
-/// Whether the cluster has several Managers, and each of them is affected.
+/// Whether the cluster has several Managers who can log in, and each of them is affected.
 fn affects_all_managers(
     step: &ApplyContext,
     is_affected: impl Fn(&PrincipalRecord) -> bool,
 ) -> bool {
     let state = step.read();
+    let now_ms = step.time.rights_ms();
+    let tokens = roster::live_tokens(&state, now_ms);
+
+    let is_login = |credential: Credential| {
+        !credential.is_pin() && !matches!(credential, Credential::SigningKey(_))
+    };
     let is_manager = |principal: &PrincipalRecord| {
-        let now_ms = step.time.rights_ms();
+        let can_log_in =
+            tokens.contains_key(&principal.id) || principal.credentials().any(is_login);
         let bound = HeldRoles::bound_to(&state, principal.id, &principal.groups, now_ms);
         !principal.disabled
+            && can_log_in
             && bound.on(Resource::Cluster).any(|rights| rights == Rights::of(Role::Manager))
     };
     let mut managers = state.principals(None, usize::MAX);

@@ -3,7 +3,7 @@
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
 
-/// Why a command does not fit the present members, key or shares.
+/// Why a command does not fit the present members, key, shares or principal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum PreconditionProblem {
     /// No member has this node ID.
@@ -46,6 +46,10 @@ pub enum PreconditionProblem {
     #[error("the excluded shares do not fit the cluster's present shares and threshold")]
     #[n(9)]
     ExcludedShares,
+    /// Resuming the principal would give it nothing back.
+    #[error("the principal is disabled, which is permanent")]
+    #[n(10)]
+    PrincipalDisabled,
 }
 
 impl PreconditionProblem {
@@ -53,7 +57,10 @@ impl PreconditionProblem {
         match self {
             Self::NotAMember(_) | Self::Replaced(_) | Self::EmptySite(_) => Reason::NotFound,
             Self::HoldsKeys(_) => Reason::AlreadyExists,
-            Self::NotAVoter(_) | Self::Witness(_) | Self::ExcludedShares => Reason::InvalidArgument,
+            Self::NotAVoter(_)
+            | Self::Witness(_)
+            | Self::ExcludedShares
+            | Self::PrincipalDisabled => Reason::InvalidArgument,
             Self::DeletionForbidden | Self::ObjectActive | Self::PlainImport => {
                 Reason::ApprovalDenied
             }

@@ -380,6 +380,9 @@ pub enum LimitKind {
     /// Bytes of the attributes of an object.
     #[n(37)]
     AttributeBytes,
+    /// Keys of a bulk request.
+    #[n(38)]
+    KeysPerRequest,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -405,6 +408,7 @@ impl std::fmt::Display for LimitKind {
             Self::VersionsAtOnce => {
                 "versions of destroyed keys in one deletion; purge some keys first"
             }
+            Self::KeysPerRequest => "keys per approval request",
             Self::Approvals => "open approval requests per principal",
             Self::Credentials => "credentials per principal, not counting tokens",
             Self::Issuers => "issuers per cluster",

@@ -8,7 +8,7 @@ use crate::limits::MAX_CIPHERTEXT;
 use crate::material_id;
 use crate::request::AwsRequest;
 use conclave_core::access::roles::Action;
-use conclave_core::keys::result_form::{PromisedResult, ResultForm};
+use conclave_core::keys::promised_result::{PromisedResult, ResultForm};
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use conclave_front::InProcessClient;

@@ -12,6 +12,8 @@ use futures::try_join;
 
 /// Number of approval requests per page.
 const PAGE: u32 = 200;
+/// Number of keys per page of a request for many keys.
+const KEYS_PER_PAGE: u32 = 1_000;
 
 #[derive(Template)]
 #[template(path = "approvals.html")]
@@ -41,6 +43,8 @@ struct ApprovalPage {
     decides: bool,
     uses: RecentUses,
     registrations: Vec<v1::Registration>,
+    /// One page of the keys of a request for many keys.
+    listed: v1::ListApprovalKeysAnswer,
 }
 
 /// Returns the number of approvals that count. The requester counts as one, unless signatures are required.
@@ -103,7 +107,16 @@ pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
         try_join!(PageLayout::of(visit, "/approvals"), visit.call::<rpc::GetApproval>(request))?;
     let mut asked = found.approval.unwrap_or_default();
     let impact = asked.key_details.take().and_then(|details| details.impact);
+
+    let cursor = visit.query("after").to_owned();
+    let request = v1::ListApprovalKeysRequest { id: id.to_owned(), limit: KEYS_PER_PAGE, cursor };
+    let listed = match asked.bulk {
+        Some(_) => visit.call::<rpc::ListApprovalKeys>(request).await?,
+        None => v1::ListApprovalKeysAnswer::default(),
+    };
+
     Ok(ConsoleResponse::page(&ApprovalPage {
+        listed,
         title: title(&asked),
         decides: asked.waits_for_caller && asked.credential_problem.is_empty(),
         what: HtmlDescription::new(&asked.description),

@@ -16,7 +16,7 @@ use std::borrow::Cow;
 pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
     Cow::Borrowed(match refusal {
         Refusal::CredentialInvalid => {
-            "use a valid token or client certificate; an Administrator can create one, and a recovery token works only after its delay"
+            "use a valid token or client certificate; an Administrator can create one, which may need approval first, and a recovery token works only after its delay"
         }
         Refusal::FeatureLevel { .. } => {
             "upgrade all nodes to a release that supports the operation, then retry"
@@ -72,7 +72,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "to create a new approval request, run the original command again"
         }
         Refusal::TooFewApprovers { .. } => {
-            "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each: `AddCredential`; accept approvers who are newer than the current policy: `AcceptApprovers`"
+            "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each: `AddCredential`; for an instance or a key, accept approvers who are newer than its policy: `AcceptApprovers`"
         }
         Refusal::Issuer(problem) => after_issuer(problem),
         Refusal::IssuerName => "choose another name for the issuer, without a colon",
@@ -214,6 +214,7 @@ fn after_precondition(problem: &PreconditionProblem) -> &'static str {
         | P::ExcludedShares => {
             "reject the request; if the change is still wanted, its requester can make a new one"
         }
+        P::PrincipalDisabled => "create a new principal",
     }
 }
 

@@ -136,6 +136,17 @@ fn a_replaced_manager_cannot_stop_the_recovery_unless_all_managers_are_replaced(
 }
 
 #[test]
+fn a_manager_who_cannot_log_in_does_not_take_the_veto_from_the_others() {
+    let mut script = dual_control();
+    script.by("max").send(revoke("max")).unwrap();
+    let appointment = replacing(&["mary", "admin"]);
+    start(&mut script, &appointment).unwrap();
+
+    let stop = Command::StopRecovery(StopRecovery { recovery: appointment.id() });
+    assert_eq!(script.by("mary").send(stop).map(drop), Ok(()));
+}
+
+#[test]
 fn a_manager_of_an_instance_can_stop_an_appointment_for_it() {
     let mut script = signing_company(home_scope(), ApprovalPreset::DualDelete);
     let request =

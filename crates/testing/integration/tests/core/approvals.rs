@@ -388,7 +388,8 @@ fn changing_the_approvers_needs_approval() {
         add_credential("puppet", Credential::SigningKey([8; 32])),
         ask_for(Scope::Cluster, ApprovalPreset::DualDestructive),
         create_token("max", "stolen", DAY),
-        set_policy(home_scope(), None),
+        ask_for(home_scope(), ApprovalPreset::DualDelete),
+        set_policy(Scope::Cluster, None),
         move_to("orders", ring_id("mine")),
     ];
     for attempt in attempts {

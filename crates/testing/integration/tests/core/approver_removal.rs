@@ -18,7 +18,7 @@ use conclave_core::feature_levels::{APPROVER_REMOVAL, SUPPORTED};
 use conclave_core::ids::ApprovalId;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::{Caller, CredentialRef};
-use conclave_core::machine::outcome::{Effect, Refusal};
+use conclave_core::machine::outcome::{Effect, PreconditionProblem, Refusal};
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_testkit::signing;
 
@@ -350,6 +350,16 @@ fn the_last_administrator_cannot_be_locked_out_by_a_suspension() {
     let request = waits(script.admin().send(resume("admin")));
     executes(&mut script, "max", request);
     runs_at_once(script.admin().send(create_principal("new")));
+}
+
+#[test]
+fn resuming_a_disabled_principal_opens_no_request() {
+    let mut script = dual_control(company());
+    runs_at_once(script.admin().send(suspend("wendy")));
+    runs_at_once(script.admin().send(disable_principal("wendy")));
+
+    let refusal = Refusal::Precondition(PreconditionProblem::PrincipalDisabled);
+    assert_eq!(script.admin().send(resume("wendy")), Err(refusal));
 }
 
 #[test]

@@ -109,10 +109,14 @@ fn changing_what_a_client_finds_takes_two_unless_the_client_does_it() {
         assert!(matches!(effect, Effect::Key { .. }), "{effect:?}");
     }
 
-    for (name, must_wait) in [("master", true), ("unused", false)] {
+    for (name, ring, must_wait) in [
+        ("master", ring_id("kmip"), true),
+        ("unused", ring_id("kmip"), true),
+        ("elsewhere", home().default_ring(), false),
+    ] {
         let new = NewObject { attributes: vec![attribute("Name", name)], ..Default::default() };
         let origin = Some(ImportExportFlags { imported: false, exportable: true });
-        let generated = CreateKey { ring: ring_id("kmip"), origin, ..create_object(name, new) };
+        let generated = CreateKey { ring, origin, ..create_object(name, new) };
         let effect = script.admin().send(Command::CreateKey(generated)).unwrap();
         assert_eq!(matches!(effect, Effect::Waits { .. }), must_wait, "{name}");
     }

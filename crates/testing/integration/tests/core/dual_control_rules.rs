@@ -179,6 +179,16 @@ fn importing_the_wrapped_file_of_another_key_takes_two() {
         (2, Command::RotateKey(filling)),
     ];
     run(&mut cluster(), rows);
+
+    // That holds while the first import still waits, too.
+    let mut script = cluster();
+    run(&mut script, [(1, imported("cards", KeyOptions::default()))]);
+    let version = RotateKey { imported: Some(true), wrapped_import, ..rotation("cards", 2, 1) };
+    let request = waits(script.admin().send(Command::RotateKey(version)));
+    waits(script.by("wendy").send(from_file("copy")));
+
+    script.by("mary").send(approve(request)).unwrap();
+    assert_eq!(script.key("cards").primary_version, 2);
 }
 
 #[test]

@@ -6,6 +6,9 @@ use crate::core::script::*;
 use crate::core::test_state_machine::TestStateMachine;
 use conclave_core::access::last_use::{CredentialUse, CredentialUseRecord, Validity};
 use conclave_core::access::roles::Role;
+use conclave_core::approvals::bulk::model::{
+    BulkKeysRecord, BulkProgress, KeyList, KeyListDigest, SkipReason,
+};
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
@@ -95,6 +98,13 @@ fn the_encoding_of_records_is_stable() {
     hex(&mut table, "MemoryRecord", &codec::encode(&memory_record()));
     hex(&mut table, "BindingRecord", &codec::encode(&binding_record()));
     hex(&mut table, "ApprovalRecord", &codec::encode(&approval_record()));
+    let list = BulkKeysRecord {
+        keys: vec![key_id("orders"), key_id("sales")],
+        skipped: [(0, SkipReason::Changed), (1, SkipReason::NotApproved)].into(),
+    };
+    hex(&mut table, "BulkKeysRecord", &codec::encode(&list));
+    hex(&mut table, "KeyList", &bytes_of(&KeyList::Digest(KeyListDigest::of(&list.keys))));
+    hex(&mut table, "BulkProgress", &bytes_of(&BulkProgress { changed: 1, skipped: 2 }));
     hex(&mut table, "IssuerRecord", &codec::encode(&issuer_record()));
     hex(&mut table, "SealRecord", &codec::encode(&seal_record()));
     hex(&mut table, "InstanceRecord", &codec::encode(&instance_record()));

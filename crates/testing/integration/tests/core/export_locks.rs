@@ -2,7 +2,7 @@
 
 use crate::core::approvals::{approve, company, company_at_level, set_policy, state, waits};
 use crate::core::script::*;
-use crate::core::workload::{Workload, seeds};
+use crate::core::workload::{Workload, caller_named, seeds};
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
@@ -51,10 +51,21 @@ fn export(alias: &str, version: u32) -> Command {
 fn check_locks_hold(seed: u64) -> Result<usize, String> {
     let (mut workload, mut locked, mut refused) =
         (Workload::new(seed, SUPPORTED), BTreeSet::new(), 0);
+    let mut newly_locked = None;
     for _ in 0..STEPS {
-        let step = workload.step();
+        // Random commands alone seldom try a locked key.
+        let step = match newly_locked.take() {
+            Some(key) => {
+                let export = UseKey { key, purpose: KeyUsePurpose::Export { version: 1 } };
+                workload.apply(caller_named("mary"), Command::UseKey(export))
+            }
+            None => workload.step(),
+        };
         match &step.executed {
-            Some(Command::LockKeyExport(it)) => locked.extend([it.key]),
+            Some(Command::LockKeyExport(lock)) => {
+                locked.insert(lock.key);
+                newly_locked = Some(lock.key);
+            }
             Some(Command::ReplaceKey(it)) if locked.contains(&it.key) => {
                 locked.extend([it.successor])
             }

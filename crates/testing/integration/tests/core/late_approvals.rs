@@ -3,6 +3,7 @@
 use crate::core::approvals::{approve, company_at_level, set_policy, state, waits};
 use crate::core::examples::member;
 use crate::core::script::*;
+use crate::core::test_log::TestLog;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
@@ -34,6 +35,17 @@ fn set_members(script: &mut ScriptedCluster, members: &[Member]) {
 
 fn change(node: u32, to: MemberChange) -> Command {
     Command::ChangeMember(ChangeMember::new(member(node), to))
+}
+
+/// A log in which a command names a node that is no member.
+pub fn log() -> TestLog {
+    let mut script = ScriptedCluster::unsealed();
+    script.add("oscar", &[Role::Operator]);
+    set_members(&mut script, &[voter(1)]);
+
+    let start = script.machine.clone();
+    let entries = vec![script.by("oscar").logged(change(2, MemberChange::Removed))];
+    TestLog { name: "unknown member".to_owned(), start, entries }
 }
 
 fn allow_deletion(is_allowed: bool) -> Command {

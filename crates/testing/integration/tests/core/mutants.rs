@@ -5,7 +5,7 @@ use conclave_core::mutants::Mutant;
 type MutantCheckFn = fn() -> Result<(), String>;
 
 /// The mutants of this crate, each with the check that catches it.
-const CAUGHT_BY: [(Mutant, MutantCheckFn); 19] = [
+const CAUGHT_BY: [(Mutant, MutantCheckFn); 20] = [
     (Mutant::ForgetRequests, crate::core::idempotency::check_a_repeat_has_one_effect),
     (Mutant::ForeignFloor, crate::core::idempotency::check_each_principal_has_a_floor_of_its_own),
     (Mutant::DeadTokensCount, crate::core::credentials::check_dead_tokens_do_not_count),
@@ -21,6 +21,7 @@ const CAUGHT_BY: [(Mutant, MutantCheckFn); 19] = [
     (Mutant::SamePrincipal, crate::core::approvals::check_one_principal_agrees_once),
     (Mutant::DoneAgain, crate::core::approvals::check_it_is_done_once),
     (Mutant::DoneAgain, crate::core::approved_uses::check_a_permit_is_used_once),
+    (Mutant::SubjectVetoes, crate::core::approver_removal::check_nobody_vetoes_their_removal),
     (Mutant::ProofsOptional, crate::core::command_signatures::check_commands_are_proven),
     (Mutant::OldProofsCount, crate::core::command_signatures::check_old_proofs_are_worthless),
     (Mutant::SharesUnsigned, crate::core::command_signatures::check_shares_open_ceremonies),

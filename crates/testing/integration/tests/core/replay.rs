@@ -4,7 +4,7 @@ use crate::core::layered_records::LayeredRecords;
 use crate::core::script::*;
 use crate::core::test_log::{TestLog, executed_commands};
 use crate::core::test_state_machine::TestStateMachine;
-use crate::core::{access_documents, erasure, examples};
+use crate::core::{access_documents, bulk_requests, erasure, examples, late_approvals};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::machine::command::{
     Command, CommandKind, CreateKey, DocumentKind, RemoveAccessDocument,
@@ -78,6 +78,8 @@ fn logs_with_every_command() -> Vec<TestLog> {
     let (special, mut logs): (Vec<_>, Vec<_>) = [
         (CommandKind::InitializeSeal, TestLog::random(1, 100)),
         (CommandKind::DropHistory, erasure::log()),
+        (CommandKind::ChangeKeys, bulk_requests::log()),
+        (CommandKind::ContinueKeyChanges, bulk_requests::log()),
         (
             CommandKind::ScheduledRotation,
             TestLog::scripted("schedule", due, vec![scheduled_rotation("k", 2)]),
@@ -87,6 +89,9 @@ fn logs_with_every_command() -> Vec<TestLog> {
     .unzip();
     let others = CommandKind::ALL.iter().copied().filter(|kind| !special.contains(kind));
     logs.extend(TestLog::workloads_with(others.collect()));
+    for (cluster, commands) in crate::core::approver_removal::outcomes() {
+        logs.push(TestLog::scripted("suspensions", cluster, commands));
+    }
 
     for commands in examples::commands().chunks(20) {
         let mut cluster = ScriptedCluster::unsealed();
@@ -283,6 +288,7 @@ fn both_record_stores_agree_on_every_outcome() {
     let mut logs: Vec<_> = (0..scale::count(1, 4, 20)).map(TestLog::ceremonies).collect();
     logs.push(TestLog::scripted("version limit", ScriptedCluster::unsealed(), at_the_limit));
     logs.push(TestLog::scripted("revoked grant", access_documents::shop(), revoked));
+    logs.push(late_approvals::log());
     for log in logs.iter().chain(&*EVERY_COMMAND) {
         assert_stores_agree(log, usize::MAX, &mut seen);
     }

@@ -18,7 +18,7 @@ const MAX_SEEDS: u64 = 200;
 
 pub struct TestLog {
     /// The generator and its seed, for failure messages.
-    name: String,
+    pub name: String,
     /// The state to which the entries are applied.
     pub start: TestStateMachine<MemoryRecords>,
     pub entries: Vec<Entry>,
@@ -121,8 +121,9 @@ pub fn executed_commands(after: &State<'_>, entry: &Entry, outcome: &Outcome) ->
         Outcome::Done(_) => None,
     };
 
-    let executed =
-        approved.filter(|request| matches!(request.state, ApprovalState::Executed { .. }));
+    let executed = approved.filter(|request| {
+        request.is_running() || matches!(request.state, ApprovalState::Executed { .. })
+    });
     let mut kinds = vec![entry.proposal.command.kind()];
     kinds.extend(executed.map(|request| request.command().kind()));
     kinds

@@ -192,6 +192,7 @@ fn the_system_caller_runs_only_due_work() {
             Command::SettleMember(_)
             | Command::SettleTime(_)
             | Command::CompleteRecovery(_)
+            | Command::ContinueKeyChanges(_)
             | Command::AttestErasure(_)
             | Command::DropHistory(_) => {
                 assert_eq!(answer, Err(Refusal::NotDue));

@@ -24,6 +24,7 @@ impl Team {
         let (cluster, admin, _) = FakeCluster::at_level(level).opened().await;
         let mary = admin.colleague("mary", "Manager").await;
         let app = admin.colleague("app", "Reader").await;
+        admin.bind("Operator", "mary").await.unwrap();
         admin.key("orders").await;
         admin.import_key(import("cards", "", 1)).await.unwrap();
 
@@ -157,7 +158,7 @@ async fn only_the_call_that_opens_a_request_gets_its_secret() {
     let ask = async || {
         let token = admin.token("app", DAY_S).await.unwrap();
         let key = admin.create_access_key(access_key.clone()).await.unwrap();
-        let join = admin.invite_member(invitation.clone()).await.unwrap();
+        let join = team.mary.invite_member(invitation.clone()).await.unwrap();
         [(token.approval, token.secret), (key.approval, key.secret), (join.approval, join.token)]
     };
 

@@ -265,6 +265,7 @@ pub fn principal(from: &mut PostcardReader<'_>) -> PostcardResult<PrincipalRecor
         joined: None,
         home_rings: None,
         home_instance: None,
+        suspended: None,
     })
 }
 

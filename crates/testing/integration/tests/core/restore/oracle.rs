@@ -26,6 +26,7 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     for principal in restored.principals(None, ALL) {
         let later = known.principal(principal.id).unwrap();
         assert!(principal.disabled >= later.disabled, "{principal:?}");
+        assert!(principal.suspended >= later.suspended, "{principal:?}");
         assert!(principal.groups.is_subset(&later.groups), "{principal:?}");
         assert!(principal.mail.is_none() || principal.mail == later.mail, "{principal:?}");
         for id in principal.credentials().map(|it| it.id()) {

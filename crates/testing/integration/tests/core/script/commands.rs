@@ -338,6 +338,14 @@ pub fn disable_principal(name: &str) -> Command {
     Command::DisablePrincipal(DisablePrincipal { principal: principal_id(name) })
 }
 
+pub fn suspend(name: &str) -> Command {
+    Command::SetSuspension(SetSuspension { principal: principal_id(name), suspended: true })
+}
+
+pub fn resume(name: &str) -> Command {
+    Command::SetSuspension(SetSuspension { principal: principal_id(name), suspended: false })
+}
+
 pub fn join(group: &str, name: &str) -> Command {
     Command::SetGroupMember(SetGroupMember {
         group: group.into(),

@@ -16,6 +16,9 @@ impl Workload {
         let request = self.state().approval(self.recent_request?)?;
         match request.state_at(&self.state(), self.now_ms()) {
             ApprovalState::Open => Some(CommandKind::Approve),
+            ApprovalState::Granted if request.bulk.is_some() => {
+                Some(CommandKind::ContinueKeyChanges)
+            }
             ApprovalState::Granted => Some(CommandKind::UseKey),
             _ => None,
         }

@@ -73,6 +73,8 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
             let name = w.principal().await;
             ("access/disable".to_owned(), json!({"principal": name, "name": name}))
         }
+        SuspendPrincipal => of_principal("suspend", w.principal().await),
+        ResumePrincipal => of_principal("resume", w.principal().await),
         SetEmail => of_principal("email", "rita".to_owned()),
         AddToGroup => of_principal("join", w.principal().await),
         RemoveFromGroup => of_principal("leave", w.principal().await),

@@ -6,9 +6,9 @@ use crate::protocols::wrapping::{PUBLIC_KEY, import_params, material, wrap};
 #[tokio::test]
 async fn under_a_policy_on_creation_the_wrapping_key_is_free_and_the_import_waits_once() {
     let api = Api::new().await;
-    import_params(&api.0).await;
     let mary = api.0.admin.colleague("mary", "Manager").await;
     api.0.admin.guard("CreateKey").await;
+    import_params(&api.0).await;
 
     let wrapping_key = api.data("GET transit/wrapping_key", Value::Null).await;
     let wrapping_key = wrapping_key["public_key"].as_str().unwrap();

@@ -1,0 +1,83 @@
+//! Opening an approval request.
+
+use super::policy::ApprovalQuorum;
+use super::{
+    ApprovalCheckInput, ApprovalRecord, ApprovalState, PolicyInForce, basis, derive_id,
+    preconditions, removal, repeated, votes,
+};
+use crate::access::Authenticated;
+use crate::ids::ApprovalId;
+use crate::keys::history::EventKind;
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{LimitKind, Refusal};
+
+/// Creates an approval request and returns its id. Reuses the principal's open request for the same command.
+pub(crate) fn ask(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    name: &str,
+    guarded: ApprovalCheckInput<'_>,
+    needs: &[PolicyInForce],
+    command: Vec<u8>,
+) -> Result<ApprovalId, Refusal> {
+    // Only principals can request approvals; the other kinds of caller have their own commands.
+    let credential = who.credential().ok_or(Refusal::WrongCaller)?;
+    let state = step.read();
+    votes::check_session(&state, who)?;
+    let before = state.approvals_of(step.principal);
+    let is_open = |found: &ApprovalRecord| found.takes_votes(&state, step.time.approvals_ms());
+    // A request that lacks the requester's vote does not stand in for one that has it.
+    let counts_as_much =
+        |found: &ApprovalRecord| !credential.can_vote(&state) || found.credential.can_vote(&state);
+    if let Some(found) = before.iter().find(|found| {
+        is_open(found)
+            && counts_as_much(found)
+            && repeated::is_request_for(step, found, name, &command)
+    }) {
+        return Ok(found.id);
+    }
+    if before.len() >= limits::APPROVALS_PER_PRINCIPAL {
+        let is_over =
+            |found: &&ApprovalRecord| found.state_at(&state, step.time.approvals_ms()).is_over();
+        let oldest = before.iter().find(is_over).cloned();
+        let limit = limits::APPROVALS_PER_PRINCIPAL as u64;
+        let oldest = oldest.ok_or(Refusal::Limit { what: LimitKind::Approvals, limit })?;
+        step.state.delete_approval(&oldest);
+    }
+    let life_ms = needs.iter().map(|need| need.policy.life_ms).min().unwrap_or_default();
+    let record = ApprovalRecord {
+        id: derive_id(step.now_ms, step.index, step.request),
+        command,
+        name: name.to_owned(),
+        action: guarded.action,
+        scope: guarded.scope,
+        stake: guarded.stake.clone(),
+        requested_by: step.principal,
+        request: step.request,
+        requested_at_ms: step.now_ms,
+        requested_index: step.index,
+        quorum: needs.iter().map(|need| need.policy.quorum).max().unwrap_or(ApprovalQuorum::TWO),
+        expires_at_ms: step.time.approvals_ms().saturating_add(life_ms),
+        approvals: Vec::new(),
+        basis: basis(&step.read(), guarded.scope),
+        state: ApprovalState::Open,
+        over_ms: None,
+        credential: credential.clone(),
+        rewrapped: None,
+        recovered_at_ms: None,
+        held_until_ms: None,
+        unmet: None,
+        collected_at_ms: None,
+        bulk: None,
+        reason: None,
+        implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
+        takes_two: guarded.takes_two.then_some(true),
+    };
+    let record = ApprovalRecord { unmet: preconditions::unmet(step, &record.command()), ..record };
+    let record = removal::veto::detach_from_key(step, record);
+    step.state.put_approval(&record);
+    let about = step.key.clone();
+    step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });
+    Ok(record.id)
+}
