@@ -22,8 +22,13 @@ COMPLETES_A_KEY = re.compile(r"(EnableKeyRotation|DisableKey|GetParametersForImp
 NOT_REPEATED = re.compile(r"^DELETE |sys/remount|(ScheduleKeyDeletion|DeleteAlias)$")
 MAX_RUNS = 8
 
-providers = pytest.mark.parametrize("provider", ["aws", "vault"])
-presets = pytest.mark.parametrize("preset", ["dual-control", "dual-destructive"])
+# Each import in the AWS configuration generates an RSA key, so the default run replays only its creation, once.
+REPLAYS = [
+    ("vault", "dual-control", "destroy"),
+    ("vault", "dual-destructive", "create"),
+    ("aws", "dual-control", "destroy" if FULL else "create"),
+    *[("aws", "dual-destructive", "create")] * FULL,
+]
 
 
 class Approvers:
@@ -76,9 +81,8 @@ def replay(player, approvers, recorded, is_creation):
 
 
 @pytest.mark.generates_rsa_keys
-@providers
-@presets
-def test_a_recorded_request_needs_at_most_one_approval(site, provider, preset):
+@pytest.mark.parametrize(("provider", "preset", "last_step"), REPLAYS)
+def test_a_recorded_request_needs_at_most_one_approval(site, provider, preset, last_step):
     if provider == "aws":
         player = Player(site, access_key=start_aws(site).credentials)
     else:
@@ -88,7 +92,7 @@ def test_a_recorded_request_needs_at_most_one_approval(site, provider, preset):
     for step, exchanges in load(CONFIGURATIONS / provider / "recording.jsonl").items():
         for recorded in exchanges:
             replay(player, approvers, recorded, step == "create")
-        if step == ("destroy" if preset == "dual-control" else "plan after create"):
+        if step == last_step:
             break
 
     approvers.assert_all_were_named()
@@ -113,8 +117,8 @@ if FULL:
 
     @pytest.mark.slow
     @pytest.mark.generates_rsa_keys
-    @providers
-    @presets
+    @pytest.mark.parametrize("provider", ["aws", "vault"])
+    @pytest.mark.parametrize("preset", ["dual-control", "dual-destructive"])
     def test_opentofu_converges(site, provider, preset):
         environment = (
             start_aws(site).environment() if provider == "aws" else client_environment(site, start_conclave(site))
