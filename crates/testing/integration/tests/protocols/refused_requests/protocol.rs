@@ -153,7 +153,7 @@ impl Protocol {
             }
             Self::Console if location.contains("said=waits") => return Outcome::Waits,
             Self::Console if location.contains("sign-in?to=") => true,
-            Self::Kmip if text.contains("conclave approval show") => return Outcome::Waits,
+            Self::Kmip if text.contains("conclave approval approve") => return Outcome::Waits,
             _ => reply.0.status().as_u16() >= 400,
         };
         let waiting = ["APPROVAL_REQUIRED", "AUTHORIZATIONS_NOT_MET", "has not been executed yet"];
