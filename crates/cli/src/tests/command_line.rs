@@ -145,7 +145,19 @@ fn help_names_what_exists_and_nothing_else() {
     assert_eq!(names(key.find_subcommand("alias").unwrap()), ["add", "remove"]);
     assert_eq!(
         noun("principal"),
-        ["create", "update", "list", "show", "disable", "home", "group", "credential"]
+        [
+            "create",
+            "prepare",
+            "update",
+            "list",
+            "show",
+            "disable",
+            "suspend",
+            "resume",
+            "home",
+            "group",
+            "credential"
+        ]
     );
     assert_eq!(noun("token"), ["create", "renew", "list", "revoke"]);
     assert_eq!(noun("role"), ["bind", "unbind", "revoke", "list", "suggest", "check"]);
