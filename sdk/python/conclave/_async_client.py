@@ -56,6 +56,10 @@ class AsyncClient:
         """See `Client.in_instance`."""
         return copy.copy(self)._attach(self._client.in_instance(instance), self._threads)
 
+    def keeping_approvers(self) -> Self:
+        """See `Client.keeping_approvers`."""
+        return copy.copy(self)._attach(self._client.keeping_approvers(), self._threads)
+
     def with_approval_reason(self, reason: str) -> Self:
         """See `Client.with_approval_reason`."""
         return copy.copy(self)._attach(self._client.with_approval_reason(reason), self._threads)
