@@ -348,7 +348,7 @@ rules! { |client, world|
         principal: "old".into(), ..Default::default()
     });
     ResumePrincipal => client.resume_principal(v1::PrincipalRequest {
-        principal: "old".into(), ..Default::default()
+        principal: "spare".into(), ..Default::default()
     });
     AddToGroup => client.add_to_group(of_spare());
     RemoveFromGroup => client.remove_from_group(of_spare());
