@@ -15019,6 +15019,7 @@ pub struct DrillAnswer {
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitProofRequest {
     /// The same proof as in a drill, except that the signature also covers the intent.
@@ -15029,6 +15030,7 @@ pub struct SubmitProofRequest {
 }
 /// Nested message and enum types in `SubmitProofRequest`.
 pub mod submit_proof_request {
+    #[derive(Eq, Hash)]
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Intent {
         /// Cancels the unseal, rekey or wrapping key rotation with this ID.
@@ -15150,6 +15152,7 @@ pub struct RecoveryToken {
     pub sha256: ::prost::alloc::vec::Vec<u8>,
 }
 /// The approvers whom a recovery appoints. Each becomes a new principal with the role that the approval policy requires.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Appointment {
     /// The new approvers, 1 to 16. With those who remain, they must be as many as the policy requires.
@@ -15888,6 +15891,7 @@ pub struct RewrapProgress {
     pub total: u64,
 }
 /// A recovery, in which custodians restore administrator access or replace missing approvals.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Recovery {
     /// ID of the recovery.

@@ -35,7 +35,7 @@ const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
 /// or a list of messages.
-const HASHABLE: [&str; 9] = [
+const HASHABLE: [&str; 12] = [
     "CreateInstanceRequest",
     "SetInstancePolicyRequest",
     "SetKeyPolicyRequest",
@@ -45,6 +45,9 @@ const HASHABLE: [&str; 9] = [
     "CheckRoleRequest",
     "Restriction",
     "NodeStatus",
+    "Appointment",
+    "Recovery",
+    "SubmitProofRequest",
 ];
 
 /// A generated file: its path from the repository root, and its contents.
