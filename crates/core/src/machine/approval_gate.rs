@@ -77,7 +77,7 @@ pub(super) fn wait(
         approvals::new_request::ask(step, who, name.as_str(), guarded, &needs, encoded)
     });
     if asked.is_ok() && guarded.takes_two {
-        reserve_imported_material(step, command)?;
+        reserve_imported_material(step, command);
     }
 
     // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
@@ -89,13 +89,12 @@ pub(super) fn wait(
 
 /// Records the wrapped file of a waiting import as its key's. Anybody with a copy could otherwise import it into a key of their
 /// own before the approval.
-fn reserve_imported_material(step: &mut ApplyContext, command: &Command) -> Result<(), Refusal> {
-    let Command::RotateKey(rotate) = command else { return Ok(()) };
-    let Some((import, mut key)) = rotate.wrapped_import.zip(step.key.clone()) else {
-        return Ok(());
-    };
+fn reserve_imported_material(step: &mut ApplyContext, command: &Command) {
+    let Command::RotateKey(rotate) = command else { return };
+    let Some((import, mut key)) = rotate.wrapped_import.zip(step.key.clone()) else { return };
 
-    import.admit(step, &mut key)
+    // A refusal writes nothing, and means that the file is already recorded or too old to import.
+    import.admit(step, &mut key).ok();
 }
 
 /// Records in the history of the command's key that the command waits, or why it cannot.
