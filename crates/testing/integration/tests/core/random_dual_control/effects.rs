@@ -6,7 +6,7 @@ use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::ids::{KeyId, PrincipalId};
-use conclave_core::keys::lifecycle::TransitionTarget;
+use conclave_core::keys::lifecycle::{KeyState, TransitionTarget};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::timers;
 use conclave_core::membership::MembersRecord;
@@ -206,8 +206,14 @@ fn changes_members(old: &MembersRecord, new: &MembersRecord) -> bool {
         || new.pending_demotions().count() > old.pending_demotions().count()
 }
 
-/// When the key's timers will have erased a version, if no registration stops them.
+/// The earliest date that has been set for the loss of a version. A deletion pauses a trim, but the trim keeps its approved date.
 fn loss_ms(key: &KeyRecord, version: u32) -> u64 {
+    let undeleted = KeyRecord { state: KeyState::Disabled, deletion: None, ..key.clone() };
+    erasure_ms(key, version).min(erasure_ms(&undeleted, version))
+}
+
+/// When the key's timers will have erased a version, if no registration stops them.
+fn erasure_ms(key: &KeyRecord, version: u32) -> u64 {
     let mut key = KeyRecord { registrations: 0, protecting: 0, ..key.clone() };
     let mut at_ms = 0;
     while !key.is_erased() && version >= key.transit().erased_below {
