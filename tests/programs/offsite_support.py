@@ -100,11 +100,14 @@ recipient = "{recipient}"
     def wait_current(self):
         """Waits until every unsealed node has uploaded all changes so far."""
 
-        def indexes(field):
-            return [it[field] for it in self.site.json("status", check=False)["nodes"] if it["sealed"] is False]
+        def uploaded_indexes():
+            nodes = self.site.json("status", check=False)["nodes"]
+            return [node["offsite_log_index"] for node in nodes if node["sealed"] is False]
 
-        index = max(indexes("applied_index"))
-        wait("the uploads", lambda: min(indexes("offsite_log_index")) >= index)
+        # Ticks and usage reports are uploaded only with the next change, so the bucket may never reach the applied index.
+        lists = [self.site.json("audit", "list", *options)["records"] for options in ([], ["--action=AnchorAudit"])]
+        index = max(record["index"] for records in lists for record in records if record["node"] is None)
+        wait("the uploads", lambda: min(uploaded_indexes()) >= index)
 
     def snapshot(self, verb, *options, url=URL, **more):
         return self.site.run("operator", "snapshot", verb, url, *self.reading, *options, **more)
