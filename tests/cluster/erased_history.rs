@@ -38,6 +38,7 @@ fn a_dropped_history_is_gone_and_the_rest_verifies() -> Result<()> {
     run(&admin, "role bind Reader --principal audrey --scope key:doomed")?;
     let (before, of_other) = (actions(&auditor, &doomed)?, actions(&auditor, &other)?);
     ensure(before.len() >= 11, || format!("{before:?}"))?;
+    let earlier_report = run(&auditor, "audit report")?;
     run(&auditor, "audit export --out before")?;
 
     // One node is sealed, so the others document its removals.
@@ -49,6 +50,12 @@ fn a_dropped_history_is_gone_and_the_rest_verifies() -> Result<()> {
     ensure(at_once == ["DeleteKey"], || format!("{at_once:?}"))?;
     wait_open(&auditor, &format!("key erasure {doomed}"), &[])?;
     ensure(actions(&auditor, &other)? == of_other, || "another history has changed".to_owned())?;
+
+    let report = run(&auditor, "audit report")?;
+    let has_receipts = report["statement"]["signed_receipts"].as_array().map(Vec::len) == Some(3);
+    let has_history =
+        ["doomed", &format!("key:{doomed}")].iter().any(|trace| report.to_string().contains(trace));
+    ensure(has_receipts && !has_history, || report.to_string())?;
 
     let id = Uuid::parse_str(&doomed).unwrap_or_default();
     for node in cluster.ids() {
@@ -67,6 +74,7 @@ fn a_dropped_history_is_gone_and_the_rest_verifies() -> Result<()> {
     ensure(verified["removed"] == 12 && verified["removed_unconfirmed"] == 0, || {
         verified.to_string()
     })?;
+    check_reports(&auditor, cluster.dir(), &earlier_report)?;
     // Records that were saved earlier still match, but cannot vouch for the later removals.
     let early = auditor.ok(&["audit", "verify", "after", "--anchors", "before/changes.jsonl"])?;
     contains_all("the result", &early.text(), &["intact", "Warning: for 12 removed records"])?;
@@ -115,4 +123,32 @@ fn forged_placeholders_are_reported(cli: &CliRunner, dir: &Path, purged: Uuid) -
         fs::write(&file, bytes)?;
     }
     is_reported("node-1/data/audit")
+}
+
+/// A report from before the purge still verifies, except for its erased rows. A later report cannot claim such rows.
+fn check_reports(auditor: &CliRunner, folder: &Path, earlier: &Value) -> Result<()> {
+    let later = run(auditor, "audit report")?;
+    run(auditor, "audit export --out reported")?;
+    let mut forged = later.clone();
+    forged["history"]["grants"] = earlier["history"]["grants"].clone();
+
+    // The two rows are the grant on the key, and the new exception for the dropped records.
+    for (report, field, expected) in [
+        (earlier, "/report/erased_rows", json!(2)),
+        (&later, "/report/erased_rows", json!(0)),
+        (&forged, "/report/first_difference/section", json!("grants")),
+    ] {
+        fs::write(folder.join("report.json"), report.to_string())?;
+        let output = auditor.run(&[
+            "audit",
+            "verify",
+            "reported",
+            "--report",
+            "report.json",
+            "-o",
+            "json",
+        ])?;
+        ensure(output.json()?.pointer(field) == Some(&expected), || output.describe())?;
+    }
+    Ok(())
 }

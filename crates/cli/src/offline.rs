@@ -64,6 +64,8 @@ pub enum OfflineTask {
         folder: PathBuf,
         /// A file of audit records saved elsewhere, used to detect truncation of the log.
         anchors: Option<PathBuf>,
+        /// An auditor's report whose history must follow from the export.
+        report: Option<PathBuf>,
     },
     /// Sign a message with a share of the root key. Returns the signature as Base64.
     Sign {

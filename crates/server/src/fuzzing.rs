@@ -17,7 +17,7 @@ pub fn backup(file: &Path) -> bool {
 
 /// Verifies an audit export or a node's audit directory.
 pub fn audit(directory: &Path, anchors: Option<&Path>) -> bool {
-    crate::audit::verify::check(directory, anchors).is_ok_and(|(json, _)| json["ok"] == true)
+    crate::audit::verify::check(directory, anchors, None).is_ok_and(|(json, _)| json["ok"] == true)
 }
 
 /// Reads Vault's description of a key, its error response, or its address.

@@ -27,8 +27,8 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
             OfflineTask::Restore(asked) => restore(&asked).await,
             OfflineTask::Retire(asked) => retirement::retire(&asked).await,
             OfflineTask::Drill(drill) => crate::restore::drill::run(drill).await,
-            OfflineTask::VerifyAudit { folder, anchors } => {
-                verify::check(&folder, anchors.as_deref())
+            OfflineTask::VerifyAudit { folder, anchors, report } => {
+                verify::check(&folder, anchors.as_deref(), report.as_deref())
             }
             OfflineTask::Sign { share, keyspace, message } => {
                 let epoch = share.header().epoch;

@@ -159,6 +159,9 @@ pub struct MachineRecord {
     /// Present while ticks bring the keys after this one to [`feature_levels::VERSION_LIMITS`].
     #[n(22)]
     pub version_limits_after: Option<KeyId>,
+    /// When the audit log last got an [opening state](crate::audit::opening), in cluster time.
+    #[n(23)]
+    pub last_opening_ms: Option<u64>,
 }
 
 /// The range of control-plane audit records that the replicated state retains.
@@ -232,6 +235,13 @@ impl MachineRecord {
     pub fn has_unplanned_warnings(&self) -> bool {
         let is_done = self.warnings_planned == Some(KeyId(Uuid::max()));
         self.feature_level() >= feature_levels::NOTICES && !is_done
+    }
+
+    /// Whether the audit log of an initialized cluster needs a new opening state at `now_ms`.
+    pub(crate) fn is_opening_due(&self, now_ms: u64) -> bool {
+        let is_old = |last_ms| now_ms.saturating_sub(last_ms) >= limits::OPENING_STATE_MS;
+        self.feature_level() >= feature_levels::COMPLETE_RECORDS
+            && self.last_opening_ms.is_none_or(is_old)
     }
 
     /// The time of the newest entry.

@@ -3,7 +3,8 @@
 //! This bypasses the Raft log. It modifies the files of one offline node, and the other nodes receive the result.
 
 use super::origin::{ClusterOrigin, OriginRecord};
-use crate::audit::{self, AuditRecordDraft};
+use crate::audit::opening::{self, OpeningCause};
+use crate::audit::{self, AuditRecordDraft, key_facts};
 use crate::feature_levels;
 use crate::ids::{PrincipalId, RequestId};
 use crate::keys::usage_coverage;
@@ -29,7 +30,8 @@ pub struct ForceNewClusterParams {
 }
 
 impl ForceNewClusterParams {
-    /// Clears the membership, aborts running ceremonies, seals the cluster, stores the origin and appends an audit record.
+    /// Clears the membership, aborts running ceremonies, seals the cluster, stores the origin and appends an audit record
+    /// and the opening state.
     pub fn finish(
         self,
         records: &mut dyn Records,
@@ -77,7 +79,10 @@ impl ForceNewClusterParams {
                 refused: None,
                 request: RequestId::NONE,
             };
-            audit::append(step.state, step.machine, draft);
+            let origin = self.origin.filter(|_| step.has_complete_records());
+            let facts = origin.map(key_facts::of_recovery).unwrap_or_default();
+            audit::append_with(step.state, step.machine, draft, None, facts);
+            opening::record(step, OpeningCause::Restore);
         });
     }
 
@@ -102,8 +107,11 @@ impl ForceNewClusterParams {
             request: RequestId::NONE,
             key: None,
             approved_by: Vec::new(),
+            approval: None,
+            reason: None,
             held_event: None,
             held_history: None,
+            result_facts: Default::default(),
         };
         let done = work(&mut step);
         step.finish();

@@ -3,9 +3,11 @@
 use super::StatusReporter;
 use crate::transport::messages::HistorySummary;
 use conclave_core::audit::model::AuditRecord;
+use conclave_core::audit::opening::OPENING_STATE;
 use conclave_core::feature_levels;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::ids::PrincipalId;
+use conclave_core::limits::INSTANCES;
 use conclave_core::state::State;
 use conclave_formats::values::time::UtcTime;
 use std::time::Duration;
@@ -16,6 +18,8 @@ use uuid::Uuid;
 const CLEARS_AFTER: Duration = Duration::from_secs(30);
 /// How many audit records are searched for the last change. Every introduction pays for the search.
 const SEARCHED_RECORDS: usize = 100;
+/// The records of two opening states, from a recovery and a tick, which would otherwise hide the last change.
+const SKIPPED_RECORDS: usize = 2 * (INSTANCES as usize + 1);
 
 /// Neither age nor a quorum tells which cluster is in use: a restored copy is the younger one, and has a quorum of its own.
 const ADVICE: &str = "find out which cluster the clients use, and stop the nodes of the other; before any permanent \
@@ -69,8 +73,12 @@ fn summarize(state: &State<'_>) -> HistorySummary {
         is_change_found: false,
     };
 
-    let numbers = (machine.audit_begins()..machine.next_audit).rev().take(SEARCHED_RECORDS);
-    for record in numbers.filter_map(|number| state.audit(number, 1).pop()) {
+    let numbers = (machine.audit_begins()..machine.next_audit).rev();
+    let records = numbers
+        .take(SEARCHED_RECORDS + SKIPPED_RECORDS)
+        .filter_map(|number| state.audit(number, 1).pop())
+        .filter(|record| record.action != OPENING_STATE);
+    for record in records.take(SEARCHED_RECORDS) {
         summary.unchanged_since_ms = record.at_ms;
         summary.is_change_found = is_change(&record);
         if summary.is_change_found {
@@ -82,7 +90,11 @@ fn summarize(state: &State<'_>) -> HistorySummary {
 
 /// A recovery, an unseal and housekeeping do not count, or an unused copy would look newer than the cluster in use.
 fn is_change(record: &AuditRecord) -> bool {
-    record.refused.is_none() && (record.key.is_some() || record.principal != PrincipalId::NOBODY)
+    // A recovery has a part for each purge that it repeats.
+    let is_part = record.about.as_ref().is_some_and(|about| about.0.contains_key("part_of"));
+
+    record.refused.is_none()
+        && ((record.key.is_some() && !is_part) || record.principal != PrincipalId::NOBODY)
 }
 
 fn describe(history: &HistorySummary) -> String {

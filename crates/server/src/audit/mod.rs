@@ -1,4 +1,6 @@
 //! Offline verification of audit files and exports.
 
 mod anchored_members;
+mod exported_lines;
+mod report_verdict;
 pub(crate) mod verify;

@@ -2,8 +2,6 @@
 
 use conclave_formats::text::{InputError, InputText, Syntax};
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
-use std::fs;
 use std::num::ParseIntError;
 use std::path::Path;
 
@@ -24,6 +22,8 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::anchored_members::AnchoredMembers;
+use super::exported_lines::for_each_line;
+use super::report_verdict::{self, ReportVerdict};
 use conclave_formats::values::counted;
 
 /// The name of the manifest file in an audit export.
@@ -74,6 +74,13 @@ struct AuditExportManifest {
     removed: Option<u64>,
 }
 
+impl AuditExportManifest {
+    fn end_ms(&self) -> u64 {
+        let end_ms = self.to.parse::<Timestamp>().map_or(0, |end| end.as_millisecond());
+        u64::try_from(end_ms).unwrap_or_default()
+    }
+}
+
 /// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
 #[derive(Deserialize)]
 struct ExportedChainHead {
@@ -85,34 +92,89 @@ struct ExportedChainHead {
     hash: String,
 }
 
-/// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
-pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
+/// Verifies the audit files in `directory`, and then `report`. `anchors` is a file of externally stored records to compare with.
+pub fn check(directory: &Path, anchors: Option<&Path>, report: Option<&Path>) -> OfflineResult {
     let (anchors, removals) = anchors.map(kept).transpose()?.unwrap_or_default();
+    let manifest = read_manifest(directory)?;
+    let Some(path) = report else {
+        return check_log(directory, manifest.as_ref(), &anchors, removals, &mut |_| {});
+    };
+    let Some(manifest) = manifest else {
+        let problem = format!(
+            "{}: --report needs an export, but there is no {EXPORT_MANIFEST_FILE}",
+            directory.display()
+        );
+        return Err(Error::new(
+            Reason::LocalFile,
+            problem,
+            "pass the directory that `conclave audit export` has created",
+        ));
+    };
+
+    let check_export = |on_change: &mut dyn FnMut(&AuditSearchRecord)| {
+        check_log(directory, Some(&manifest), &anchors, removals, on_change)
+    };
+    let ((mut json, text), (report_json, report_text)) = match report_verdict::read(path) {
+        Ok(report) => {
+            let mut verdict = ReportVerdict::new(path, &report, &anchors);
+            let log = check_export(&mut |record| verdict.add_change(record))?;
+            (log, verdict.finish(manifest.end_ms() + MAX_CLOCK_SKEW_MS)?)
+        }
+        Err(error) => {
+            let failure = report_verdict::failure(path, &error.into())?;
+            (check_export(&mut |_| {})?, failure)
+        }
+    };
+
+    if json["ok"] != true {
+        return Ok((json, text + "The report was not checked.\n"));
+    }
+    json["ok"] = report_json["ok"].clone();
+    json["report"] = report_json;
+    Ok((json, text + &report_text))
+}
+
+/// Returns the manifest of an export, or `None` for any other directory.
+fn read_manifest(directory: &Path) -> Result<Option<AuditExportManifest>, Error> {
     if directory.is_file() {
         return Err(unusable(
             directory,
             "only an export to a directory can be verified, not one to a pipe or a file",
         ));
     }
-    let about = directory.join(EXPORT_MANIFEST_FILE);
+    let path = directory.join(EXPORT_MANIFEST_FILE);
+    if !path.exists() {
+        return Ok(None);
+    }
+
+    let text = InputText::read(&path).map_err(|error| unusable(&path, &error.to_string()))?;
+    let parse = |json: &str| {
+        serde_json::from_str(json).map_err(|_| InputError::Damaged { what: "manifest" })
+    };
+    text.parse_structured(Syntax::Json, parse)
+        .map(Some)
+        .map_err(|error| unusable(&path, &error.to_string()))
+}
+
+/// Verifies the chains. `on_change` gets each change record of an export once its hash and link are verified.
+fn check_log(
+    directory: &Path,
+    manifest: Option<&AuditExportManifest>,
+    anchors: &Anchors,
+    removals: RemovalCheck,
+    on_change: &mut dyn FnMut(&AuditSearchRecord),
+) -> OfflineResult {
     let mut left_out = BTreeSet::new();
-    let checked = match about.exists() {
-        false => verify(directory, &anchors),
-        true => {
-            let text = InputText::read(&about).map_err(|e| unusable(&about, &e.to_string()))?;
-            let parse = |json: &str| {
-                serde_json::from_str(json).map_err(|_| InputError::Damaged { what: "manifest" })
-            };
-            let about: AuditExportManifest = text
-                .parse_structured(Syntax::Json, parse)
-                .map_err(|e| unusable(&about, &e.to_string()))?;
+    let checked = match manifest {
+        None => verify(directory, anchors),
+        Some(about) => {
             let ids =
                 about.members.as_ref().map(|ids| ids.iter().map(|id| id.parse::<u64>()).collect());
             let ids = ids.transpose().map_err(|_: ParseIntError| {
                 unusable(&directory.join(EXPORT_MANIFEST_FILE), "`members` must list member IDs")
             })?;
             let mut members = AnchoredMembers::new(ids);
-            let checked = exported(directory, &about, &anchors, removals, &mut members);
+            let checked = exported(directory, about, anchors, removals, &mut members, on_change);
             left_out = members.incomplete_nodes();
             left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes));
             checked
@@ -171,9 +233,9 @@ fn exported(
     kept: &Anchors,
     mut removals: RemovalCheck,
     members: &mut AnchoredMembers,
+    on_change: &mut dyn FnMut(&AuditSearchRecord),
 ) -> Result<AuditVerifySummary, AuditVerifyError> {
-    let to_ms = about.to.parse::<Timestamp>().map_or(0, |to| to.as_millisecond());
-    let to_ms = u64::try_from(to_ms).unwrap_or_default();
+    let to_ms = about.end_ms();
     let (mut checked, mut anchors, mut newest_ms) =
         (AuditVerifySummary::default(), kept.clone(), 0);
     let mut chains = BTreeSet::new();
@@ -190,16 +252,10 @@ fn exported(
         if !path.is_file() {
             return Err(broken(0, "the file is missing".to_owned()));
         }
-        let text = InputText::decode(&fs::read(path)?);
-        let Ok(records) = text.parse_exact(|text| {
-            let lines = text.lines().filter(|line| !line.trim().is_empty());
-            Ok::<Vec<_>, Infallible>(lines.map(read).collect())
-        });
-        if records.len() as u64 != *count {
-            return Err(broken(0, format!("the record count differs from the manifest's {count}")));
-        }
+
         let mut last: Option<AuditSearchRecord> = None;
-        for record in records {
+        let mut lines = 0;
+        for_each_line(&path, read, |record| {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
             let record = record.map_err(|what| broken(next, what.to_owned()))?;
             if record.is_removed() {
@@ -231,13 +287,23 @@ fn exported(
                     newest_ms = if record.is_removed() { newest_ms } else { record.at_ms };
                     removals.add_change(&record);
                     members.add_change(&record);
+                    on_change(&record);
                 }
             }
             last = Some(record);
+            lines += 1;
+            Ok(())
+        })?;
+        if lines != *count {
+            return Err(broken(0, format!("the record count differs from the manifest's {count}")));
         }
+
         checked.files += 1;
         let Some(last) = last else { continue };
-        chains.insert(last.chain);
+        // The anchors in one file would prove nothing about the records in the other.
+        if !chains.insert(last.chain) {
+            return Err(broken(last.seq, "another file has records of the same chain".to_owned()));
+        }
         if last.chain.is_none() {
             // The control-plane log has been read, so its anchors apply to the data-plane chains.
             anchors.extend(journal_anchors(members.heads(), |end| members.is_exported(end)));
@@ -365,6 +431,7 @@ fn unusable(path: &Path, why: &str) -> Error {
 mod tests {
     use super::*;
     use serde_json::Value;
+    use std::fs;
 
     /// An anchor of node 1's chain as that of `member`, whose hash matches no record.
     fn anchor(member: &str, records: u64) -> Value {
@@ -414,7 +481,7 @@ mod tests {
             "to": "2026-01-02T00:00:00Z", "missing_nodes": [], "damaged_nodes": [], "files": files, "members": members,
         });
         fs::write(folder.path().join(EXPORT_MANIFEST_FILE), manifest.to_string()).unwrap();
-        let (result, text) = check(folder.path(), None).unwrap();
+        let (result, text) = check(folder.path(), None, None).unwrap();
         let warns = text.contains("Warning: the export lacks use records of node 1.");
         assert_eq!(warns, result["incomplete_nodes"][0] == 1, "{text}");
         result["incomplete_nodes"].clone()

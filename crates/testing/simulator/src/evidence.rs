@@ -179,6 +179,8 @@ pub struct RenewalCheckResults {
 pub struct ShareProofSubmissions {
     /// The epoch of the share set.
     pub epoch: u32,
+    /// Indexes of the shares that a node has accepted for an unseal or a renewal, in that order.
+    pub shares_accepted: Vec<u8>,
     /// Indexes of the shares for which a proof may have reached the cluster.
     pub proofs_sent: BTreeSet<u8>,
     /// Indexes of the shares whose proof the cluster has acknowledged.

@@ -22,6 +22,7 @@ pub mod measure;
 pub mod nemesis;
 pub mod net;
 pub mod plan;
+mod recorded_history;
 pub mod recorder;
 pub mod report;
 pub mod run;

@@ -5,7 +5,7 @@ use conclave_core::mutants::Mutant;
 type MutantCheckFn = fn() -> Result<(), String>;
 
 /// The mutants of this crate, each with the check that catches it.
-const CAUGHT_BY: [(Mutant, MutantCheckFn); 20] = [
+const CAUGHT_BY: [(Mutant, MutantCheckFn); 21] = [
     (Mutant::ForgetRequests, crate::core::idempotency::check_a_repeat_has_one_effect),
     (Mutant::ForeignFloor, crate::core::idempotency::check_each_principal_has_a_floor_of_its_own),
     (Mutant::DeadTokensCount, crate::core::credentials::check_dead_tokens_do_not_count),
@@ -13,6 +13,7 @@ const CAUGHT_BY: [(Mutant, MutantCheckFn); 20] = [
     (Mutant::SelfGrant, crate::core::grants::check_nobody_grants_to_themselves),
     (Mutant::IgnoreDisabled, crate::core::use_permits::check_a_disabled_key_is_not_used),
     (Mutant::UnchainedAudit, crate::core::audit::check_every_change_breaks_the_chain),
+    (Mutant::OpeningSkipsInstance, crate::core::opening_state::check_every_instance_is_listed),
     (Mutant::TimersSleep, crate::core::timers::check_timers_run),
     (Mutant::KeepMaterial, crate::core::deletion::check_material_goes),
     (Mutant::ForceRetention, crate::core::deletion::check_retention_holds),

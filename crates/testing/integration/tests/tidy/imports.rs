@@ -22,7 +22,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transit", &["core", "crypto", "formats", "front", "proto"]),
     ("aws-kms", &["core", "crypto", "formats", "front", "proto"]),
     ("kmip", &["core", "crypto", "formats", "front", "proto"]),
-    ("console", &["core", "formats", "front", "proto"]),
+    ("console", &["core", "formats", "front", "proto", "report"]),
+    ("report", &["core", "formats", "proto"]),
     ("client", &["proto", "formats"]),
     ("kms-plugin", &["client", "formats", "proto"]),
     ("pkcs11", &["client", "formats"]),
@@ -31,7 +32,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("conventions", &["client", "formats"]),
     ("bench", &["client", "conventions", "formats", "git-commit", "proto", "version"]),
     // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests.
-    ("cli", &["client", "conventions", "proto", "formats", "key-file", "core", "crypto"]),
+    ("cli", &["client", "conventions", "proto", "formats", "key-file", "core", "crypto", "report"]),
     ("config", &["formats", "storage", "service"]),
     (
         "node",
@@ -76,6 +77,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "git-commit",
             "manual-pages",
             "recovery",
+            "report",
             "version",
             "proto",
         ],
@@ -85,7 +87,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "simulator",
         &[
             "core", "crypto", "formats", "storage", "raft", "proto", "service", "api", "testkit",
-            "checker",
+            "checker", "report",
         ],
     ),
     // Its model is written from the manual, and must not borrow from the code that it checks.

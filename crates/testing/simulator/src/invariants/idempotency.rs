@@ -93,13 +93,14 @@ fn out_of_order(chain: &MemberAuditLog) -> Vec<String> {
     let bulk = bulk_requests(chain);
 
     // One log entry can write several records: a key's due timers precede a command on it, the last approval executes
-    // the approved action, and the last proof of a rekey switches the shares.
+    // the approved action, and the last proof of a rekey switches the shares. An opening state follows its cause.
     let is_one_entry = |pair: &[AuditRecord]| {
         pair[0].index == pair[1].index
             && (member_state::is_timer(&pair[0])
                 || (pair[0].request == pair[1].request && bulk.contains(&pair[0].request))
                 || whole_of(&pair[0]) == whole_of(&pair[1]).or(Some(&pair[1].action))
                 || pair[1].action == "Approve"
+                || pair[1].action == "OpeningState"
                 || pair[0].action == "SwitchShares")
     };
     let neighbours = chain.records().windows(2);

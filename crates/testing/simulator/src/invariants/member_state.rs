@@ -63,7 +63,8 @@ impl MemberAuditLog {
 
     /// Returns the records by log index. If timers ran in the same entry as a command, the command's record wins.
     pub(super) fn by_index(&self) -> BTreeMap<u64, &AuditRecord> {
-        self.0.iter().map(|record| (record.index, record)).collect()
+        let changes = self.0.iter().filter(|record| record.action != "OpeningState");
+        changes.map(|record| (record.index, record)).collect()
     }
 
     /// Whether the audit log starts at the first command. A very long log has its oldest records pruned, which makes

@@ -7,6 +7,7 @@
 pub mod acknowledged_writes;
 pub mod audit_before_response;
 pub mod audit_chain;
+pub mod audit_history;
 pub mod claims;
 pub mod cluster_time;
 pub mod deletion;
@@ -47,7 +48,7 @@ use conclave_checker::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 31] = [
+pub const ALL: [(&str, InvariantCheck); 32] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -55,6 +56,7 @@ pub const ALL: [(&str, InvariantCheck); 31] = [
     (deletion::NAME, deletion::check),
     (digests_equal::NAME, digests_equal::check),
     (audit_chain::NAME, audit_chain::check),
+    (audit_history::NAME, audit_history::check),
     (one_leader::NAME, one_leader::check),
     (sealed_nodes::NAME, sealed_nodes::check),
     (cluster_time::NAME, cluster_time::check),

@@ -57,6 +57,7 @@ mod tests {
         let first = ShareProofSubmissions { epoch: 1, ..ShareProofSubmissions::default() };
         let second = ShareProofSubmissions {
             epoch: 2,
+            shares_accepted: Vec::new(),
             proofs_sent: (1..=proofs.0).collect(),
             proofs_acknowledged: (1..=proofs.1).collect(),
         };

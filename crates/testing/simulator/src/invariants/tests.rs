@@ -66,7 +66,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 31] = [
+    let breaks: [(&str, EvidenceCorruption); 32] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -90,6 +90,11 @@ fn every_invariant_is_asked() {
         (audit_chain::NAME, |evidence| {
             let last = last_audit(&evidence.ends[0].records);
             change_audit(&mut evidence.ends[0].records, last, |record| record.at_ms += 1);
+        }),
+        (audit_history::NAME, |evidence| {
+            for end in &mut evidence.ends {
+                testing::change_seal(&mut end.records, |seal| seal.threshold += 1);
+            }
         }),
         (one_leader::NAME, |evidence| {
             evidence.leaders.insert(2, [11, 12].into());

@@ -8,6 +8,7 @@ pub(crate) mod restore;
 use std::time::Duration;
 
 use conclave_core::ports::replica::Replica;
+use conclave_core::state::State;
 use conclave_testkit::SeededRng;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -19,6 +20,7 @@ use self::restore::RestoreSource;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use crate::evidence::{LivenessProbeResult, RenewalCheckResults, RestoreCheckResults, RunEvidence};
 use crate::net::RunningFlag;
+use crate::recorded_history;
 use crate::site_probes::SiteProbes;
 use crate::workload::custodians::Custodians;
 use crate::workload::{Workload, WorkloadClient};
@@ -149,9 +151,12 @@ impl MaintenanceTasks {
             Some(_) => Err(format!("the shares of epoch {} do not unseal it", end.epoch)),
             None => Err(format!("the node does not serve: {:?}", new.lives())),
         };
+        let mismatch =
+            new.life(1).and_then(|life| recorded_history::mismatch(&State(&*life.raft.state())));
+
         new.crash(1, self.dice.roll());
         new.dismantle();
-        restored
+        mismatch.map_or(restored, Err)
     }
 
     /// Tries each set of shares on a cluster that has just lost power, and decrypts with the set that unseals it.

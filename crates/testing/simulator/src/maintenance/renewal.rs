@@ -38,6 +38,8 @@ pub(crate) struct RenewalDriver {
     dice: SeededRng,
     /// The highest log index observed so far. State from nodes behind this index is ignored.
     seen_index: u64,
+    /// The names that a rekey gives to the custodians of the new shares.
+    pub(crate) new_custodians: Vec<String>,
 }
 
 impl RenewalDriver {
@@ -49,7 +51,14 @@ impl RenewalDriver {
     ) -> RenewalDriver {
         let admin =
             SimApiClient::nobody(cluster, ADMIN_CLIENT, REQUEST_TIMEOUT).showing(admin_token);
-        RenewalDriver { cluster: cluster.clone(), custodians, admin, dice, seen_index: 0 }
+        RenewalDriver {
+            cluster: cluster.clone(),
+            custodians,
+            admin,
+            dice,
+            seen_index: 0,
+            new_custodians: Vec::new(),
+        }
     }
 
     /// Runs the planned renewals in sequence. Once `going` has ended, completes only the one in progress.
@@ -81,7 +90,9 @@ impl RenewalDriver {
                 let request = v1::RotateWrappingKeyRequest { request_id };
                 self.admin.rotate_wrapping_key(node, request).await
             } else {
-                self.admin.rekey(node, v1::RekeyRequest { request_id, ..Default::default() }).await
+                let custodians = self.new_custodians.clone();
+                let request = v1::RekeyRequest { request_id, custodians, ..Default::default() };
+                self.admin.rekey(node, request).await
             };
             self.cluster.trace().tell(|| format!("{kind:?} at node {node}: {reply:?}"));
             match reply {
@@ -137,6 +148,7 @@ impl RenewalDriver {
         let Some(share) = self.custodians.share(seal.epoch, index) else { return };
         let request = v1::SubmitShareRequest { share, renewal: id.to_string() };
         let reply = self.admin.submit_share(node, request).await.map(|answer| {
+            self.custodians.note(seal.epoch, |set| set.shares_accepted.push(index));
             let dealt: Vec<_> = answer.new_shares.into_iter().map(|share| share.text).collect();
             (!dealt.is_empty()).then(|| self.custodians.receive(dealt))
         });

@@ -25,6 +25,7 @@ pub struct SimApiClient {
     token: Option<String>,
     signature: Option<Arc<PresentedSignature>>,
     instance: Option<String>,
+    reason: Option<String>,
     patience: Duration,
 }
 
@@ -55,7 +56,15 @@ impl SimApiClient {
             ..Default::default()
         };
         let cluster = cluster.clone();
-        SimApiClient { cluster, peer, token: None, signature: None, instance: None, patience }
+        SimApiClient {
+            cluster,
+            peer,
+            token: None,
+            signature: None,
+            instance: None,
+            reason: None,
+            patience,
+        }
     }
 
     /// Makes this client present an operator certificate.
@@ -93,6 +102,12 @@ impl SimApiClient {
     /// Makes this client address `instance` instead of the default instance.
     pub fn within(mut self, instance: &str) -> SimApiClient {
         self.instance = Some(instance.to_owned());
+        self
+    }
+
+    /// Makes this client give a reason for its changes.
+    pub fn with_reason(mut self, reason: String) -> SimApiClient {
+        self.reason = Some(reason);
         self
     }
 
@@ -160,6 +175,10 @@ impl SimApiClient {
         if let Some(instance) = &self.instance {
             let value = instance.parse().expect("a name is ASCII");
             request.metadata_mut().insert("x-conclave-instance", value);
+        }
+        if let Some(reason) = &self.reason {
+            let value = reason.parse().expect("simulated reasons are ASCII");
+            request.metadata_mut().insert(conclave_formats::approval_reason::HEADER, value);
         }
         request
     }

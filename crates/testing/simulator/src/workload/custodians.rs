@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use conclave_core::ids::KeyspaceId;
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
 use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
@@ -44,9 +45,22 @@ pub struct ClusterInitSecrets {
 
 /// Initializes the cluster at `node`.
 pub async fn initialize(cluster: &SimCluster, node: u32) -> ClusterInitSecrets {
+    initialize_with_names(cluster, node, Vec::new()).await
+}
+
+/// Like [`initialize`], with the name of each share's custodian.
+pub(crate) async fn initialize_with_names(
+    cluster: &SimCluster,
+    node: u32,
+    custodians: Vec<String>,
+) -> ClusterInitSecrets {
     let operator = SimApiClient::nobody(cluster, FIRST_CALLER, REQUEST_TIMEOUT).as_operator();
-    let request =
-        v1::InitRequest { shares: SHARES, threshold: THRESHOLD, ..v1::InitRequest::default() };
+    let request = v1::InitRequest {
+        shares: SHARES,
+        threshold: THRESHOLD,
+        custodians,
+        ..v1::InitRequest::default()
+    };
     match operator.init(node, request).await {
         Reply::Answer(answer) => ClusterInitSecrets {
             shares: answer.shares.into_iter().map(|share| share.text).collect(),
@@ -70,6 +84,21 @@ pub(crate) fn sign_challenge(
         signature: [0; 64],
         intent,
     };
+    let share = Share::from_text(text).expect("the cluster has dealt it");
+
+    sign(keyspace.0, proof.epoch, &share, &proof.message(keyspace)).to_vec()
+}
+
+/// Like [`sign_challenge`], for a custodian who only reads.
+pub(crate) fn sign_review(
+    text: &ShareText,
+    keyspace: KeyspaceId,
+    challenge: &[u8],
+    subject: ReviewSubject,
+) -> Vec<u8> {
+    let challenge = ShareProofChallenge::from_bytes(challenge).expect("the node has made it");
+    let proof =
+        ReviewProof { epoch: text.header().epoch, index: text.header().index, challenge, subject };
     let share = Share::from_text(text).expect("the cluster has dealt it");
 
     sign(keyspace.0, proof.epoch, &share, &proof.message(keyspace)).to_vec()
@@ -216,7 +245,10 @@ impl Custodians {
         let invoked = self.cluster.trace().stamp();
         let request = v1::SubmitShareRequest { share, renewal: String::new() };
         let outcome = match custodian.submit_share(node, request).await {
-            Reply::Answer(_) => Outcome::Done(ObservedResponse::default()),
+            Reply::Answer(_) => {
+                self.note(epoch, |set| set.shares_accepted.push(index));
+                Outcome::Done(ObservedResponse::default())
+            }
             Reply::Refused(reason) => Outcome::Refused(reason),
             Reply::NotReached => return,
             Reply::Unknown => Outcome::Unknown,

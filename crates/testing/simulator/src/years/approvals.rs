@@ -3,8 +3,9 @@
 //! The requester repeats each waiting call before and after its approval, as scripts do. A change fails if it opens a
 //! second request, or if one approval does not execute it.
 
-use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::{codec, v1};
+use conclave_report::history::PolicyState;
 use conclave_testkit::signing;
 use data_encoding::HEXLOWER;
 use prost::Message;
@@ -12,11 +13,15 @@ use tonic::Status;
 use tonic::codegen::Bytes;
 use tonic_types::StatusExt;
 
+use super::logbook::preset;
 use super::site::{ADMINISTRATORS, MANAGERS, Site, answer};
 use crate::workload::api_client::SimApiClient;
 
 /// The people who have a signing key. Its number is their position, counted from 1.
 const SIGNERS: [&str; 4] = [ADMINISTRATORS[0], ADMINISTRATORS[1], MANAGERS[0], MANAGERS[1]];
+
+/// How long the cluster's policy stays removed.
+pub(super) const POLICY_GAP_MS: u64 = 60_000;
 
 /// The approval policy of the site's cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,9 +37,15 @@ pub(super) struct Person {
 }
 
 /// A request that was approved and executed.
+#[derive(Debug, PartialEq)]
 pub(super) struct ApprovedChange {
     pub(super) day: u64,
     pub(super) command: String,
+    pub(super) id: String,
+    pub(super) requester: String,
+    pub(super) approvers: Vec<String>,
+    pub(super) reason: String,
+    pub(super) signed: bool,
 }
 
 enum Response<T> {
@@ -70,7 +81,39 @@ impl Site {
             signed: true,
             ..Default::default()
         };
-        answer(self.client(ADMINISTRATORS[0]).set_approval_policy(1, request).await).map(drop)
+        answer(self.client(ADMINISTRATORS[0]).set_approval_policy(1, request).await)?;
+
+        let policy = preset("dual-control", true);
+        self.logbook.note_policy(self.day, "cluster", policy, Some(ADMINISTRATORS[0]));
+        Ok(())
+    }
+
+    /// Has the cluster's policy removed, and sets it again a minute later.
+    pub(super) async fn interrupt_dual_control(&mut self) -> Result<(), String> {
+        let admin = self.person(ADMINISTRATORS[1]);
+        let mut request = v1::RemoveApprovalPolicyRequest {
+            request_id: String::new(),
+            scope: "cluster".to_owned(),
+        };
+        let Response::Waits(id) =
+            self.submit::<rpc::RemoveApprovalPolicy>(&admin, &mut request).await?
+        else {
+            return Err("one person has removed the policy".to_owned());
+        };
+        self.approve(&admin, &self.second_person(&admin)?, &id).await?;
+        self.logbook.note_policy(self.day, "cluster", PolicyState::None, Some(admin.name));
+
+        self.skip(POLICY_GAP_MS).await?;
+        self.set_dual_control().await
+    }
+
+    /// Returns a client of `person` that gives today's ticket as its reason.
+    pub(super) fn requester(&self, person: &Person) -> SimApiClient {
+        person.client.clone().with_reason(self.ticket())
+    }
+
+    fn ticket(&self) -> String {
+        format!("CHG-{:04}", self.day)
     }
 
     /// Makes a change that only the cluster's policy may delay. After an approval, the repeated call must succeed.
@@ -167,7 +210,7 @@ impl Site {
     ) -> Result<Response<R::Answer>, String> {
         *request.request_id() = self.request_id();
         let message = request.encode_to_vec().into();
-        let reply = by.client.send_encoded(self.node(), R::PATH, message, interpret).await;
+        let reply = self.requester(by).send_encoded(self.node(), R::PATH, message, interpret).await;
 
         Ok(match answer(reply)? {
             Response::Done(bytes) => Response::Done(codec::decode(bytes).unwrap()),
@@ -193,7 +236,15 @@ impl Site {
             ));
         }
 
-        self.approved.push(ApprovedChange { day: self.day, command: approval.command.clone() });
+        self.approved.push(ApprovedChange {
+            day: self.day,
+            command: approval.command.clone(),
+            id: id.to_owned(),
+            requester: requester.name.to_owned(),
+            approvers: vec![approver.name.to_owned()],
+            reason: self.ticket(),
+            signed: approval.signed,
+        });
         Ok(approval)
     }
 

@@ -115,7 +115,7 @@ fn growth_of(table: Table, keys: u64, site: &Site) -> Growth {
     let per_record = |row, most| Growth::PerRecord(row, Some(most));
     match table {
         // Renewals come in bursts, so compare with the changes that the site has had approved in the retention period.
-        Table::Approvals | Table::ApprovalEnds | Table::ApprovalsOf
+        Table::Approvals | Table::ApprovalEnds | Table::ApprovalsOf | Table::ArchivedApprovals
             if site.policy == ClusterPolicy::SignedDualControl =>
         {
             let kept_days = limits::APPROVAL_KEPT_MS / limits::DAY_MS;

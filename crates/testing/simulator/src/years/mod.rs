@@ -1,10 +1,13 @@
 //! Years of ordinary use of a healthy cluster: nothing stops without a warning, the warnings are enough to keep everything
-//! running, and the state levels off. `docs/development/testing.md#years` says how the time passes.
+//! running, the state levels off, and the auditor's report tells what happened.
+//! `docs/development/testing.md#years` says how the time passes.
 
 mod approvals;
+mod auditor;
 mod command_line;
 mod credentials;
 mod growth;
+mod logbook;
 mod operator;
 mod oracle;
 mod routine;
@@ -29,6 +32,10 @@ const SEED: u64 = 1;
 const SHORT_RUN_DAYS: u64 = 105;
 /// Three years, in whole weeks.
 const FULL_RUN_DAYS: u64 = 157 * 7;
+/// The day on which the cluster has no approval policy for one minute.
+const POLICY_GAP_DAY: u64 = 40;
+/// The days of unprompted share drills: before and after the first rekey.
+const DRILL_DAYS: [u64; 2] = [20, 55];
 
 /// The first message and the count of each kind of failure. Most failures repeat daily.
 #[derive(Default)]
@@ -62,6 +69,12 @@ fn follow_the_warnings(policy: ClusterPolicy) {
             for task in site.tasks_of_today() {
                 let done = site.perform(task).await;
                 findings.note(site, done.map_err(|why| format!("{task:?} fails: {why}")));
+            }
+            if DRILL_DAYS.contains(&site.day) {
+                site.drill(4).await?;
+            }
+            if site.day == POLICY_GAP_DAY && policy == ClusterPolicy::SignedDualControl {
+                site.interrupt_dual_control().await?;
             }
             if site.day % 7 == 3 {
                 followed = site.follow_urgent_warnings().await?;
@@ -104,6 +117,7 @@ fn follow_the_warnings(policy: ClusterPolicy) {
                 let has_waited = site.approved.iter().any(|change| change.command == command);
                 findings.require(site, has_waited, &format!("no {command} has needed approval"));
             }
+            site.audit(POLICY_GAP_DAY).await?;
         }
         Ok(())
     });

@@ -110,10 +110,7 @@ impl Site {
             ["operator", "reload"] => {}
             ["operator", "drill"] => {
                 let index = item.subject_id.parse().map_err(|_| "the warning names no share")?;
-                let (_, seal) = self.cluster.newest_seal().unwrap();
-                if !self.ceremonies().submit_proof(node, &seal, seal.epoch, index, None).await {
-                    return Err("the proof was refused".to_owned());
-                }
+                self.drill(index).await?;
             }
             ["key", "rotate", key] => {
                 let request = v1::KeyRequest { request_id, key: key.to_owned() };

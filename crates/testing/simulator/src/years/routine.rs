@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use conclave_core::limits::DAY_MS;
 use conclave_proto::{rpc, v1};
+use conclave_report::history::CeremonyKind;
 use tokio::time::timeout;
 
 use super::approvals::Person;
@@ -187,9 +188,20 @@ impl Site {
         self.change_together::<rpc::DeleteKey>(&one, &other, delete).await
     }
 
+    pub(super) async fn drill(&mut self, share: u8) -> Result<(), String> {
+        let (_, seal) = self.cluster.newest_seal().unwrap();
+        if !self.ceremonies().submit_proof(self.node(), &seal, seal.epoch, share, None).await {
+            return Err("the proof was refused".to_owned());
+        }
+
+        self.logbook.note_ceremony(self.day, CeremonyKind::ShareDrill, &[share]);
+        Ok(())
+    }
+
     async fn rekey(&mut self) -> Result<(), String> {
         let epoch = |site: &Site| site.cluster.newest_seal().map(|(_, seal)| seal.epoch);
         let (before, mut ceremonies) = (epoch(self), self.ceremonies());
+        ceremonies.new_custodians = self.logbook.next_custodians();
         let rekey = async {
             ceremonies.start(RenewalKind::Rekey, &RunningFlag::new()).await;
             ceremonies.complete(RenewalKind::Rekey).await;
@@ -197,6 +209,8 @@ impl Site {
         if timeout(REKEY_TIMEOUT, rekey).await.is_err() || epoch(self) == before {
             return Err("the rekey has not ended with new shares".to_owned());
         }
+
+        self.note_submitted_shares(CeremonyKind::Rekey, before.unwrap());
         self.finish_background_work().await
     }
 

@@ -11,6 +11,7 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::replica::Replica;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_report::history::{CeremonyKind, PolicyState};
 use conclave_service::backup::scheduled::BackupPosition;
 use conclave_service::ports::{
     DeliveryError, MailNotification, NotificationTransport, NotificationTransportHandle,
@@ -23,6 +24,7 @@ use tokio::time::{sleep, timeout};
 
 use super::approvals::{ApprovedChange, ClusterPolicy, Person};
 use super::credentials::{Credential, Term, anonymous, certificate_uri, unix_ms};
+use super::logbook::{Logbook, preset};
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, Reply, SimCluster};
 use crate::maintenance::backup::BackupFile;
 use crate::maintenance::renewal::RenewalDriver;
@@ -51,7 +53,9 @@ pub(super) struct Lifetimes {
 
 pub(super) struct Site {
     pub(super) cluster: SimCluster,
+    pub(super) opened_ms: u64,
     pub(super) day: u64,
+    pub(super) logbook: Logbook,
     pub(super) policy: ClusterPolicy,
     pub(super) approved: Vec<ApprovedChange>,
     /// The credential that each principal uses.
@@ -99,14 +103,24 @@ impl Site {
                 .use_notification_transport(node, NotificationTransportHandle(Some(inbox.clone())));
         }
         cluster.form().await;
-        let secrets = custodians::initialize(&cluster, 1).await;
+
+        let mut logbook = Logbook::default();
+        let secrets =
+            custodians::initialize_with_names(&cluster, 1, logbook.next_custodians()).await;
+        logbook.note_ceremony(0, CeremonyKind::Init, &[]);
+        for place in ["cluster", "default"] {
+            logbook.note_policy(0, place, PolicyState::None, None);
+        }
+
         let (recorder, dice) = (HistoryRecorder::new(trace), SeededRng::new(!seed));
         let mut custodians = Custodians::new(&cluster, &recorder, secrets.shares, dice.clone());
         custodians.unseal_all().await;
         let admin = Person { name: "admin", client: anonymous(&cluster).showing(&secrets.admin) };
         let mut site = Site {
+            opened_ms: cluster.reached_ms(),
             cluster,
             day: 0,
+            logbook,
             policy,
             approved: Vec::new(),
             credentials: BTreeMap::new(),
@@ -120,6 +134,7 @@ impl Site {
             custodians,
             dice,
         };
+        site.note_submitted_shares(CeremonyKind::Unseal, 1);
         site.add_principals(&admin, lifetimes).await.unwrap();
         site.add_keys(lifetimes).await.unwrap();
         site.add_signing_keys(&admin.client).await.unwrap();
@@ -137,8 +152,12 @@ impl Site {
     /// Skips 24 hours on all clocks, and then runs the cluster until it has done the work that has become due.
     pub(super) async fn begin_next_day(&mut self) -> Result<(), String> {
         self.day += 1;
+        self.skip(DAY_MS).await
+    }
+
+    pub(super) async fn skip(&self, ms: u64) -> Result<(), String> {
         for node in self.cluster.nodes() {
-            self.cluster.adjust_clock(node, |clock| clock.skip_ms(DAY_MS));
+            self.cluster.adjust_clock(node, |clock| clock.skip_ms(ms));
         }
         self.finish_background_work().await
     }
@@ -201,6 +220,13 @@ impl Site {
         )
     }
 
+    /// Notes a ceremony in the logbook, with the shares of `epoch` that were submitted since the last one.
+    pub(super) fn note_submitted_shares(&mut self, kind: CeremonyKind, epoch: u32) {
+        self.custodians.note(epoch, |set| {
+            self.logbook.note_ceremony(self.day, kind, &std::mem::take(&mut set.shares_accepted));
+        });
+    }
+
     /// Makes `principal` use a new credential.
     pub(super) fn install(&mut self, principal: &str, credential: Credential) {
         let id = credential.id.clone();
@@ -227,7 +253,7 @@ impl Site {
         let (request_id, name) = (self.request_id(), principal.to_owned());
         let request =
             v1::CreateTokenRequest { request_id, principal: name, ttl_s, ..Default::default() };
-        let mut token = answer(by.client.create_token(self.node(), request).await)?;
+        let mut token = answer(self.requester(by).create_token(self.node(), request).await)?;
         if !token.approval.is_empty() {
             token.token = Some(self.approved_credential(by, &token.approval, principal).await?);
         }
@@ -244,7 +270,7 @@ impl Site {
     ) -> Result<(), String> {
         let (request_id, name) = (self.request_id(), principal.to_owned());
         let request = v1::CreateAccessKeyRequest { request_id, principal: name, ttl_s };
-        let mut key = answer(by.client.create_access_key(self.node(), request).await)?;
+        let mut key = answer(self.requester(by).create_access_key(self.node(), request).await)?;
         if !key.approval.is_empty() {
             key.token = Some(self.approved_credential(by, &key.approval, principal).await?);
         }
@@ -358,6 +384,10 @@ impl Site {
             ..Default::default()
         };
         answer(admin.set_approval_policy(1, policy).await)?;
+        for policy in [PolicyState::None, preset("dual-delete", false)] {
+            self.logbook.note_policy(self.day, GUARDED_INSTANCE, policy, Some("admin"));
+        }
+
         let carol = self.client(ADMINISTRATORS[0]);
         let schedule =
             Some(v1::BackupSchedule { every_s: 7 * DAY_S, keep: 1, folder: "/backups".to_owned() });

@@ -109,6 +109,12 @@ impl AuditSearchRecord {
         Self::placeholder(self.chain, self.seq, self.prev, self.at_ms, self.hash)
     }
 
+    /// What the record counts towards [`AuditSearchQuery::PAGE_FACT_BYTES`]. Use records are small and count nothing, because
+    /// a peer that returns fewer than the limit is taken to withhold some.
+    pub fn page_bytes(&self) -> usize {
+        self.about.as_ref().filter(|_| self.chain.is_none()).map_or(0, AuditFacts::text_bytes)
+    }
+
     /// Whether this is the placeholder of a removed record.
     pub fn is_removed(&self) -> bool {
         self.action == REMOVED && *self == self.emptied()
@@ -117,9 +123,10 @@ impl AuditSearchRecord {
     /// Recomputes the record's hash from its fields; `None` if no valid record can have these fields.
     pub fn recompute_hash(&self) -> Option<[u8; LINK_BYTES]> {
         if self.chain.is_none() {
-            // The hash of a control-plane record omits the verdict, so the verdict must agree with the reason.
-            let is_refused = self.verdict == AuditOutcome::Refused;
-            return (is_refused == self.reason.is_some()).then(|| self.as_change().hash());
+            // The hash of a control-plane record omits these fields, so they must follow from the others.
+            let rebuilt = Self::from(self.as_change());
+            let unhashed = |record: &Self| (record.verdict, record.version, record.bytes);
+            return (unhashed(&rebuilt) == unhashed(self)).then_some(rebuilt.hash);
         }
         let reason = self.reason.clone();
         let (operation, reason) = match self.bytes {
@@ -145,6 +152,11 @@ impl AuditSearchRecord {
         let mut position = HashChainPosition { next_seq: self.seq, head: self.prev };
         append_frame(&mut self.prev.to_vec(), &mut position, &recorded);
         Some(position.head)
+    }
+
+    /// Converts a record of the control-plane log back to its stored form.
+    pub fn to_change(&self) -> AuditRecord {
+        AuditRecord { removed: self.is_removed().then_some(self.hash), ..self.as_change() }
     }
 
     fn as_change(&self) -> AuditRecord {

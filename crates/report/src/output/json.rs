@@ -1,0 +1,177 @@
+//! Writes a report as JSON, and reads it back in a stream, whatever its white space and the order of its fields.
+
+use super::entry::Entry;
+use super::error::ReportError;
+use super::report::{Header, Pieces, Report, piece};
+use super::section::Section;
+use super::spool::Spool;
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::{Map, Value, to_string};
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::BufRead;
+
+const FORMAT: &str = "conclave audit report v1";
+const HISTORY: &str = "history";
+const STATEMENT: &str = "statement";
+
+pub(super) fn write(report: &Report) -> Result<Pieces, ReportError> {
+    let Header { selection, coverage, origin } = &report.header;
+    let mut parts = vec![piece(format!(
+        "{{\"format\":\"{FORMAT}\",\n\"selection\":{},\n\"coverage\":{},\n\"origin\":{},\n\"limits\":{}",
+        to_string(selection)?,
+        to_string(coverage)?,
+        to_string(origin)?,
+        to_string(&report.limits())?,
+    ))];
+    let comma = |position: usize| if position == 0 { "" } else { "," };
+
+    for group in [HISTORY, STATEMENT] {
+        parts.push(piece(format!(",\n\"{group}\":{{")));
+        for (position, section) in sections_in(group).enumerate() {
+            let rows = report.lines(section).enumerate();
+            parts.push(piece(format!("{}\n\"{}\":[", comma(position), section.name())));
+            parts.push(Box::new(
+                rows.map(move |(position, line)| Ok(format!("{}\n{}", comma(position), line?))),
+            ));
+            parts.push(piece("\n]"));
+        }
+        parts.push(piece("}"));
+    }
+
+    parts.push(piece("}\n"));
+    Ok(Box::new(parts.into_iter().flatten()))
+}
+
+pub(super) fn read(input: impl BufRead) -> Result<Report, ReportError> {
+    let mut spool = Spool::on_disk();
+    let mut parser = serde_json::Deserializer::from_reader(input);
+    let mut fields = parser.deserialize_map(Document(&mut spool))?;
+    parser.end()?;
+
+    if fields.remove("format").is_none_or(|format| format != FORMAT) {
+        return Err(ReportError::Malformed(format!("its format is not \"{FORMAT}\"")));
+    }
+    let limits = fields.remove("limits").unwrap_or_default();
+    for name in [HISTORY, STATEMENT] {
+        fields.remove(name).ok_or_else(|| serde_json::Error::missing_field(name))?;
+    }
+
+    let report = Report::new(serde_json::from_value(Value::Object(fields))?, spool)?;
+    // Another release may word the limits differently.
+    let expected = Value::from(report.limits());
+    if !limits.is_array() || (report.header.origin.release == super::RELEASE && limits != expected)
+    {
+        return Err(ReportError::Malformed("its limits were changed".to_owned()));
+    }
+    Ok(report)
+}
+
+fn sections_in(group: &str) -> impl Iterator<Item = Section> {
+    Section::ALL.into_iter().filter(move |section| section.is_history() == (group == HISTORY))
+}
+
+/// Spools the rows, and returns the other fields. A repeated field is an error, because other programs would read only one.
+struct Document<'a>(&'a mut Spool);
+
+impl<'de> Visitor<'de> for Document<'_> {
+    type Value = Map<String, Value>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a report")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut fields = Map::new();
+
+        while let Some(name) = map.next_key::<String>()? {
+            if fields.contains_key(&name) {
+                return Err(Error::custom(format!("the field {name:?} is repeated")));
+            }
+            let value = match name.as_str() {
+                HISTORY | STATEMENT => {
+                    map.next_value_seed(Group {
+                        expected: sections_in(&name).collect(),
+                        spool: self.0,
+                    })?;
+                    Value::Null
+                }
+                _ => map.next_value()?,
+            };
+            fields.insert(name, value);
+        }
+        Ok(fields)
+    }
+}
+
+struct Group<'a> {
+    expected: BTreeSet<Section>,
+    spool: &'a mut Spool,
+}
+
+impl<'de> DeserializeSeed<'de> for Group<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
+        parser.deserialize_map(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Group<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object of sections")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
+        while let Some(name) = map.next_key::<String>()? {
+            let Some(section) =
+                Section::named(&name).filter(|section| self.expected.remove(section))
+            else {
+                return Err(Error::custom(format!("the section {name:?} is unknown or repeated")));
+            };
+            map.next_value_seed(Rows { section, spool: self.spool })?;
+        }
+
+        self.expected.first().map_or(Ok(()), |section| Err(Error::missing_field(section.name())))
+    }
+}
+
+struct Rows<'a> {
+    section: Section,
+    spool: &'a mut Spool,
+}
+
+impl<'de> DeserializeSeed<'de> for Rows<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
+        parser.deserialize_seq(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Rows<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array of rows")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<(), A::Error> {
+        while let Some(row) = rows.next_element::<Value>()? {
+            // The round trip finds a field that was added, which nothing would check.
+            let entry = Entry::parse(self.section, &row.to_string()).ok();
+            let Some(entry) =
+                entry.filter(|entry| serde_json::to_value(entry).is_ok_and(|read| read == row))
+            else {
+                return Err(Error::custom(format!(
+                    "a row of {:?} has a wrong field",
+                    self.section.name()
+                )));
+            };
+            self.spool.push(self.section, &entry);
+        }
+        Ok(())
+    }
+}

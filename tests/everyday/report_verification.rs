@@ -1,0 +1,157 @@
+//! Tests that `audit verify --report` confirms a report without the cluster, and notices changes to it or to the export.
+
+use std::fs;
+
+use conclave_harness::{Cluster, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::common::single_node;
+
+const VERIFY: &str = "audit verify records --anchors anchors --report";
+
+#[test]
+fn a_report_verifies_offline_until_a_line_changes() -> Result<()> {
+    let mut cluster = single_node(&[])?;
+    create_evidence(&cluster)?;
+    cluster.node(1).kill9()?;
+
+    let cli = cluster.cli();
+    for report in ["report.json", "report.html", "shop.html"] {
+        let verified = cli.json(&words(&format!("{VERIFY} {report}")))?;
+        let report = &verified["report"];
+        ensure(report["rows"].as_u64() > Some(5) && report["anchored"] == true, || {
+            verified.to_string()
+        })?;
+    }
+
+    let page = fs::read(cluster.dir().join("report.html"))?;
+    let text = cluster.cli().stdin(&page).ok(&words("audit verify records --report -"))?.text();
+    let says_limits = ["the node's statement", "Key inventory", "no anchor confirms"]
+        .iter()
+        .all(|part| text.contains(part));
+    ensure(says_limits, || text.clone())?;
+
+    for (line, code, message) in [
+        ("audit verify early --report report.json", 1, "the export ends before record"),
+        ("audit verify late --report report.json", 1, "the export starts with record"),
+        ("audit verify records --report anchors", 1, "not a complete report"),
+        ("audit verify records --report missing", 2, "missing: "),
+        ("audit verify node-1/data/audit --report report.json", 2, "needs an export"),
+    ] {
+        expect_failure(&cluster, line, code, message)?;
+    }
+
+    check_changed_lines(&cluster)?;
+    check_forged_reports(&cluster)?;
+    check_forged_exports(&cluster)
+}
+
+fn create_evidence(cluster: &Cluster) -> Result<()> {
+    let run = |line: &str| cluster.cli().ok(&words(line));
+    for line in [
+        "instance create shop",
+        "principal create app",
+        "audit export --out early",
+        "role bind Reader --principal app --reason CHG-1",
+        "role bind Writer --principal app --reason CHG-2",
+        "audit report --out report.html",
+        "audit report --instance shop --out shop.html",
+    ] {
+        run(line)?;
+    }
+    fs::write(cluster.dir().join("report.json"), run("audit report -o json")?.stdout)?;
+
+    run("principal create later")?;
+    fs::write(cluster.dir().join("anchors"), run("audit tail --lines 20 -o json")?.stdout)?;
+    run("audit export --out records")?;
+
+    let grant = run("audit tail --action BindRole --lines 1 -o json")?.json()?;
+    run(&format!("audit export --out late --from {}", grant["at"].as_str().unwrap_or_default()))
+        .map(drop)
+}
+
+/// Changes, drops and repeats each line that has the first reason.
+fn check_changed_lines(cluster: &Cluster) -> Result<()> {
+    for (file, message) in [
+        ("records/changes.jsonl", "Audit log verification failed: changes.jsonl, record"),
+        ("report.json", "Report verification failed: grants, row"),
+        ("report.html", "Report verification failed"),
+    ] {
+        let text = fs::read_to_string(cluster.dir().join(file))?;
+        let lines: Vec<_> =
+            text.split_inclusive('\n').filter(|line| line.contains("CHG-1")).collect();
+        ensure(!lines.is_empty(), || format!("{file} lacks the reason"))?;
+
+        for line in lines {
+            for replacement in [line.replacen("CHG-1", "CHG-9", 1), String::new(), line.repeat(2)] {
+                fails_after(cluster, file, |text| text.replace(line, &replacement), message)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_forged_reports(cluster: &Cluster) -> Result<()> {
+    let message = r#"`reason` is "CHG-9" in the report, but "CHG-1" in the records"#;
+    fails_after(cluster, "report.html", |page| page.replace("CHG-1", "CHG-9"), message)?;
+
+    let report: Value =
+        serde_json::from_slice(&fs::read(cluster.dir().join("report.json"))?).unwrap();
+    for (pointer, value, message) in [
+        ("/history/exceptions", json!([]), "exceptions, row 1: the report lacks"),
+        (
+            "/history/overrides",
+            report["history"]["grants"].clone(),
+            "overrides, row 1: no record gives",
+        ),
+        ("/coverage/last_hash", json!("00"), "their hash"),
+        ("/coverage/first_record", json!(9), "their hash"),
+        ("/coverage", Value::Null, "no change record"),
+        ("/limits", json!([]), "limits"),
+        ("/selection/until", json!("2127-01-01T00:00:00Z"), "precedes the end of its period"),
+    ] {
+        let mut forged = report.clone();
+        *forged.pointer_mut(pointer).unwrap() = value;
+        fails_after(cluster, "report.json", |_| forged.to_string(), message)?;
+    }
+    Ok(())
+}
+
+fn check_forged_exports(cluster: &Cluster) -> Result<()> {
+    let as_failed = |text: &str| text.replacen(r#""verdict":"ok""#, r#""verdict":"failed""#, 1);
+    fails_after(cluster, "records/changes.jsonl", as_failed, "does not match its contents")?;
+
+    let changes = fs::read_to_string(cluster.dir().join("records/changes.jsonl"))?;
+    fs::write(cluster.dir().join("records/more"), &changes)?;
+    let listed = format!(r#""more":{},"changes.jsonl""#, changes.lines().count());
+    let with_second_file = |manifest: &str| manifest.replace(r#""changes.jsonl""#, &listed);
+    fails_after(cluster, "records/export.json", with_second_file, "records of the same chain")
+}
+
+/// Verifies with one edited file, and then restores that file.
+fn fails_after(
+    cluster: &Cluster,
+    file: &str,
+    edit: impl Fn(&str) -> String,
+    message: &str,
+) -> Result<()> {
+    let path = cluster.dir().join(file);
+    let original = fs::read_to_string(&path)?;
+    fs::write(&path, edit(&original))?;
+
+    let report = if file.ends_with(".html") { file } else { "report.json" };
+    expect_failure(cluster, &format!("{VERIFY} {report}"), 1, message)?;
+    Ok(fs::write(path, original)?)
+}
+
+fn expect_failure(cluster: &Cluster, line: &str, code: i32, message: &str) -> Result<()> {
+    let output = cluster.cli().run(&words(line))?;
+    let is_explained = output.text().contains(message) || output.stderr.contains(message);
+    ensure(output.code == code && is_explained, || {
+        format!("expected {message:?}: {}", output.describe())
+    })
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
