@@ -64,7 +64,9 @@ fn wrong_shares_are_named_and_do_not_count() -> Result<()> {
     }
     ensure(proven(&cluster)? == [true, true, false, false, true], || "by the unseal".to_owned())?;
     let drill = give(&cluster, "drill", &good(3)?)?.done()?.json()?;
-    ensure(drill == json!({"index": 3, "good": true, "epoch": 2}), || drill.to_string())?;
+    ensure(drill == json!({"index": 3, "good": true, "epoch": 2, "custodian": null}), || {
+        drill.to_string()
+    })?;
     typed_share(&cluster, 4, "drill", "share 4 of epoch 2 is valid")?;
     ensure(proven(&cluster)? == [true; 5], || "not all shares are proven".to_owned())
 }

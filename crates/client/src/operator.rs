@@ -1,23 +1,20 @@
 //! Operator calls: seal and unseal, ceremonies, membership, backups and cluster status.
 
 use conclave_proto::{rpc, v1};
+use zeroize::Zeroize;
 
+use crate::Reason;
 use crate::client::Client;
 use crate::error::Error;
 use crate::forward::forward_calls;
 use crate::transport::retry::RetryKind;
 
+/// The feature level from which all nodes store custodians' names. A node of an earlier release ignores them.
+const CUSTODIAN_NAMES_LEVEL: u32 = 15;
+
 /// Calls of `conclave.v1.Operator`.
 impl Client {
     forward_calls! {
-        /// Generates the root key and splits it into shares. Requires the operator certificate named in the node's
-        /// configuration. Not retried automatically; if the response is lost, it may be run again until the first
-        /// unseal has confirmed the shares.
-        ///
-        /// # Errors
-        /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost.
-        fn init(InitRequest) -> InitAnswer = call(Init);
-
         /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
         ///
         /// # Errors
@@ -25,17 +22,17 @@ impl Client {
         /// challenge.
         fn drill(DrillRequest) -> DrillAnswer = call(Drill);
 
+        /// Returns what a ceremony would do, to a custodian who has signed a review with a share. Needs no credentials.
+        ///
+        /// # Errors
+        /// As for [`Client::drill`]; `NOT_FOUND` if the ceremony has ended.
+        fn review_ceremony(ReviewCeremonyRequest) -> ReviewCeremonyAnswer = call(ReviewCeremony);
+
         /// Submits a custodian's decision, such as cancelling a ceremony, signed with a share. Needs no credentials.
         ///
         /// # Errors
         /// As for [`Client::drill`]; `SHARE_REPEATED`; `NOT_FOUND` if the ceremony has ended.
         fn submit_proof(SubmitProofRequest) -> DrillAnswer = call(SubmitProof);
-
-        /// Starts a rekey, which replaces the root key and its shares.
-        ///
-        /// # Errors
-        /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
-        fn rekey(RekeyRequest) -> CeremonyAnswer = change(Rekey);
 
         /// Starts a rotation of the wrapping key.
         ///
@@ -150,6 +147,46 @@ impl Client {
         /// # Errors
         /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer = change(ScheduleBackups);
+    }
+
+    /// Generates the root key and splits it into shares. Requires the operator certificate named in the node's
+    /// configuration. Not retried automatically; if the response is lost, it may be run again until the first
+    /// unseal has confirmed the shares.
+    ///
+    /// # Errors
+    /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost; `FEATURE_LEVEL` if the
+    /// cluster cannot store the custodians' names.
+    pub async fn init(&self, request: v1::InitRequest) -> Result<v1::InitAnswer, Error> {
+        let has_names = !request.custodians.is_empty();
+        let mut answer = self.call::<rpc::Init>(request).await?;
+
+        // A new cluster's feature level may still be rising, so only the response shows whether the names were stored.
+        if has_names && answer.custodians.is_empty() {
+            answer.shares.iter_mut().for_each(|share| share.text.zeroize());
+            answer.admin_token.zeroize();
+            return Err(names_unsupported(
+                "the node ignored them, and the new shares were discarded",
+            ));
+        }
+        Ok(answer)
+    }
+
+    /// Starts a rekey, which replaces the root key and its shares.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress; `FEATURE_LEVEL`
+    /// if the cluster cannot store the custodians' names.
+    pub async fn rekey(&self, request: v1::RekeyRequest) -> Result<v1::CeremonyAnswer, Error> {
+        if !request.custodians.is_empty() {
+            let status = self.status(None).await?;
+            let level = status.cluster.unwrap_or_default().feature_level;
+            // The short form has no level, but goes only to callers who cannot start a rekey.
+            if !status.short_form && level < CUSTODIAN_NAMES_LEVEL {
+                return Err(names_unsupported("the rekey was not started"));
+            }
+        }
+
+        self.change::<rpc::Rekey>(request).await
     }
 
     /// Submits one share (its full text) to the running ceremony. Needs no credentials. Not retried automatically: if
@@ -268,4 +305,15 @@ impl Client {
         };
         self.call_until::<rpc::Status>(kind, request, has_quorum).await
     }
+}
+
+fn names_unsupported(consequence: &str) -> Error {
+    let message = format!(
+        "custodians' names require feature level {CUSTODIAN_NAMES_LEVEL}, so {consequence}"
+    );
+    Error::new(
+        Reason::FeatureLevel,
+        message,
+        "upgrade all nodes or leave the names out, and try again",
+    )
 }

@@ -95,6 +95,9 @@ pub const MAX_ALIASES_PER_KEY: usize = 50;
 /// Longest principal name, characters: fits an e-mail address in practice and one table column.
 pub const MAX_PRINCIPAL_NAME: usize = 64;
 
+/// Longest name of a custodian, bytes: one audit record must hold the names of all shares.
+pub const MAX_CUSTODIAN_NAME: usize = 64;
+
 /// Longest cluster name, characters: one DNS label, since it is the authority of our SAN URIs.
 pub const MAX_CLUSTER_NAME: usize = 63;
 

@@ -103,5 +103,6 @@ fn the_real_one(real: SealRecord) -> Result<InitializeSeal> {
         instance: InstanceId(Uuid::from_u128(62)),
         command_key: real.command_key,
         sites: None,
+        custodians: None,
     })
 }

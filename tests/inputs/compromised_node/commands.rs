@@ -409,6 +409,7 @@ fn init(loot: &AttackerKnowledge) -> InitializeSeal {
         instance: loot.key.instance,
         command_key: None,
         sites: None,
+        custodians: None,
     }
 }
 

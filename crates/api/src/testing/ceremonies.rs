@@ -5,6 +5,7 @@ use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
 use conclave_core::state::State;
 use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::share::Share;
@@ -58,6 +59,7 @@ impl FakeCluster {
                 Wire::Appoint(conclave_service::seal::appointment::render(&appointment))
             }
             CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
+            CustodianIntent::Acknowledge(name) => Wire::Acknowledge(name),
             CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
             CustodianIntent::Recover(id)
             | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(id)) => {
@@ -99,14 +101,45 @@ impl TestCaller {
         share: &str,
         intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillRequest, Status> {
+        self.sign_challenge(share, |keyspace, epoch, index, challenge| {
+            ProveShare { epoch, index, challenge, intent, signature: [0; 64] }.message(keyspace)
+        })
+        .await
+    }
+
+    /// Like [`Self::signed`], for a custodian who wants to read about `subject`.
+    pub async fn signed_review(
+        &self,
+        share: &str,
+        subject: ReviewSubject,
+    ) -> Result<v1::ReviewCeremonyRequest, Status> {
+        use v1::review_ceremony_request::Subject;
+
+        let message = |keyspace, epoch, index, challenge| {
+            ReviewProof { epoch, index, challenge, subject }.message(keyspace)
+        };
+        let proof = Some(self.sign_challenge(share, message).await?);
+
+        let subject = match subject {
+            ReviewSubject::Shares => None,
+            ReviewSubject::Ceremony(id) => Some(Subject::Ceremony(id.to_string())),
+            ReviewSubject::Approval(id) => Some(Subject::Approval(id.to_string())),
+        };
+        Ok(v1::ReviewCeremonyRequest { proof, subject })
+    }
+
+    async fn sign_challenge(
+        &self,
+        share: &str,
+        message: impl FnOnce(KeyspaceId, u32, u8, ShareProofChallenge) -> Vec<u8>,
+    ) -> Result<v1::DrillRequest, Status> {
         let text = ShareText::parse(share).unwrap();
         let (epoch, index) = (text.header().epoch, text.header().index);
         let asked =
             self.get_challenge(v1::GetChallengeRequest { header: text.header().line() }).await?;
         let keyspace = KeyspaceId(asked.keyspace_id.parse().unwrap());
         let challenge = ShareProofChallenge::from_bytes(&asked.challenge).unwrap();
-        let message =
-            ProveShare { epoch, index, challenge, intent, signature: [0; 64] }.message(keyspace);
+        let message = message(keyspace, epoch, index, challenge);
         let signature =
             sign(keyspace.0, epoch, &Share::from_text(&text).unwrap(), &message).to_vec();
         Ok(v1::DrillRequest { epoch, index: index.into(), challenge: asked.challenge, signature })

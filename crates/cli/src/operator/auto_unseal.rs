@@ -9,6 +9,7 @@ use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
 use crate::offline::OfflineRunner;
 use crate::status::auto_unseal::{self, device_of, wire_device};
+use crate::status::custodians::Roster;
 use clap::{ArgGroup, Args, Subcommand};
 use conclave_client::v1::submit_proof_request::Intent;
 use conclave_client::{Client, Error, Reason, v1};
@@ -16,7 +17,9 @@ use conclave_conventions::advice::with_cli_names;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_formats::share_text::ShareText;
 use serde_json::{Value, json};
+use std::rc::Rc;
 use std::time::Duration;
 
 /// The least time that a vote gets. Each node uses the device twice, which can take many seconds with a TPM.
@@ -119,20 +122,26 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
     };
     let patient = custodian.client.with_timeout(globals.timeout.max(VOTE_TIMEOUT));
     let mut trials = Vec::new();
-    let submit = async |share| {
+    let mut holders = Vec::new();
+    let submit = async |share: ShareText| {
+        let share = Rc::new(share);
         let intent = Some(CustodianIntent::EnableAutoUnseal(device.clone()));
         let send = async |proof| {
             let request = v1::VoteAutoUnsealRequest { proof: Some(proof), ..request.clone() };
             vote(&patient, request, replaced.is_some()).await
         };
-        let answer = custodian.sign_and(share, intent, send).await?;
+        let answer = custodian.sign_and(share.clone(), intent, send).await?;
+        holders = custodian.seal_for(&share).await.unwrap_or_default().holders;
         output::note(&format!("share {} has voted", answer.index));
         trials = answer.trials;
         Ok(false)
     };
     args.given.submit_each(submit).await?;
     trials.iter().for_each(warn_about);
-    Ok(report(&custodian.client.status(None).await?, Some(&trials)))
+
+    let mut status = custodian.client.status(None).await?;
+    status.seal.get_or_insert_default().holders = holders;
+    Ok(report(&status, Some(&trials)))
 }
 
 /// Sends a vote. A node of an earlier release counts votes without trying the device, so it gets none that would erase keys.
@@ -247,8 +256,11 @@ fn pending_votes(seal: &v1::SealStatus) -> Vec<String> {
     votes.sort_by_key(|vote| (device(vote), vote.expires_at.map(|at| at.seconds)));
     let describe = |votes: &[&v1::AutoUnsealVote]| {
         let (have, needed) = (votes.len() as u64, u64::from(seal.threshold));
+        let voters: Vec<_> = votes.iter().map(|vote| vote.index).collect();
+        let who = Roster::current(seal).progress(&voters, seal.threshold);
+
         format!(
-            "{have} of {needed} votes for {} (shares: {})\n  next: {} must run the same command by {}",
+            "{have} of {needed} votes for {} (shares: {}){who}\n  next: {} must run the same command by {}",
             device(votes[0]).unwrap_or_default(),
             votes.iter().map(|vote| vote.index.to_string()).collect::<Vec<_>>().join(", "),
             counted(needed.saturating_sub(have), "more custodian"),

@@ -1,12 +1,16 @@
 //! `conclave operator init`.
 
+use super::custodian_names;
+use super::repeated_holders::RepeatedHolderArgs;
 use super::share_output::{self, ShareFiles};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{counted, parse_duration, time_text};
+use crate::status::custodians::Roster;
 use conclave_client::{Error, Reason, v1};
+use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_formats::limits::MAX_SHARES;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -30,6 +34,9 @@ pub struct InitArgs {
     /// `share-N.age` are written to --shares-dir, or to the current directory
     #[arg(long = "recipient", value_name = "AGE")]
     recipients: Vec<String>,
+    /// Name of the person who will hold a share; repeat once per share, in the order of the recipients
+    #[arg(long = "custodian", value_name = "NAME", value_parser = custodian_names::parse)]
+    custodians: Vec<String>,
     /// Directory to write the shares to, one file each (mode 0600). Without this option or --recipient, the
     /// shares are shown on the terminal one at a time
     #[arg(long, value_name = "DIR")]
@@ -46,11 +53,17 @@ pub struct InitArgs {
     /// Allow --threshold 1, which lets any single share unseal the cluster
     #[arg(long)]
     allow_single_share: bool,
+    #[command(flatten)]
+    repeated: RepeatedHolderArgs,
 }
 
 pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
     check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
+
+    let repeated = RepeatedHolders::of_plan(&args.recipients, &args.custodians);
+    args.repeated.confirm(&repeated, args.threshold).await?;
+
     let share_files = open_share_files(&args)?;
     let create = |path| OutputFile::create_to_keep(path, OverwritePolicy::Keep);
     let token_file = args.token_out.as_deref().map(create).transpose()?;
@@ -58,6 +71,7 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
         shares: args.shares,
         threshold: args.threshold,
         recipients: args.recipients.clone(),
+        custodians: args.custodians.clone(),
         admin_ttl_s: args.admin_ttl.as_secs(),
         admin_never_expires: false,
         allow_single_share: args.allow_single_share,
@@ -97,6 +111,7 @@ fn check(args: &InitArgs, terminal: bool) -> Result<(), CliError> {
             "pass one --recipient per share",
         ));
     }
+    custodian_names::check_count(&args.custodians, args.shares)?;
     let to_terminal = args.shares_dir.is_none() && args.recipients.is_empty();
     if to_terminal && !terminal {
         return Err(CliError::usage(
@@ -135,7 +150,8 @@ async fn hand_out(
     share_files: Option<ShareFiles>,
     token_file: Option<OutputFile>,
 ) -> CliResult {
-    let shown = share_output::hand_out(share_files, &answer.shares, args.qr).await?;
+    let shown =
+        share_output::hand_out(share_files, &answer.shares, &answer.custodians, args.qr).await?;
     let write =
         |file: OutputFile| file.finish_with_line(&answer.admin_token, OverwritePolicy::Keep);
     let token_path = token_file.map(write).transpose()?;
@@ -144,7 +160,9 @@ async fn hand_out(
         "keyspace_id": answer.keyspace_id,
         "epoch": answer.epoch,
         "threshold": answer.threshold,
+        "custodians": answer.custodians,
         "shares_files": shown,
+        "holder_warnings": answer.holder_warnings,
         "token_file": token_path.as_ref().map(|path| path.display().to_string()),
         "admin_expires_at": time_text(answer.admin_expires_at),
         "log_index": answer.log_index,
@@ -153,7 +171,8 @@ async fn hand_out(
 }
 
 fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> String {
-    let mut text = format!("cluster {}\n", answer.cluster_id);
+    let mut text =
+        format!("cluster {}{}\n", answer.cluster_id, Roster::planned(&answer.custodians).all());
     if !shares.is_empty() {
         text.push_str(&format!("shares: {}\n", shares.join(", ")));
     }

@@ -1,6 +1,9 @@
 //! `conclave operator rekey …` and `conclave operator rotate-wrapping-key …`.
 
+use super::consent::ConsentArgs;
 use super::custodian::{self, CustodianClient};
+use super::custodian_names;
+use super::repeated_holders::RepeatedHolderArgs;
 use super::share_input::ShareInputArgs;
 use super::share_output::{self, ShareFiles};
 use super::unseal::report;
@@ -12,9 +15,12 @@ use crate::offline::OfflineRunner;
 use crate::status::seal::{self, REKEY, ROTATE};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
+use conclave_core::seal::repeated_holders::RepeatedHolders;
+use conclave_core::seal::review_proof::ReviewSubject;
 use conclave_formats::limits::MAX_SHARES;
 use conclave_formats::share_text::ShareText;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -39,7 +45,7 @@ pub enum RekeySubcommand {
     ///
     /// The rekey finishes when every new custodian has done this. The old shares then no longer unseal the cluster, but
     /// earlier backups still need them.
-    Prove(ShareInputArgs),
+    Prove(ConsentArgs),
     /// Finish the rekey although some new shares have not been proved
     ///
     /// At least a threshold of the new shares must have been proved. An Administrator runs this command, and a Manager
@@ -76,7 +82,7 @@ pub enum RotateWrappingKeySubcommand {
 /// Arguments of `rekey start`.
 #[derive(Debug, Args)]
 pub struct StartRekeyArgs {
-    /// Number of new shares [default: one per recipient, or the current number]
+    /// Number of new shares [default: one per recipient or custodian, or the current number]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
     shares: Option<u32>,
     /// Number of new shares needed to unseal [default: the current threshold]
@@ -86,12 +92,17 @@ pub struct StartRekeyArgs {
     /// custodians must submit their old shares at your terminal
     #[arg(long = "recipient", value_name = "AGE")]
     recipients: Vec<String>,
+    /// Name of the person who will hold a share; repeat once per share, in the order of the recipients
+    #[arg(long = "custodian", value_name = "NAME", value_parser = custodian_names::parse)]
+    custodians: Vec<String>,
     /// Index of a lost or stolen old share, which then cannot be submitted or used to cancel the rekey. Can be repeated
     #[arg(long, value_name = "INDEX")]
     exclude: Vec<u32>,
     /// Allow --threshold 1, which lets any single share unseal the cluster
     #[arg(long)]
     allow_single_share: bool,
+    #[command(flatten)]
+    repeated: RepeatedHolderArgs,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -101,7 +112,7 @@ pub struct StartRekeyArgs {
 #[derive(Debug, Args)]
 pub struct SubmitShareArgs {
     #[command(flatten)]
-    given: ShareInputArgs,
+    given: ConsentArgs,
     /// Ceremony ID that you got from the Administrator; your share is sent only if the ID matches
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
@@ -172,13 +183,17 @@ pub(super) async fn rotate(
     match verb {
         RotateWrappingKeySubcommand::Start => {
             let request = v1::RotateWrappingKeyRequest { request_id: globals.request_id() };
-            let id = globals.client()?.rotate_wrapping_key(request).await?.id;
+            let client = globals.client()?;
+            let id = client.rotate_wrapping_key(request).await?.id;
+
+            at.custodian.learn_names(&client).await;
             Ok(at.done(json!({"id": id}), "").await)
         }
         RotateWrappingKeySubcommand::Share(args) => {
-            args.given.check()?;
+            args.given.shares.check()?;
             let answer =
-                give(&at.custodian.client, &at.running(args.id).await?, &args.given).await?;
+                give(&at.custodian, &at.custodian.client, &at.running(args.id).await?, &args.given)
+                    .await?;
             Ok(at.done(given_json(&answer), "").await)
         }
         RotateWrappingKeySubcommand::Status(args) => at.status(args.wait).await,
@@ -196,21 +211,44 @@ struct RenewalCeremonyRunner<'a> {
 impl RenewalCeremonyRunner<'_> {
     async fn start_rekey(&self, args: StartRekeyArgs) -> CliResult {
         let question = ConfirmationPrompt::new(args.yes, "operator rekey start")?;
+        let listed = if args.recipients.is_empty() { &args.custodians } else { &args.recipients };
+        let shares = args.shares.unwrap_or(listed.len().try_into().unwrap_or(u32::MAX));
+        custodian_names::check_count(&args.custodians, shares)?;
+
+        let client = self.globals.client()?;
+        if args.custodians.is_empty() && self.custodian.learn_names(&client).await {
+            output::warn(
+                "the new shares will have no names; to name their custodians, pass one --custodian per share",
+            );
+        }
+
+        let repeated = RepeatedHolders::of_plan(&args.recipients, &args.custodians);
+        if !repeated.is_empty() {
+            let threshold = match args.threshold {
+                Some(threshold) => threshold,
+                None => self.custodian.seal().await?.threshold,
+            };
+            args.repeated.confirm(&repeated, threshold).await?;
+        }
+
         question.ask("The cluster will get a new root key and new shares. The current shares will stop working once all new shares are verified.").await?;
         let request = v1::RekeyRequest {
             request_id: self.globals.request_id(),
-            shares: args.shares.unwrap_or(args.recipients.len().try_into().unwrap_or(u32::MAX)),
+            shares,
             threshold: args.threshold.unwrap_or_default(),
             recipients: args.recipients,
+            custodians: args.custodians,
             excluded: args.exclude,
             allow_single_share: args.allow_single_share,
         };
-        let id = self.globals.client()?.rekey(request).await?.id;
-        Ok(self.done(json!({"id": id}), "").await)
+        let answer = client.rekey(request).await?;
+
+        self.custodian.learn_names(&client).await;
+        Ok(self.done(json!({"id": answer.id, "holder_warnings": answer.holder_warnings}), "").await)
     }
 
     async fn deal(&self, args: &SubmitRekeyShareArgs) -> CliResult {
-        args.share.given.check()?;
+        args.share.given.shares.check()?;
         let renewal = self.running(args.share.id).await?;
         if renewal.epoch != 0 && !args.again {
             let next = "each new custodian runs: conclave operator rekey prove; if the new shares were lost: conclave operator rekey share --again";
@@ -231,8 +269,9 @@ impl RenewalCeremonyRunner<'_> {
         let ending = if is_plain { "txt" } else { "age" };
         let files = dir.map(|dir| ShareFiles::create(dir, renewal.shares, ending)).transpose()?;
         let client = if is_plain { self.globals.client()? } else { self.custodian.client.clone() };
-        let answer = give(&client, &renewal, &args.share.given).await?;
-        let paths = share_output::hand_out(files, &answer.new_shares, args.qr).await.map_err(|failure| {
+        let answer = give(&self.custodian, &client, &renewal, &args.share.given).await?;
+        let names = self.custodian.planned_names();
+        let paths = share_output::hand_out(files, &answer.new_shares, &names, args.qr).await.map_err(|failure| {
             let text = format!("the new shares could not be saved: {}", failure.error().message);
             let next = "the old shares are still valid; submit them again: conclave operator rekey share --again";
             Error::new(failure.error().reason.clone(), text, next)
@@ -247,9 +286,10 @@ impl RenewalCeremonyRunner<'_> {
         Ok(self.done(json, &text).await)
     }
 
-    async fn prove(&self, given: &ShareInputArgs) -> CliResult {
-        given.check()?;
-        let intent = CustodianIntent::NewShare(custodian::id(&self.proving().await?.id)?);
+    async fn prove(&self, given: &ConsentArgs) -> CliResult {
+        given.shares.check()?;
+        let id = custodian::id(&self.proving().await?.id)?;
+        let intent = CustodianIntent::NewShare(id);
         let mut proven = Vec::new();
         let submit = async |share| {
             let index = self.custodian.sign(share, Some(intent.clone())).await?.index;
@@ -259,7 +299,7 @@ impl RenewalCeremonyRunner<'_> {
             proven.push(index);
             Ok(false)
         };
-        given.submit_each(submit).await?;
+        given.submit_each(&self.custodian, ReviewSubject::Ceremony(id), &[], submit).await?;
         Ok(self.done(json!({"proven": proven}), "").await)
     }
 
@@ -346,18 +386,21 @@ impl RenewalCeremonyRunner<'_> {
 
 /// Shows what the renewal will do, then submits shares until the threshold is reached or none are left.
 async fn give(
+    custodian: &CustodianClient,
     client: &Client,
     renewal: &v1::Renewal,
-    given: &ShareInputArgs,
+    given: &ConsentArgs,
 ) -> Result<v1::SubmitShareAnswer, CliError> {
     output::note(&format!("You are submitting your share for {}", seal::plan(renewal)));
     let mut answer = v1::SubmitShareAnswer::default();
-    let submit = async |share: ShareText| {
+    let submit = async |share: Rc<ShareText>| {
         answer = client.submit_share_for(renewal.id.clone(), share.encode().to_string()).await?;
         report(&answer);
         Ok(answer.have >= answer.needed)
     };
-    given.submit_each(submit).await?;
+
+    let subject = ReviewSubject::Ceremony(custodian::id(&renewal.id)?);
+    given.submit_each(custodian, subject, &renewal.excluded, submit).await?;
     Ok(answer)
 }
 

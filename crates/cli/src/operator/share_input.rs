@@ -51,6 +51,13 @@ impl ShareInputArgs {
         Ok(())
     }
 
+    /// Whether a share comes from stdin, which then cannot carry the reply to a prompt.
+    pub(super) fn reads_stdin(&self) -> bool {
+        self.share_files
+            .iter()
+            .any(|file| file == Path::new("-") || file == Path::new("/dev/stdin"))
+    }
+
     /// Fails if there is neither a share file nor a terminal. Call before contacting any node.
     pub(super) fn check(&self) -> Result<(), CliError> {
         if !self.share_files.is_empty() || output::can_prompt() {

@@ -6,6 +6,7 @@ use crate::globals::GlobalArgs;
 use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::{output, prompt};
 use conclave_client::v1::DealtShare;
+use conclave_formats::names::escape_hidden_chars;
 use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
@@ -53,23 +54,29 @@ pub(super) fn can_show(globals: &GlobalArgs) -> bool {
 pub(super) async fn hand_out(
     files: Option<ShareFiles>,
     shares: &[DealtShare],
+    names: &[String],
     with_qr: bool,
 ) -> Result<Vec<String>, CliError> {
     match files {
         Some(files) => {
             Ok(files.write(shares)?.iter().map(|path| path.display().to_string()).collect())
         }
-        None => show(shares, with_qr).await.map(|()| Vec::new()),
+        None => show(shares, names, with_qr).await.map(|()| Vec::new()),
     }
 }
 
 /// Shows the shares on the terminal one by one. The screen is cleared after each, so that each custodian
 /// sees only their own.
-async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), CliError> {
-    for share in shares {
+async fn show(shares: &[DealtShare], names: &[String], with_qr: bool) -> Result<(), CliError> {
+    for (position, share) in shares.iter().enumerate() {
+        let name = names
+            .get(position)
+            .map(|name| format!(", {}", escape_hidden_chars(name)))
+            .unwrap_or_default();
+
         // Prompt first, so that the previous custodian, who just pressed Enter, does not see the next share.
         let call = format!(
-            "Custodian {} of {}: press Enter when only you can see the screen. ",
+            "Custodian {} of {}{name}: press Enter when only you can see the screen. ",
             share.index,
             shares.len()
         );

@@ -26,6 +26,9 @@ pub struct DrillArgs {
     /// threshold of shares to unwrap every key version of the backup on this machine, or give none
     #[arg(long, value_name = "FILE")]
     share_file: Vec<PathBuf>,
+    /// Also state that you, NAME, hold this share. Only a rekey can change a name that was given when the shares were created
+    #[arg(long, value_name = "NAME", value_parser = super::custodian_names::parse, conflicts_with_all = ["without_site", "bucket"])]
+    custodian: Option<String>,
     /// Check that the cluster would lose nothing with this site
     #[arg(long, value_name = "NAME")]
     without_site: Option<String>,
@@ -48,7 +51,7 @@ pub(super) async fn run(
         ));
     }
     if args.without_site.is_none() && args.bucket.is_none() {
-        return share_drill::run(args.share_file.pop(), globals, offline).await;
+        return share_drill::run(args.share_file.pop(), args.custodian, globals, offline).await;
     }
     let client = globals.client()?;
     let status = status_after_first_uploads(&client).await?;

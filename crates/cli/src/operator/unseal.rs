@@ -8,12 +8,14 @@ use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::value_formats::counted;
 use crate::offline::OfflineRunner;
-use crate::status::seal::{ceremony_text, seal_text};
+use crate::status::custodians::Roster;
+use crate::status::seal::{ceremony_text, running_unseal, seal_text};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_formats::share_text::ShareText;
 use serde_json::json;
+use std::rc::Rc;
 
 /// Arguments of `operator unseal`.
 #[derive(Debug, Args)]
@@ -48,26 +50,29 @@ pub(super) async fn run(
         let answer = client.submit_share(share.encode().to_string()).await?;
         report(&answer);
         let is_done = !answer.accepted || answer.have >= answer.needed;
-        last = Some(answer);
+        last = Some((answer, Rc::new(share)));
         Ok(is_done)
     };
     args.given.submit_each(submit).await?;
-    let mut answer = last.unwrap_or_default();
+
+    let (mut answer, seal) = match last {
+        Some((answer, share)) => (answer, custodian.seal_for(&share).await.unwrap_or_default()),
+        None => Default::default(),
+    };
+    let roster = Roster::current(&seal);
+
     if args.wait && answer.accepted && answer.have < answer.needed {
-        answer = wait(client, answer).await?;
+        answer = wait(client, answer, &roster).await?;
+    } else if let Some(ceremony) = running_unseal(&seal) {
+        roster.collected(ceremony).lines().skip(1).for_each(output::note);
     }
     Ok(CommandOutput::new(answer_json(&answer), answer_text(&answer)))
-}
-
-/// Returns the unseal or init ceremony that is in progress, if any.
-fn running(seal: &v1::SealStatus) -> Option<&v1::Ceremony> {
-    seal.ceremony.as_ref().filter(|it| matches!(it.kind.as_str(), "unseal" | "init"))
 }
 
 async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {
     let seal = custodian.seal().await?;
     let none = || Error::new(Reason::NotFound, "no unseal is in progress", "no action is needed");
-    let id = &running(&seal).ok_or_else(none)?.id;
+    let id = &running_unseal(&seal).ok_or_else(none)?.id;
     custodian
         .sign(given.read_one().await?, Some(CustodianIntent::Cancel(custodian::id(id)?)))
         .await?;
@@ -79,14 +84,20 @@ async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResul
 async fn wait(
     client: &Client,
     mine: v1::SubmitShareAnswer,
+    roster: &Roster,
 ) -> Result<v1::SubmitShareAnswer, CliError> {
     let has_it = |it: &&v1::Ceremony| it.accepted.contains(&mine.index) && !it.collector_lost;
     // The ceremony remains briefly after its last share arrives; print no progress during that time.
-    let text = |it: &v1::Ceremony| {
-        if it.accepted.len() < it.needed as usize { ceremony_text(it) } else { String::new() }
+    let text = |ceremony: &v1::Ceremony| {
+        if ceremony.accepted.len() < ceremony.needed as usize {
+            ceremony_text(ceremony) + &roster.collected(ceremony)
+        } else {
+            String::new()
+        }
     };
-    let seal = custodian::follow(client, |seal| running(seal).filter(has_it).map(text)).await?;
-    let why = match running(&seal) {
+    let seal =
+        custodian::follow(client, |seal| running_unseal(seal).filter(has_it).map(text)).await?;
+    let why = match running_unseal(&seal) {
         Some(it) if it.collector_lost => {
             format!(
                 "the submitted shares were lost on node {}, which was collecting them",

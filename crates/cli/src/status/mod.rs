@@ -1,6 +1,7 @@
 //! `conclave status`.
 
 pub(crate) mod auto_unseal;
+pub(crate) mod custodians;
 mod json;
 pub(crate) mod member_changes;
 pub(crate) mod seal;

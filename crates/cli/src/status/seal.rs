@@ -1,9 +1,12 @@
 //! Formats the seal status and its ceremonies as text and as JSON.
 
+use super::custodians::{Roster, holder_of};
 use crate::io::output::CommandOutput;
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty};
 use crate::operator::appointment;
 use conclave_client::v1;
+use conclave_core::seal::repeated_holders::RepeatedHolders;
+use conclave_formats::names::escape_hidden_chars;
 use serde_json::{Value, json};
 
 /// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
@@ -24,6 +27,16 @@ pub(crate) fn seal_text(seal: &v1::SealStatus) -> String {
     if let Some(ceremony) = &seal.ceremony {
         text.push_str(&format!("; {}", ceremony_text(ceremony)));
     }
+
+    let roster = Roster::current(seal);
+    if let Some(unseal) = running_unseal(seal) {
+        text.push_str(&roster.collected(unseal));
+    }
+    text.push_str(&roster.all());
+    for warning in &seal.holder_warnings {
+        text.push_str(&format!("\nwarning: {warning}"));
+    }
+
     if let Some(setting) = super::auto_unseal::text(seal) {
         text.push_str(&format!("\n{setting}"));
     }
@@ -31,9 +44,14 @@ pub(crate) fn seal_text(seal: &v1::SealStatus) -> String {
         text.push_str(&format!("\n{}\n  {}\n  next: {}", plan(it), progress(seal, it), next(it)));
     }
     for recovery in &seal.recoveries {
-        text.push_str(&format!("\n{}", recovery_text(recovery, seal.threshold)));
+        text.push_str(&format!("\n{}", recovery_text(recovery, &roster, seal.threshold)));
     }
     text
+}
+
+/// Returns the unseal or init ceremony that is in progress, if any.
+pub(crate) fn running_unseal(seal: &v1::SealStatus) -> Option<&v1::Ceremony> {
+    seal.ceremony.as_ref().filter(|ceremony| matches!(ceremony.kind.as_str(), "unseal" | "init"))
 }
 
 pub(crate) fn ceremony_text(ceremony: &v1::Ceremony) -> String {
@@ -62,10 +80,26 @@ pub(crate) fn plan(renewal: &v1::Renewal) -> String {
     for index in &renewal.excluded {
         text.push_str(&format!("\n  old share {index} is excluded"));
     }
-    for (index, recipient) in (1..).zip(recipients) {
-        text.push_str(&format!("\n  share {index} for {recipient}"));
+    for position in 0..recipients.len().max(renewal.custodians.len()) {
+        let known = renewal.custodians.get(position).into_iter().chain(recipients.get(position));
+        let holder: Vec<_> = known.map(|part| escape_hidden_chars(part)).collect();
+        text.push_str(&format!("\n  share {} for {}", position + 1, holder.join(": ")));
+    }
+    for warning in plan_warnings(renewal) {
+        text.push_str(&format!("\n  warning: {warning}"));
     }
     text
+}
+
+/// Computed here from the public plan, so that it also works with a node of an earlier release.
+fn plan_warnings(renewal: &v1::Renewal) -> Vec<String> {
+    // After the switch, the warnings about the current shares apply.
+    if renewal.expires_at.is_none() {
+        return Vec::new();
+    }
+
+    let repeated = RepeatedHolders::of_plan(&renewal.recipients, &renewal.custodians);
+    repeated.plan_warnings(renewal.threshold.try_into().unwrap_or(u8::MAX))
 }
 
 pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
@@ -74,9 +108,11 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
         ("collecting", _) => {
             let mine =
                 seal.ceremony.as_ref().filter(|it| it.kind == renewal.kind && !it.collector_lost);
-            let given =
-                so_far(mine.map_or(&[], |it| &it.accepted), seal.threshold, "shares submitted");
-            return format!("{given}; the deadline is {expiry}");
+            let accepted: &[u32] = mine.map_or(&[], |ceremony| &ceremony.accepted);
+            let given = so_far(accepted, seal.threshold, "shares submitted");
+            let who =
+                Roster::current(seal).without(&renewal.excluded).progress(accepted, seal.threshold);
+            return format!("{given}; the deadline is {expiry}{who}");
         }
         ("proving", _) => {
             let proven = so_far(
@@ -84,7 +120,11 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
                 renewal.shares,
                 &format!("new shares (epoch {}) verified", renewal.epoch),
             );
-            return format!("{proven}; the old shares are still valid; the deadline is {expiry}");
+            let who =
+                Roster::planned(&renewal.custodians).progress(&renewal.proven, renewal.shares);
+            return format!(
+                "{proven}; the old shares are still valid; the deadline is {expiry}{who}"
+            );
         }
         (_, Some(v1::RewrapProgress { done, total })) => {
             format!("{done} of {total} key versions rewrapped")
@@ -137,19 +177,22 @@ pub(crate) fn goal(recovery: &v1::Recovery) -> String {
     }
 }
 
-fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
+fn recovery_text(recovery: &v1::Recovery, roster: &Roster, needed: u32) -> String {
     let mut text =
         format!("{}\n  {}", goal(recovery), so_far(&recovery.signed, needed, "custodians signed"));
     if !recovery.against.is_empty() {
         text.push_str(&format!(", {}", so_far(&recovery.against, needed, "objected")));
     }
+
+    let who = roster.progress(&recovery.signed, needed)
+        + &roster.some("have objected", &recovery.against);
     text + &match recovery.due_at {
         Some(_) => format!(
-            "; the recovery will take effect at {}\n  next: wait; to stop the recovery, a Manager runs conclave operator recover stop, or custodians run it with --with-share",
+            "; the recovery will take effect at {}{who}\n  next: wait; to stop the recovery, a Manager runs conclave operator recover stop, or custodians run it with --with-share",
             time_or_empty(recovery.due_at)
         ),
         None => format!(
-            "; the deadline is {}\n  next: other custodians sign, using the ID from the custodian who started the recovery: conclave operator recover prove --id ID",
+            "; the deadline is {}{who}\n  next: other custodians sign, using the ID from the custodian who started the recovery: conclave operator recover prove --id ID",
             time_or_empty(recovery.expires_at)
         ),
     }
@@ -168,8 +211,11 @@ fn so_far(indexes: &[u32], needed: u32, what: &str) -> String {
 
 pub(super) fn seal_json(seal: &v1::SealStatus, full: bool) -> Value {
     let custodian = |custodian: &v1::Custodian| {
+        let holder = holder_of(seal, custodian.index);
         json!({
             "index": custodian.index,
+            "name": holder.map(|holder| &holder.name),
+            "self_declared": holder.map(|holder| holder.self_declared),
             "last_proven_at": time_json(custodian.last_proven_at),
         })
     };
@@ -180,6 +226,7 @@ pub(super) fn seal_json(seal: &v1::SealStatus, full: bool) -> Value {
         "wrapping_generation": full.then_some(seal.wrapping_generation),
         "ceremony": seal.ceremony.as_ref().map(ceremony_json),
         "custodians": seal.custodians.iter().map(custodian).collect::<Vec<_>>(),
+        "holder_warnings": seal.holder_warnings,
         "auto_unseal": super::auto_unseal::json(seal),
         "rewrap": seal.rewrap.map(|it| json!({"done": it.done, "total": it.total})),
         "renewal": seal.renewal.as_ref().map(renewal_json),
@@ -209,6 +256,8 @@ fn renewal_json(renewal: &v1::Renewal) -> Value {
         "shares": some(renewal.shares),
         "threshold": some(renewal.threshold),
         "recipients": renewal.recipients,
+        "custodians": renewal.custodians,
+        "holder_warnings": plan_warnings(renewal),
         "excluded": renewal.excluded,
         "epoch": some(renewal.epoch),
         "proven": renewal.proven,

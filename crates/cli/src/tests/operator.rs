@@ -21,6 +21,17 @@ async fn init_writes_shares_and_token_and_overwrites_nothing() {
 }
 
 #[tokio::test]
+async fn names_are_not_lost_on_a_node_that_ignores_them() {
+    let world = CliTestEnv::new().await;
+    for command in ["init --shares-dir @s --token-out @admin", "rekey start --yes"] {
+        let line =
+            format!("operator {command} --shares 2 --threshold 2 --custodian Ann --custodian Bob");
+        assert_eq!(world.run(&line).await.reason, "FEATURE_LEVEL");
+    }
+    assert!(!world.path("s/share-1.txt").exists());
+}
+
+#[tokio::test]
 async fn unseal_sends_whole_shares_and_none_if_one_is_damaged() {
     let world = CliTestEnv::new().await;
     world.write("one", share(1));

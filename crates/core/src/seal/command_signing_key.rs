@@ -2,6 +2,7 @@
 
 use crate::codec::Encodable;
 use crate::keys::wrapped::WrappedMaterial;
+use crate::machine::declaration::{Declaration, decide};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
 use std::cell::RefCell;
@@ -22,6 +23,13 @@ impl CommandKey {
     /// Whether `signature` over `message` was made with this key, and thus by an unsealed member.
     pub fn has_signed(&self, message: &[u8], signature: &[u8; 64]) -> bool {
         is_signed(&self.public, message, signature)
+    }
+
+    pub(crate) fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { public: record.fact("command_key", public), wrapped: record.secret(wrapped) } =
+                self
+        );
     }
 }
 

@@ -8,12 +8,20 @@ pub mod command_signing_key;
 pub(crate) mod commands;
 mod custodian_recovery;
 pub mod endorsement;
+pub mod facts;
+pub mod holders;
 pub mod model;
+pub mod recovery_facts;
 pub mod recovery_model;
+pub mod recovery_summary;
 mod renewal;
 pub mod renewal_model;
+pub mod repeated_holders;
+pub mod review_proof;
 pub mod rewrap;
+pub(crate) mod wrapping_generation;
 
+use crate::audit::fact_value::shorten;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::CeremonyId;
 use crate::machine::context::ApplyContext;
@@ -54,6 +62,19 @@ pub(crate) fn is_signed(step: &ApplyContext, seal: &SealRecord) -> bool {
     seal.command_key.is_some() || step.machine.feature_level() >= feature_levels::PROOFS
 }
 
+/// Returns the requester's reason, to be stored with a ceremony for its custodians.
+pub(crate) fn stated_reason(step: &ApplyContext) -> Option<String> {
+    let mut reason = match step.approval {
+        _ if !step.has_complete_records() => return None,
+        // The entry's own reason is that of the last approver.
+        Some(request) => step.read().approval(request)?.reason?,
+        None => step.reason?.to_owned(),
+    };
+
+    shorten(&mut reason);
+    Some(reason)
+}
+
 /// Returns the common prefix of all messages that shares sign in a ceremony.
 pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> CanonicalHasher {
     let mut form = CanonicalHasher::new(words);
@@ -92,15 +113,21 @@ pub(crate) fn check_signatures(
 }
 
 /// Completes the ceremony in which these shares were combined, or refuses if they are below the threshold.
-pub(crate) fn complete(seal: &mut SealRecord, indexes: &[u8], now_ms: u64) -> Result<(), Refusal> {
+pub(crate) fn complete(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    indexes: &[u8],
+) -> Result<(), Refusal> {
     let proven = shares_of(seal, indexes);
     if proven.len() < usize::from(seal.threshold) {
         let given = u8::try_from(proven.len()).unwrap_or(u8::MAX);
         return Err(Refusal::ThresholdNotMet { given, needed: seal.threshold });
     }
+
+    facts::record_results(step, facts::of_shares_used(seal, proven.iter().copied()));
     seal.ceremony = None;
     for index in proven {
-        seal.last_proven_ms[usize::from(index) - 1] = Some(now_ms);
+        seal.last_proven_ms[usize::from(index) - 1] = Some(step.time.unscaled_ms);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use super::auto_unseal::AutoUnsealRecord;
 use super::command_signing_key::CommandKey;
+use super::holders::ShareHolders;
 use super::recovery_model::Recovery;
 use super::renewal_model::{NextWrappingKey, Renewal, RenewalPhase, RewrapState};
 use crate::codec::Encodable;
@@ -73,11 +74,24 @@ pub struct SealRecord {
     /// The last command keys, oldest first, each signed by its predecessor.
     #[n(19)]
     pub endorsements: Option<Vec<super::endorsement::Endorsement>>,
+    /// The custodians of the shares that `commitments` verify. `None` if nothing is known about them.
+    #[n(20)]
+    pub holders: Option<Box<ShareHolders>>,
 }
 
 impl Encodable for SealRecord {}
 
 impl SealRecord {
+    /// Returns what is known about the custodians of the current shares.
+    pub fn holders(&self) -> &ShareHolders {
+        static UNKNOWN: ShareHolders = ShareHolders {
+            names: BTreeMap::new(),
+            self_declared: BTreeSet::new(),
+            recipients: Vec::new(),
+        };
+        self.holders.as_deref().unwrap_or(&UNKNOWN)
+    }
+
     /// Whether the shares with these indexes exist, and the others still reach the threshold.
     pub fn can_exclude(&self, indexes: &BTreeSet<u8>) -> bool {
         let spare = self.shares().saturating_sub(self.threshold);

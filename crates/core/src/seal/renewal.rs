@@ -1,8 +1,8 @@
 //! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`RenewalPhase`] lists the stages.
 
-use super::custodian_recovery;
 use super::model::{SealRecord, ShareDrillRecord};
 use super::renewal_model::{Renewal, RenewalPhase};
+use super::{custodian_recovery, facts};
 use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::CeremonyId;
@@ -49,6 +49,7 @@ impl SealRecord {
 /// Replaces the old shares with the rekey's new ones. One record changes, so a crash leaves exactly one set valid.
 pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(), Refusal> {
     let Some(Renewal {
+        id,
         shares: Some(plan),
         stage: RenewalPhase::Proving { epoch, key, proven },
         ..
@@ -63,6 +64,7 @@ pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(
     (seal.epoch, seal.threshold) = (epoch.epoch, plan.threshold);
     (seal.commitments, seal.check_value) = (epoch.commitments, epoch.check_value);
     seal.wrapping_keys = epoch.wrapping_keys;
+    seal.holders = plan.holders().into_stored().filter(|_| step.has_complete_records());
     seal.last_proven_ms =
         (1..=plan.shares).map(|at| proven.contains(&at).then_some(now_ms)).collect();
     seal.drills = Some(ShareDrillRecord::since(now_ms));
@@ -83,6 +85,13 @@ pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(
         refused: None,
         request,
     };
-    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("epoch", seal.epoch));
+
+    let about = match step.has_complete_records() {
+        true => facts::of_share_set(seal)
+            .and(facts::CEREMONY, id)
+            .and(facts::SHARES_USED, facts::format_indexes(proven)),
+        false => AuditFacts::one(facts::EPOCH, seal.epoch),
+    };
+    audit::append_with(step.state, step.machine, draft, None, about);
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Records of a renewal: a new wrapping key and, in a rekey, also a new root key with new shares.
 
 use super::command_signing_key::CommandKey;
+use super::holders::ShareHolders;
 use crate::codec::Encodable;
 use crate::ids::{CeremonyId, PrincipalId};
 use crate::keys::wrapped::{RewrapCursor, WrappedWrappingKey};
@@ -28,6 +29,9 @@ pub struct Renewal {
     /// The current stage of the renewal.
     #[n(5)]
     pub stage: RenewalPhase,
+    /// The reason of the principal that started the renewal. No signature covers it.
+    #[n(6)]
+    pub reason: Option<String>,
 }
 
 impl Renewal {
@@ -100,9 +104,19 @@ pub struct RekeyParams {
     /// The indexes of old shares that are barred from the rekey, so that a stolen share cannot obstruct it.
     #[n(3)]
     pub excluded: BTreeSet<u8>,
+    /// One custodian's name per share, or `None`.
+    #[n(4)]
+    pub custodians: Option<Vec<String>>,
 }
 
 impl Encodable for RekeyParams {}
+
+impl RekeyParams {
+    /// Returns the custodians of the new shares.
+    pub fn holders(&self) -> ShareHolders {
+        ShareHolders::assigned(self.custodians.as_deref().unwrap_or_default(), &self.recipients)
+    }
+}
 
 /// The values that the seal record will have for the new root key once a rekey completes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

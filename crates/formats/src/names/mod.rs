@@ -8,9 +8,9 @@ use uuid::Uuid;
 pub mod escaped;
 
 use crate::limits::{
-    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS, MAX_ESCAPED_LABEL_KEY,
-    MAX_KEY_DESCRIPTION, MAX_LABEL_KEY, MAX_LABEL_VALUE, MAX_LABELS, MAX_MAIL, MAX_PRINCIPAL_NAME,
-    MAX_RESOURCE, MIN_ALIAS,
+    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_CUSTODIAN_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS,
+    MAX_ESCAPED_LABEL_KEY, MAX_KEY_DESCRIPTION, MAX_LABEL_KEY, MAX_LABEL_VALUE, MAX_LABELS,
+    MAX_MAIL, MAX_PRINCIPAL_NAME, MAX_RESOURCE, MIN_ALIAS,
 };
 
 /// The annotation of an instance in which a transit encryption creates no key. A restore keeps it if it is `true`.
@@ -83,6 +83,11 @@ pub enum NameError {
         "a certificate must name its holder as `conclave://CLUSTER/node/N`, `conclave://CLUSTER/operator/NAME` or `conclave://CLUSTER/principal/NAME`"
     )]
     CertName,
+    /// A custodian's name is empty, too long, or would be ambiguous in a list.
+    #[error(
+        "a custodian's name must have 1 to {MAX_CUSTODIAN_NAME} bytes of visible text in any script, without a semicolon or surrounding spaces"
+    )]
+    CustodianName,
 }
 
 /// Validates a key alias. An alias must not parse as a UUID in any notation.
@@ -107,6 +112,30 @@ pub fn principal_name(name: &str) -> Result<(), NameError> {
     };
     let fits = (1..=MAX_PRINCIPAL_NAME).contains(&name.len()) && name.bytes().all(allowed);
     if fits { Ok(()) } else { Err(NameError::PrincipalName) }
+}
+
+/// Checks the name of a custodian. Lists of names are separated by semicolons, because a name may contain a comma.
+pub fn custodian_name(name: &str) -> Result<(), NameError> {
+    // Joiners and variation selectors only modify other characters.
+    let is_visible = |c: char| {
+        !c.is_whitespace() && !matches!(c, '\u{200c}' | '\u{200d}' | '\u{fe00}'..='\u{fe0f}')
+    };
+
+    let fits = name.len() <= MAX_CUSTODIAN_NAME
+        && name.contains(is_visible)
+        && !name.contains(';')
+        && name.trim() == name;
+    if fits { check_no_hidden_chars(name) } else { Err(NameError::CustodianName) }
+}
+
+/// Describes the custodian of a share for people, as in `Ann (share 1)`. An empty `name` is unknown.
+pub fn custodian_label(share: u32, name: &str, is_self_declared: bool) -> String {
+    if name.is_empty() {
+        return format!("share {share}");
+    }
+
+    let origin = if is_self_declared { ", self-declared" } else { "" };
+    format!("{} (share {share}{origin})", escape_hidden_chars(name))
 }
 
 /// Checks the name of a cluster.

@@ -123,6 +123,7 @@ mod tests {
             auto_unseal: None,
             retired_login_keys: None,
             endorsements: None,
+            holders: None,
             renewal: None,
         });
         records

@@ -60,6 +60,9 @@ pub struct MemberSurvey {
     /// Whether the member's configuration names a bucket.
     #[n(14)]
     pub has_bucket: bool,
+    /// The custodians of the current shares.
+    #[n(15)]
+    pub holders: Option<Box<conclave_core::seal::holders::ShareHolders>>,
 }
 
 /// The end of a log, and its newest membership, even if that is not known to be committed.
@@ -97,6 +100,7 @@ impl MemberSurvey {
         let members = state.members();
         Self {
             threshold: state.seal().map(|seal| seal.threshold),
+            holders: state.seal().and_then(|seal| seal.holders),
             layout: members.layout().clone(),
             removed: members.removed,
             origin: state.origin(),

@@ -7,6 +7,7 @@ use conclave_core::backup::{
     self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature, MAGIC,
 };
 use conclave_core::feature_levels;
+use conclave_core::seal::holders::ShareHolders;
 use conclave_core::state::State;
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::validate::is_well_formed;
@@ -44,6 +45,8 @@ pub(super) struct OpenedBackup {
     dropped_bytes: u64,
     /// What has happened to the file, if its first bytes show it. This explains an error, and never causes one.
     alteration: Option<InputError>,
+    /// The custodians of the snapshot's shares, once [`Self::check_contents`] has read them.
+    holders: ShareHolders,
 }
 
 /// Reads the signed increments (points) that a node appended to a backup after the full snapshot.
@@ -220,6 +223,7 @@ impl OpenedBackup {
             last_term,
             dropped_bytes,
             alteration: None,
+            holders: ShareHolders::default(),
         })
     }
 
@@ -292,6 +296,8 @@ impl OpenedBackup {
             return Err(damaged(&name, &CONTENTS_DIFFER));
         }
         self.check_seal(name, &state)?;
+        self.holders = State(&state).seal().map(|seal| seal.holders().clone()).unwrap_or_default();
+
         let mut points = self.points.clone();
         while !is_newer && let Some(point) = points.next().map_err(|error| error.of(name))? {
             if let Some((index, _)) =
@@ -316,6 +322,12 @@ impl OpenedBackup {
         if belongs { Ok(()) } else { Err(damaged(&name, &CONTENTS_DIFFER)) }
     }
 
+    /// Returns a line that names the custodians whose shares unseal the backup, if any has a name.
+    pub(super) fn custodians_text(&self) -> String {
+        let line = |listed| format!("custodians of epoch {}: {listed}\n", self.header.epoch);
+        self.holders.listed().map(line).unwrap_or_default()
+    }
+
     pub(super) fn json(&self) -> Value {
         let BackupHeader { cluster, cluster_name, keyspace, node, at_ms, index, .. } = &self.header;
         json!({
@@ -337,8 +349,9 @@ impl OpenedBackup {
         let BackupHeader { epoch, shares, threshold, .. } = &self.header;
         format!(
             "cluster {cluster_name} ({cluster}) as of {}, log index {index}, written by node {node}\n\
-             unsealing requires {threshold} of {shares} shares of epoch {epoch}\n{}",
+             unsealing requires {threshold} of {shares} shares of epoch {epoch}\n{}{}",
             time(*at_ms),
+            self.custodians_text(),
             self.dropped().map(|note| note + "\n").unwrap_or_default()
         )
     }
@@ -355,6 +368,8 @@ pub(crate) fn verify(path: &Path) -> OfflineResult {
     let keys = backup.check_contents(&name)?;
     let mut json = backup.json();
     json["keys"] = keys.into();
+    let custodian = |(index, name)| json!({"index": index, "name": name});
+    json["custodians"] = backup.holders.names.iter().map(custodian).collect();
     json["entries_since"] = backup.entries.into();
     let since = match backup.entries {
         0 => String::new(),

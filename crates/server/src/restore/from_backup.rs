@@ -202,10 +202,11 @@ impl Plan {
             json!({"backup": self.backup.json(), "data_dir": data_dir, "log_index": begun.index});
         summary.add_to(&mut json);
         let text = format!(
-            "Restored the cluster into the directory {}, as of {}.\n{}next: start the node, unseal it with {}, then {}.\n",
+            "Restored the cluster into the directory {}, as of {}.\n{}{}next: start the node, unseal it with {}, then {}.\n",
             data_dir.display(),
             time(header.at_ms),
             summary.text(),
+            self.backup.custodians_text(),
             counted(header.threshold.into(), "share"),
             summary.last_step(),
         );

@@ -2,6 +2,7 @@
 
 mod alarm_monitor;
 pub(crate) mod backup_alarm;
+mod custodian_names;
 pub mod deadlines;
 pub mod diagnose;
 pub mod member_changes;

@@ -1,7 +1,7 @@
 //! Cluster initialization: generates the root key, splits it into shares and keeps only their commitments.
 
 use super::CeremonyCoordinator;
-use super::share_distribution::{check_recipients, hand_out, share_plan};
+use super::share_distribution::{check_custodians, check_recipients, hand_out, share_plan};
 use crate::access::credential;
 use crate::error::ApiError;
 use crate::health::member_reports::waits_for;
@@ -16,12 +16,13 @@ use crate::request::validate;
 use crate::time::timestamp;
 use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, KeyspaceId, PrincipalId, TokenId};
-use conclave_core::machine::command::{Command, FirstAdmin, InitializeSeal};
+use conclave_core::machine::command::{Command, FirstAdmin, FirstCustodians, InitializeSeal};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::ADMIN;
+use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_core::state::State;
 use conclave_crypto::WrappingKey;
 use conclave_crypto::identity::{command_signing_key, token};
@@ -41,8 +42,26 @@ struct InitParameters {
     shares: ShamirParams,
     /// One age recipient per share, or empty to return the shares unencrypted.
     recipients: Vec<String>,
+    /// One name per share, or empty.
+    custodians: Vec<String>,
     /// Lifetime of the initial admin token; `None` if it never expires.
     ttl_ms: Option<u64>,
+}
+
+impl InitParameters {
+    /// Returns what the cluster records about the custodians. Below the feature level for that, recipients are left out,
+    /// but names are kept, so that the command is refused instead of losing them.
+    fn first_custodians(&self, level: u32) -> Option<Box<FirstCustodians>> {
+        let has_recipients =
+            !self.recipients.is_empty() && level >= feature_levels::COMPLETE_RECORDS;
+        if self.custodians.is_empty() && !has_recipients {
+            return None;
+        }
+
+        let recipients =
+            self.recipients.iter().map(|recipient| recipient.trim().to_owned()).collect();
+        Some(Box::new(FirstCustodians { names: self.custodians.clone(), recipients }))
+    }
 }
 
 /// The command, shares and admin token of one init attempt. All are discarded unless the command is accepted.
@@ -82,6 +101,12 @@ impl CeremonyCoordinator {
                         admin_token: admin.encode().to_string(),
                         admin_expires_at: admin_expires_at_ms.map(timestamp),
                         log_index: applied.index,
+                        holder_warnings: RepeatedHolders::of_plan(
+                            &plan.recipients,
+                            &plan.custodians,
+                        )
+                        .warnings(plan.shares.threshold()),
+                        custodians: plan.custodians.clone(),
                     });
                 }
                 Outcome::Done(_) => return Err(crate::request::mutation::unexpected_effect()),
@@ -151,6 +176,7 @@ impl CeremonyCoordinator {
             ((request.shares, request.threshold), (SHARES_DEFAULT, THRESHOLD_DEFAULT));
         let shares = share_plan(given, default, request.allow_single_share)?;
         check_recipients(&request.recipients, shares.shares())?;
+        check_custodians(&request.custodians, shares.shares())?;
         let ttl_s = validate::number(
             "admin_ttl_s",
             request.admin_ttl_s,
@@ -163,7 +189,12 @@ impl CeremonyCoordinator {
             return Err(ApiError::field("admin_never_expires", sentence));
         }
         let ttl_ms = (!request.admin_never_expires).then_some(ttl_s * 1_000);
-        Ok(InitParameters { shares, recipients: request.recipients, ttl_ms })
+        Ok(InitParameters {
+            shares,
+            recipients: request.recipients,
+            custodians: request.custodians,
+            ttl_ms,
+        })
     }
 
     fn prepare_init(
@@ -198,6 +229,7 @@ impl CeremonyCoordinator {
             command_key,
             sites: Some(Box::new(self.ctx.config.initial_sites.clone()))
                 .filter(|it| **it != Default::default()),
+            custodians: plan.first_custodians(level),
         };
         Ok(PreparedInit { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
     }

@@ -1,7 +1,7 @@
 //! RPCs that start or end a renewal (rekey or wrapping-key rotation) or stop a recovery, and renewal key generation.
 
 use super::complete_ceremony::recover;
-use super::share_distribution::{check_recipients, hand_out, share_plan};
+use super::share_distribution::{check_custodians, check_recipients, hand_out, share_plan};
 use super::{CeremonyCoordinator, CollectedShares, ProgressAfterShare};
 use crate::error::ApiError;
 use crate::request::call_context::{CallContext, IdempotencyKey};
@@ -19,6 +19,7 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Effect, Outcome};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::{NextRootKeyMetadata, RekeyParams};
+use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_crypto::WrappingKey;
 use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::renewal::EpochRootKey;
@@ -46,16 +47,25 @@ impl CeremonyCoordinator {
                 request.allow_single_share,
             )?;
             check_recipients(&request.recipients, plan.shares())?;
+            check_custodians(&request.custodians, plan.shares())?;
             let recipients = request.recipients.iter().map(|it| it.trim().to_owned()).collect();
             let shares = RekeyParams {
                 shares: plan.shares(),
                 threshold: plan.threshold(),
                 recipients,
                 excluded: excluded(seal, &request.excluded)?,
+                custodians: Some(request.custodians.clone()).filter(|names| !names.is_empty()),
             };
             Ok(Command::StartRenewal(StartRenewal { shares: Some(shares) }))
         };
-        self.administer(call, asked, &mut prepare).await
+        let answer = self.administer(call, asked, &mut prepare).await?;
+
+        // A repeated request is not prepared again, so its plan is not at hand.
+        let current = self.ctx.view.load().seal().map_or(u8::MAX, |seal| seal.threshold);
+        let threshold =
+            u8::try_from(request.threshold).ok().filter(|given| *given > 0).unwrap_or(current);
+        let repeated = RepeatedHolders::of_plan(&request.recipients, &request.custodians);
+        Ok(v1::CeremonyAnswer { holder_warnings: repeated.plan_warnings(threshold), ..answer })
     }
 
     /// Starts a rotation of the wrapping key.
@@ -202,5 +212,10 @@ fn answer(
     AppliedMutation { index, replayed, effect }: AppliedMutation,
 ) -> Result<v1::CeremonyAnswer, ApiError> {
     let Effect::Ceremony(id) = effect else { return Err(unexpected_effect()) };
-    Ok(v1::CeremonyAnswer { id: id.to_string(), log_index: index, replayed })
+    Ok(v1::CeremonyAnswer {
+        id: id.to_string(),
+        log_index: index,
+        replayed,
+        holder_warnings: Vec::new(),
+    })
 }

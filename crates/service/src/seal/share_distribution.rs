@@ -5,6 +5,7 @@ use crate::request::validate;
 use conclave_crypto::seal::root_key_shares::DealtShare;
 use conclave_crypto::seal::shamir::ShamirParams;
 use conclave_crypto::seal::share_encryption;
+use conclave_formats::names;
 use conclave_proto::v1;
 
 /// Validates the share count and threshold in `given`. A value of 0 selects the one in `default`.
@@ -40,6 +41,17 @@ pub(super) fn check_recipients(recipients: &[String], shares: u8) -> Result<(), 
             .map_err(|error| ApiError::field("recipients", error))
     };
     recipients.iter().try_for_each(check)
+}
+
+pub(super) fn check_custodians(custodians: &[String], shares: u8) -> Result<(), ApiError> {
+    let given = custodians.len();
+    if given != 0 && given != usize::from(shares) {
+        let sentence = format!("specify one name per share ({shares}, not {given}), or no names");
+        return Err(ApiError::field("custodians", sentence));
+    }
+
+    let checked = custodians.iter().try_for_each(|name| names::custodian_name(name));
+    checked.map_err(|error| ApiError::field("custodians", error))
 }
 
 /// Encodes the shares for their custodians, encrypting each to its recipient if recipients were given.

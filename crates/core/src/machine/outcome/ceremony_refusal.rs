@@ -79,6 +79,14 @@ pub enum CeremonyProblem {
     #[error("the approval policy would still have fewer approvers than it requires")]
     #[n(16)]
     TooFewAppointees,
+    /// A custodian's name is invalid, or a list of names does not have one for each share.
+    #[error("each share needs one valid name of a custodian")]
+    #[n(17)]
+    InvalidNames,
+    /// One share must not overrule the name that everybody agreed to when the shares were dealt.
+    #[error("this share was dealt under another name, which only a rekey can change")]
+    #[n(18)]
+    NameAssigned,
 }
 
 impl CeremonyProblem {
@@ -90,6 +98,8 @@ impl CeremonyProblem {
                 Reason::AlreadyExists
             }
             P::UnsealRuns | P::TooFewProofs | P::CancelsTooOften => Reason::TooEarly,
+            P::InvalidNames => Reason::InvalidArgument,
+            P::NameAssigned => Reason::AlreadyExists,
             P::NoNewShare => Reason::ShareOldEpoch,
             P::NotValidYet => Reason::ShareWrong,
             P::RequestExpiresFirst | P::NoPolicy | P::AppointeeCannotSign | P::TooFewAppointees => {

@@ -30,10 +30,6 @@ impl CommandRules for AdvanceRenewal {
         self.login_keys.as_ref().map_or(1, |_| crate::feature_levels::LOGINS)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ceremony", self.renewal)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.renewal.clone().filter(|it| it.id == self.renewal);
@@ -75,8 +71,25 @@ impl CommandRules for AdvanceRenewal {
         Ok(effect)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                renewal: record.since(1, seal::facts::CEREMONY, renewal),
+                by: match by {
+                    // The record's action names the step.
+                    RenewalStep::Expire | RenewalStep::UseKey | RenewalStep::RetireKey => {}
+                    RenewalStep::Rewrap { from, wrapped } => {
+                        record.exempt(
+                            from,
+                            "can hold the ID of a key, which a purge must be able to drop",
+                        );
+                        record.secret(wrapped);
+                    }
+                },
+                login_keys: record.secret_if(login_keys.is_some()),
+                endorsement: record.fact("endorsement", endorsement),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

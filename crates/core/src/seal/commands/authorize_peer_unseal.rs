@@ -20,8 +20,17 @@ impl CommandRules for ReadmitMember {
         Ok(Effect::Readmitted { member: self.member })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                member: record.fact("member", member),
+                start: record.fact("start", start),
+                by: record.fact("from_member", by),
+                seal_generation: record.fact("seal_generation", seal_generation),
+                key: record.fact("handover_key", key),
+                per_day: record.fact("per_day", per_day),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -6,6 +6,7 @@ use crate::keys::history::EventKind;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::auto_unseal::{AutoUnsealRecord, AutoUnsealVote, UnsealDevice};
+use crate::seal::facts;
 use crate::seal::model::SealRecord;
 use crate::{feature_levels, limits, seal};
 use std::collections::BTreeMap;
@@ -24,8 +25,11 @@ impl CommandRules for DisableAutoUnseal {
         Ok(Effect::AutoUnseal)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        "disable auto-unseal: custodians will have to unseal restarted nodes".to_owned()
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self {} = self);
+        record.text(&|_| {
+            "disable auto-unseal: custodians will have to unseal restarted nodes".to_owned()
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -46,16 +50,12 @@ impl CommandRules for RecordAutoUnseal {
         CommandSpec::of_cluster(CommandName::RecordAutoUnseal)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("node", self.node)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state).map(|_| Effect::AutoUnseal)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { node: record.since(1, "node", node) } = self);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -90,7 +90,9 @@ pub(super) fn vote(
     }
     let expires_at_ms = now_ms.saturating_add(limits::CEREMONY_MS);
     record.votes.insert(index, AutoUnsealVote { device: device.clone(), expires_at_ms });
-    if record.votes.values().filter(|vote| vote.device == *device).count() < needed {
+    let in_favor = record.votes.iter().filter(|(_, vote)| vote.device == *device);
+    let voters: Vec<u8> = in_favor.map(|(voter, _)| *voter).collect();
+    if voters.len() < needed {
         return Ok(());
     }
     *record = AutoUnsealRecord {
@@ -107,6 +109,11 @@ pub(super) fn vote(
         refused: None,
         request: step.request,
     };
-    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("device", device));
+
+    let about = match step.has_complete_records() {
+        true => facts::of_shares_used(seal, voters).and(facts::CEREMONY, device.id()),
+        false => AuditFacts::default(),
+    };
+    audit::append_with(step.state, step.machine, draft, None, about.and("device", device));
     Ok(())
 }

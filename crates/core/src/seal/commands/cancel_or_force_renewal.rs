@@ -4,7 +4,7 @@ use super::EndRenewal;
 use crate::approvals::PrivilegeImpact;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
-use crate::seal::{self, renewal};
+use crate::seal::{self, facts, renewal};
 
 impl CommandRules for EndRenewal {
     fn about(&self) -> CommandSpec {
@@ -20,10 +20,6 @@ impl CommandRules for EndRenewal {
         PrivilegeImpact::Promise
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ceremony", self.renewal)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.open_renewal(self.renewal, step.time.rights_ms())?;
@@ -37,14 +33,20 @@ impl CommandRules for EndRenewal {
         Ok(Effect::Ceremony(self.renewal))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { renewal, accept_epoch } = self;
-        match accept_epoch {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                renewal: record.since(1, facts::CEREMONY, renewal),
+                accept_epoch: record.fact(facts::NEW_EPOCH, accept_epoch),
+            } = self
+        );
+
+        record.text(&|_| match accept_epoch {
             Some(epoch) => format!(
                 "complete the ceremony {renewal} and switch to the shares of epoch {epoch}, although not all have been verified"
             ),
             None => format!("cancel the ceremony {renewal}"),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

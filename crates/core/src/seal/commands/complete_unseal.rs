@@ -3,6 +3,7 @@
 use super::CompleteUnseal;
 use crate::keys::history::EventKind;
 use crate::machine::prelude::*;
+use crate::seal::facts;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::{codec, feature_levels, seal};
 
@@ -30,7 +31,7 @@ impl CommandRules for CompleteUnseal {
             let signatures = self.signatures.as_deref().unwrap_or_default();
             seal::check_signatures(&seal, &self.indexes, &self.message(&seal), signatures)?;
         }
-        seal::complete(&mut seal, &self.indexes, step.time.unscaled_ms)?;
+        seal::complete(step, &mut seal, &self.indexes)?;
         seal.confirmed = true;
         if seal.command_key.is_none() {
             step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
@@ -44,8 +45,18 @@ impl CommandRules for CompleteUnseal {
         Ok(Effect::UnsealRecorded)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                ceremony: record.fact(facts::CEREMONY, ceremony),
+                epoch: record.fact(facts::EPOCH, epoch),
+                indexes: record.list(facts::SHARES_USED, indexes),
+                command_key: if let Some(key) = command_key {
+                    key.declare(record);
+                },
+                signatures: record.exempt(signatures, facts::SHARE_PROOF),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

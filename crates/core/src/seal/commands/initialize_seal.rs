@@ -1,6 +1,6 @@
 //! Cluster initialization: the first root key shares and the first credential.
 
-use super::{FirstAdmin, InitializeSeal};
+use super::{FirstAdmin, FirstCustodians, InitializeSeal};
 use crate::access::caller::Caller;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
@@ -8,8 +8,10 @@ use crate::access::roles::Role;
 use crate::ids::PrincipalId;
 use crate::instances;
 use crate::machine::prelude::*;
+use crate::membership::sites::SiteLayout;
+use crate::seal::holders::{self, ShareHolders};
 use crate::seal::model::SealRecord;
-use crate::seal::{self, ADMIN};
+use crate::seal::{self, ADMIN, facts};
 use crate::state::StateMut;
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -20,6 +22,10 @@ impl CommandRules for InitializeSeal {
     }
 
     fn since(&self) -> u32 {
+        if self.custodians.is_some() {
+            return crate::feature_levels::COMPLETE_RECORDS;
+        }
+
         if self.sites.is_some() { crate::feature_levels::SITES } else { 1 }
     }
 
@@ -34,6 +40,7 @@ impl CommandRules for InitializeSeal {
         let epoch = before.as_ref().map_or(1, |seal| seal.epoch + 1);
         let keyspace = before.as_ref().map_or(self.keyspace, |seal| seal.keyspace);
         seal::check_plan(self.commitments.len(), self.threshold)?;
+        let holders = self.holders()?;
         // Another initialization was applied after the node prepared this command.
         if self.epoch != epoch || self.keyspace != keyspace {
             return Err(Refusal::Superseded);
@@ -45,7 +52,7 @@ impl CommandRules for InitializeSeal {
         if before.is_none() {
             instances::create_default(step, self.instance, self.admin.principal);
         }
-        step.state.put_seal(&SealRecord {
+        let seal = SealRecord {
             keyspace,
             epoch,
             threshold: self.threshold,
@@ -66,7 +73,11 @@ impl CommandRules for InitializeSeal {
             auto_unseal: None,
             retired_login_keys: None,
             endorsements: None,
-        });
+            holders: holders.into_stored(),
+        };
+        step.state.put_seal(&seal);
+        facts::record_results(step, facts::of_share_set(&seal));
+
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
         if let Some(initial) = &self.sites {
             let mut members = step.read().members();
@@ -79,8 +90,31 @@ impl CommandRules for InitializeSeal {
         Ok(Effect::SealInitialized { admin_expires_at_ms })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                keyspace: record.fact("keyspace", keyspace),
+                epoch: record.fact(facts::EPOCH, epoch),
+                threshold: record.fact(facts::THRESHOLD, threshold),
+                commitments: {
+                    record.fact(facts::SHARES, &commitments.len());
+                    record.digest("commitments_sha256", commitments.as_flattened());
+                },
+                check_value: record.secret(check_value),
+                wrapping_key: record.secret(wrapping_key),
+                admin: declare_admin(record, admin),
+                instance: record.fact("default_instance", instance),
+                command_key: if let Some(key) = command_key {
+                    key.declare(record);
+                },
+                sites: if let Some(layout) = sites {
+                    declare_sites(record, layout);
+                },
+                custodians: if let Some(custodians) = custodians {
+                    declare_custodians(record, custodians);
+                },
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -91,6 +125,58 @@ impl CommandRules for InitializeSeal {
         // No backup is older than the first unseal.
         RestoreRule::Lost
     }
+}
+
+impl InitializeSeal {
+    fn holders(&self) -> Result<ShareHolders, Refusal> {
+        let Some(FirstCustodians { names, recipients }) = self.custodians.as_deref() else {
+            return Ok(ShareHolders::default());
+        };
+
+        LimitKind::Shares.check(recipients.len(), self.commitments.len())?;
+        if !names.is_empty() {
+            holders::check_names(names, self.commitments.len())?;
+        }
+        Ok(ShareHolders::assigned(names, recipients))
+    }
+}
+
+fn declare_admin(record: &mut Declaration, admin: &FirstAdmin) {
+    decide!(
+        FirstAdmin {
+            principal: record.fact("principal", principal),
+            certificate: record.fact("certificate", certificate),
+            token: record.fact("token", token),
+            token_hash: record.secret(token_hash),
+            ttl_ms: record.seconds(crate::feature_levels::COMPLETE_RECORDS, "ttl_s", *ttl_ms),
+        } = admin
+    );
+}
+
+fn declare_sites(record: &mut Declaration, layout: &SiteLayout) {
+    const IGNORED: &str = "initialization takes only the sites and witnesses from the layout";
+
+    decide!(
+        SiteLayout {
+            sites: record.list("sites", sites.iter().map(|(node, site)| format!("{node}={site}"))),
+            witnesses: record.list("witnesses", witnesses),
+            preferred: record.exempt(preferred, IGNORED),
+            named_at_ms: record.exempt(named_at_ms, IGNORED),
+            drilled_at_ms: record.exempt(drilled_at_ms, IGNORED),
+            bucket: record.exempt(bucket, IGNORED),
+        } = layout
+    );
+}
+
+fn declare_custodians(record: &mut Declaration, custodians: &FirstCustodians) {
+    decide!(
+        FirstCustodians {
+            names: if !names.is_empty() {
+                facts::declare_names(record, names);
+            },
+            recipients: facts::declare_recipients(record, recipients),
+        } = custodians
+    );
 }
 
 fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {

@@ -59,6 +59,20 @@ pub struct InitializeSeal {
     /// The sites and witnesses in the node's configuration, if it names any. Witnesses must be known before the first unseal.
     #[n(9)]
     pub sites: Option<Box<crate::membership::sites::SiteLayout>>,
+    /// To whom the shares were given, if the request says so.
+    #[n(10)]
+    pub custodians: Option<Box<FirstCustodians>>,
+}
+
+/// The custodians of the first shares. Each list is empty or has one entry per share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FirstCustodians {
+    /// The custodians' names.
+    #[n(0)]
+    pub names: Vec<String>,
+    /// The age recipients to which the shares were encrypted.
+    #[n(1)]
+    pub recipients: Vec<String>,
 }
 
 /// The first principal and its token.
@@ -200,6 +214,9 @@ pub enum CustodianIntent {
     /// Start the recovery that makes this appointment.
     #[n(6)]
     Appoint(#[n(0)] Box<Appointment>),
+    /// State that the custodian with this name holds the share.
+    #[n(7)]
+    Acknowledge(#[n(0)] String),
 }
 
 /// Disables auto-unseal and discards the votes for it. Every node then erases its stored wrapping keys.

@@ -9,7 +9,7 @@ use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
-use crate::seal::{self, custodian_recovery, renewal};
+use crate::seal::{self, custodian_recovery, facts, renewal};
 use crate::{feature_levels, limits};
 
 impl CustodianIntent {
@@ -23,6 +23,32 @@ impl CustodianIntent {
             Self::Recover(id) => (CommandName::SignRecovery, id),
             Self::StopRecovery(id) => (CommandName::ObjectToRecovery, id),
             Self::EnableAutoUnseal(ref device) => (CommandName::SignAutoUnseal, device.id()),
+            Self::Acknowledge(ref name) => {
+                let id = CanonicalHasher::new("conclave custodian v1").text(name).id();
+                (CommandName::AcknowledgeShare, CeremonyId(id))
+            }
+        }
+    }
+
+    fn declare(&self, record: &mut Declaration) {
+        match self {
+            Self::Cancel(id) | Self::NewShare(id) | Self::Recover(id) | Self::StopRecovery(id) => {
+                record.since(1, facts::CEREMONY, id);
+            }
+            Self::StartRecovery(goal) => {
+                record.since(1, facts::CEREMONY, &goal.id());
+                goal.declare(record);
+            }
+            Self::Appoint(appointment) => {
+                record.since(1, facts::CEREMONY, &appointment.id());
+                appointment.declare(record);
+            }
+            Self::EnableAutoUnseal(device) if device.check().is_ok() => {
+                record.since(1, "device", &format_args!("{device}"));
+                record.fact(facts::CEREMONY, &device.id());
+            }
+            Self::EnableAutoUnseal(device) => record.since(1, facts::CEREMONY, &device.id()),
+            Self::Acknowledge(name) => record.fact(facts::DECLARED_NAME, name),
         }
     }
 }
@@ -92,6 +118,15 @@ impl ProveShare {
             (asked_ms..=asked_ms.saturating_add(limits::CHALLENGE_MS)).contains(&now_ms);
         is_in_time && (self.epoch != seal.epoch || proven_ms < Some(asked_ms))
     }
+
+    /// Names the holder of the share, whose signature must have been verified.
+    fn custodian_facts(&self, seal: &SealRecord) -> AuditFacts {
+        let plan = seal.renewal.as_ref().and_then(|renewal| renewal.shares.as_ref());
+        match plan.filter(|_| self.epoch != seal.epoch) {
+            Some(plan) => facts::of_custodian(&plan.holders(), self.index),
+            None => facts::of_custodian(seal.holders(), self.index),
+        }
+    }
 }
 
 impl CommandRules for ProveShare {
@@ -109,19 +144,9 @@ impl CommandRules for ProveShare {
                 CustodianIntent::Appoint(_)
                 | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(_)),
             ) => feature_levels::ONBOARDING,
+            Some(CustodianIntent::Acknowledge(_)) => feature_levels::COMPLETE_RECORDS,
             Some(_) => feature_levels::CEREMONIES,
         }
-    }
-
-    fn facts(&self) -> AuditFacts {
-        let subject = match &self.intent {
-            None => return AuditFacts::default(),
-            Some(CustodianIntent::EnableAutoUnseal(device)) if device.check().is_ok() => {
-                AuditFacts::one("device", device)
-            }
-            Some(intent) => AuditFacts::one("ceremony", intent.parts().1),
-        };
-        subject.and("share", self.index)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -131,6 +156,8 @@ impl CommandRules for ProveShare {
         if !self.is_fresh(&seal, now_ms) {
             return Err(Refusal::CeremonyOver);
         }
+        facts::record_results(step, self.custodian_facts(&seal));
+
         if self.epoch == seal.epoch {
             seal.drills
                 .get_or_insert(ShareDrillRecord::since(now_ms))
@@ -139,6 +166,9 @@ impl CommandRules for ProveShare {
         }
         match self.intent {
             None => {}
+            Some(CustodianIntent::Acknowledge(ref name)) => {
+                acknowledge(step, &mut seal, name, index)?
+            }
             Some(CustodianIntent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
             Some(CustodianIntent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
             Some(CustodianIntent::StartRecovery(goal)) => {
@@ -163,8 +193,20 @@ impl CommandRules for ProveShare {
         Ok(Effect::ShareProven { at_ms: now_ms })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        let share_since = if self.intent.is_some() { 1 } else { feature_levels::COMPLETE_RECORDS };
+
+        decide!(
+            Self {
+                epoch: record.fact(facts::EPOCH, epoch),
+                index: record.since(share_since, facts::SHARE, index),
+                challenge: record.exempt(challenge, facts::SHARE_PROOF),
+                signature: record.exempt(signature, facts::SHARE_PROOF),
+                intent: if let Some(intent) = intent {
+                    intent.declare(record);
+                },
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -174,6 +216,21 @@ impl CommandRules for ProveShare {
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Reported
     }
+}
+
+fn acknowledge(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    name: &str,
+    index: u8,
+) -> Result<(), Refusal> {
+    seal.admit(index)?;
+    let holders = seal.holders.get_or_insert_default();
+    let previous = holders.acknowledge(index, name)?;
+
+    let about = facts::of_custodian(holders, index).and_some(facts::PREVIOUS_CUSTODIAN, previous);
+    facts::record_results(step, holders.repeated().add_to(about, seal.threshold));
+    Ok(())
 }
 
 fn cancel(

@@ -2,6 +2,7 @@
 
 use super::RecordShare;
 use crate::machine::prelude::*;
+use crate::seal::facts;
 use crate::seal::model::{CeremonyRecord, SealRecord};
 use crate::{feature_levels, limits, seal};
 use std::collections::BTreeSet;
@@ -43,6 +44,9 @@ impl CommandRules for RecordShare {
                 self.signature.as_ref(),
             )?;
         }
+        // Only a verified signature may put a person's name in the record.
+        facts::record_results(step, facts::of_custodian(seal.holders(), self.index));
+
         if let Some(id) = self.renewal {
             seal.open_renewal(id, now_ms)?;
         }
@@ -80,8 +84,20 @@ impl CommandRules for RecordShare {
         Ok(Effect::ShareRecorded { ceremony: id, accepted, needed })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                // All records of a renewal have the renewal's ID, however often it collects shares.
+                renewal: record.fact(facts::CEREMONY, renewal),
+                ceremony: record
+                    .fact(renewal.map_or(facts::CEREMONY, |_| facts::COLLECTION), ceremony),
+                collector: record.fact("collector", collector),
+                epoch: record.fact(facts::EPOCH, epoch),
+                index: record.fact(facts::SHARE, index),
+                replaces: record.fact("replaces", replaces),
+                signature: record.exempt(signature, facts::SHARE_PROOF),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -18,8 +18,9 @@ impl CommandRules for Seal {
         Ok(Effect::Sealed { generation: seal.generation })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        "seal the cluster".to_owned()
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self {} = self);
+        record.text(&|_| "seal the cluster".to_owned());
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -2,8 +2,9 @@
 
 use super::StageRenewal;
 use crate::machine::prelude::*;
+use crate::seal::facts;
 use crate::seal::model::SealRecord;
-use crate::seal::renewal_model::RenewalPhase;
+use crate::seal::renewal_model::{NextRootKeyMetadata, NextWrappingKey, RenewalPhase};
 use crate::{codec, seal};
 use std::collections::BTreeSet;
 
@@ -22,10 +23,6 @@ impl CommandRules for StageRenewal {
         CommandSpec::of_custodian(CommandName::StageRenewal)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ceremony", self.renewal)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.ceremony.as_ref().map(|it| (it.id, it.renewal));
@@ -39,7 +36,7 @@ impl CommandRules for StageRenewal {
         if dealt != planned || self.key.wrapped.generation != seal.wrapping_generation() + 1 {
             return Err(Refusal::CeremonyOver);
         }
-        seal::complete(&mut seal, &self.indexes, step.time.unscaled_ms)?;
+        seal::complete(step, &mut seal, &self.indexes)?;
         let key = self.key.clone();
         let stage = match self.epoch.clone() {
             None => RenewalPhase::Distributing(key),
@@ -53,8 +50,19 @@ impl CommandRules for StageRenewal {
         Ok(Effect::Ceremony(self.renewal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                ceremony: record.fact(facts::COLLECTION, ceremony),
+                renewal: record.since(1, facts::CEREMONY, renewal),
+                epoch: if let Some(epoch) = epoch {
+                    declare_root_key(record, epoch);
+                },
+                key: declare_next_key(record, key),
+                indexes: record.list(facts::SHARES_USED, indexes),
+                signatures: record.exempt(signatures, facts::SHARE_PROOF),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -64,4 +72,27 @@ impl CommandRules for StageRenewal {
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Reported
     }
+}
+
+fn declare_root_key(record: &mut Declaration, next: &NextRootKeyMetadata) {
+    decide!(
+        NextRootKeyMetadata {
+            epoch: record.fact(facts::NEW_EPOCH, epoch),
+            commitments: record.digest("commitments_sha256", commitments.as_flattened()),
+            check_value: record.secret(check_value),
+            wrapping_keys: record.secret(wrapping_keys),
+        } = next
+    );
+}
+
+fn declare_next_key(record: &mut Declaration, next: &NextWrappingKey) {
+    decide!(
+        NextWrappingKey {
+            wrapped: {
+                record.fact("wrapping_generation", &wrapped.generation);
+                record.secret(wrapped);
+            },
+            command_key: command_key.declare(record),
+        } = next
+    );
 }

@@ -8,7 +8,8 @@ use crate::keys::history::EventKind;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::renewal_model::{RekeyParams, Renewal, RenewalPhase};
-use crate::{codec, limits, seal};
+use crate::seal::{facts, holders};
+use crate::{codec, feature_levels, limits, seal};
 
 impl CommandRules for StartRenewal {
     fn about(&self) -> CommandSpec {
@@ -17,11 +18,9 @@ impl CommandRules for StartRenewal {
         CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        let facts = |plan: &RekeyParams| {
-            AuditFacts::one("shares", plan.shares).and("threshold", plan.threshold)
-        };
-        self.shares.as_ref().map(facts).unwrap_or_default()
+    fn since(&self) -> u32 {
+        let has_names = self.shares.as_ref().is_some_and(|plan| plan.custodians.is_some());
+        if has_names { feature_levels::COMPLETE_RECORDS } else { 1 }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -35,6 +34,9 @@ impl CommandRules for StartRenewal {
         if let Some(plan) = &self.shares {
             seal::check_plan(plan.shares.into(), plan.threshold)?;
             LimitKind::Shares.check(plan.recipients.len(), plan.shares.into())?;
+            if let Some(names) = &plan.custodians {
+                holders::check_names(names, plan.shares.into())?;
+            }
         }
         let (moved_ms, expires_at_ms) =
             (step.time.unscaled_ms, step.access_expiry_ms(limits::RENEWAL_MS)?);
@@ -42,31 +44,65 @@ impl CommandRules for StartRenewal {
         form.bytes(seal.keyspace.bytes()).number(step.index).number(moved_ms);
         let id = CeremonyId(form.optional(self.shares.as_ref().map(codec::encode).as_deref()).id());
         let (by, shares, stage) = (step.principal, self.shares.clone(), RenewalPhase::Collecting);
+        let reason = seal::stated_reason(step);
         seal.end_renewal();
-        seal.renewal = Some(Renewal { id, by, shares, expires_at_ms, moved_ms, stage });
+        seal.renewal = Some(Renewal { id, by, shares, expires_at_ms, moved_ms, stage, reason });
         step.state.put_seal(&seal);
         if self.shares.is_some() {
             step.announce(None, EventKind::Rekey { epoch: None });
         }
+
+        step.record_result(facts::CEREMONY, &id);
+        step.record_result(facts::EPOCH, &seal.epoch);
         Ok(Effect::Ceremony(id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { shares } = self;
-        match shares {
-            Some(shares) => format_values::rekey(shares),
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                shares: if let Some(plan) = shares {
+                    declare_plan(record, plan);
+                },
+            } = self
+        );
+
+        record.text(&|_| match shares {
+            Some(plan) => format_values::rekey(plan),
             None => "start a wrapping key rotation".to_owned(),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        self.shares.is_some().then(|| {
+        let plan = self.shares.as_ref()?;
+        let mut effects =
             "Once the new shares are verified, the current shares can never unseal this cluster again."
-                .to_owned()
-        })
+                .to_owned();
+
+        for warning in plan.holders().repeated().plan_warnings(plan.threshold) {
+            effects.push_str(&format!(" Warning: {warning}."));
+        }
+        Some(effects)
     }
 
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Voided
+    }
+}
+
+fn declare_plan(record: &mut Declaration, plan: &RekeyParams) {
+    decide!(
+        RekeyParams {
+            shares: record.since(1, facts::SHARES, shares),
+            threshold: record.since(1, facts::THRESHOLD, threshold),
+            recipients: facts::declare_recipients(record, recipients),
+            excluded: record.list(facts::EXCLUDED, excluded),
+            custodians: if let Some(names) = custodians {
+                facts::declare_names(record, names);
+            },
+        } = plan
+    );
+
+    for (name, value) in plan.holders().repeated().add_to(AuditFacts::default(), *threshold).0 {
+        record.fact(&name, &value);
     }
 }

@@ -69,11 +69,26 @@ pub(super) fn plan(facts: &Facts) -> Plan {
     }
 
     let cluster = facts.cluster();
-    let plan = match cluster {
+    let mut plan = match cluster {
         Some(cluster) if !facts.needs_recovery(cluster) => serving::plan(facts, cluster),
         _ => outage::plan(facts, cluster),
     };
-    Plan { cluster, ..plan }
+    plan.cluster = cluster;
+    plan.notes.extend(custodians_note(facts, &plan));
+    plan
+}
+
+/// Says whom to call if the steps need shares. A backup may need older shares, so its restore names their custodians.
+fn custodians_note(facts: &Facts, plan: &Plan) -> Option<String> {
+    let needs_shares = plan.steps.iter().any(|step| matches!(step.actor, Actor::Custodian { .. }));
+    let source = plan.recovery.as_ref().map(|verdict| facts.source(verdict.source));
+    if !needs_shares || source.is_some_and(|source| source.log().is_none()) {
+        return None;
+    }
+
+    let cluster = source.map(|source| source.cluster).or(plan.cluster)?;
+    let custodians = facts.view(cluster)?.holders.as_ref()?.listed()?;
+    Some(format!("The custodians, who can act in any order: {custodians}"))
 }
 
 impl Situation {

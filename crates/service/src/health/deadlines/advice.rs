@@ -71,8 +71,8 @@ impl<'a> Advisor<'a> {
         Self { state, point, latest_tokens: OnceCell::new(), voting_tokens: OnceCell::new() }
     }
 
-    /// Describes a deadline. `detail` is that of its calendar entry, if known. A key's alias appears only if
-    /// `may_read_key` says so.
+    /// Describes a deadline. `detail` is that of its calendar entry, or describes a share's custodian, if known. A key's
+    /// alias appears only if `may_read_key` says so.
     pub(crate) fn advise(
         &self,
         deadline: &Deadline,
@@ -97,7 +97,7 @@ impl<'a> Advisor<'a> {
             DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline.at_ms),
             DeadlineSubject::Node(id) => of_node(deadline.kind, *id, detail),
             DeadlineSubject::Share(index) => advice(
-                format!("share {index}"),
+                if detail.is_empty() { format!("share {index}") } else { detail.to_owned() },
                 index,
                 format!("conclave operator drill  # by the custodian of share {index}"),
             ),

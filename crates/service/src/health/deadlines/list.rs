@@ -4,7 +4,7 @@ use super::CalendarEntry;
 use super::advice::Advisor;
 use crate::access::render::name_of;
 use crate::error::ApiError;
-use crate::health::ClusterHealth;
+use crate::health::{ClusterHealth, custodian_names};
 use crate::limits::{
     DEFAULT_CALENDAR_ITEMS, DEFAULT_CALENDAR_PERIOD, MAX_CALENDAR_ITEMS, MAX_CALENDAR_PERIOD,
     REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT,
@@ -13,6 +13,7 @@ use crate::request::call_context::CallContext;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{HeldRoles, Resource};
+use conclave_core::health::deadlines::DeadlineSubject;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::state::State;
 use conclave_formats::Reason;
@@ -48,10 +49,16 @@ impl ClusterHealth {
             held.permit(Action::GetKey, Resource::of_key(key)).is_ok()
                 && rules.is_none_or(|rules| rules.refusing(call.peer.address()).is_none())
         };
+        let seal = point.view.seal().filter(|_| custodian_names::are_shown_to(&point, &who));
         let advisor = Advisor::new(&state, &point);
         let item = |entry: &&CalendarEntry| {
             let deadline = &entry.deadline;
-            let advice = advisor.advise(deadline, &entry.detail, &may_read_key);
+            let detail = match (&deadline.subject, seal) {
+                (DeadlineSubject::Share(index), Some(seal)) => &seal.holders().label(*index),
+                _ => &entry.detail,
+            };
+
+            let advice = advisor.advise(deadline, detail, &may_read_key);
             v1::Deadline {
                 at: Some(timestamp(deadline.at_ms)),
                 kind: deadline.kind.as_str().to_owned(),

@@ -7,7 +7,7 @@ use super::member_reports::{
     MemberReports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
     waits_for,
 };
-use super::{ClusterHealth, member_changes};
+use super::{ClusterHealth, custodian_names, member_changes};
 use crate::erasure::render::erasure_pass;
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
@@ -15,11 +15,13 @@ use crate::request::call_context::CallContext;
 use crate::request::read_point::ViewAndTime;
 use crate::seal::auto_unseal::render_warning;
 use crate::time::timestamp;
+use conclave_core::access::Authenticated;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::ids::MemberId;
 use conclave_core::membership::sites::SiteLayout;
 use conclave_core::ports::replica::{JoinWait, Member, NodeReport, NodeRole, Unavailable};
+use conclave_core::seal::review_proof::ReviewProof;
 use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_proto::v1;
@@ -46,7 +48,8 @@ impl ClusterHealth {
         // A node without the state cannot check a token. Its error sends the client on to the next address.
         let joining = self.ctx.replica().join_wait();
         let explain = |error| joining.clone().map_or(error, ApiError::not_joined);
-        let sees_all = !is_nobody && sees_all(&point, call).map_err(explain)?;
+        let who = if is_nobody { None } else { authorized(&point, call).map_err(explain)? };
+        let sees_all = who.is_some();
 
         let reports = match request.at_index.filter(|_| sees_all) {
             None => self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await,
@@ -61,7 +64,27 @@ impl ClusterHealth {
             None => self.look(&reports),
             Some(_) => self.alarm_monitor.last(),
         };
-        Ok(self.full(&point, &reports, quorum, alarms))
+
+        let mut status = self.full(&point, &reports, quorum, alarms);
+        if !who.is_some_and(|who| custodian_names::are_shown_to(&point, &who)) {
+            status.seal.iter_mut().for_each(seal::hide_names);
+        }
+        Ok(status)
+    }
+
+    /// Returns the seal's status for a custodian whose proof has been verified.
+    pub async fn seal_for_custodian(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        proof: &ReviewProof,
+    ) -> Option<v1::SealStatus> {
+        let reports = self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await;
+        let seal = point.view.seal()?;
+
+        // The thief of a share must not learn whom to approach for the others.
+        let render = if proof.is_excluded(seal) { seal::public } else { seal::full };
+        Some(render(seal, point, &reports))
     }
 
     /// Custodians may have no credential, but must be able to tell a rehearsal from production.
@@ -149,11 +172,11 @@ impl ClusterHealth {
     }
 }
 
-/// Returns whether the caller has a role that permits the full status.
-fn sees_all(point: &ViewAndTime, call: &CallContext) -> Result<bool, ApiError> {
+/// Returns the caller if it has a role that permits the full status.
+fn authorized(point: &ViewAndTime, call: &CallContext) -> Result<Option<Authenticated>, ApiError> {
     match point.judge(call, Action::Status) {
-        Ok(_) => Ok(true),
-        Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
+        Ok(who) => Ok(Some(who)),
+        Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -61,8 +61,39 @@ pub(super) fn full(
         rewrap: seal
             .rewrap()
             .map(|it| v1::RewrapProgress { done: it.done, total: it.total.max(it.done) }),
+        holders: holders(seal),
+        holder_warnings: seal.holders().repeated().warnings(seal.threshold),
+        renewal: seal.renewal_at(point.now.rights_ms()).map(renewal_with_names),
         ..public(seal, point, reports)
     }
+}
+
+/// Removes the custodians' names from a full status.
+pub(super) fn hide_names(status: &mut v1::SealStatus) {
+    status.holders.clear();
+    status.holder_warnings.clear();
+    if let Some(renewal) = &mut status.renewal {
+        renewal.custodians.clear();
+    }
+}
+
+fn holders(seal: &SealRecord) -> Vec<v1::ShareHolder> {
+    let holders = seal.holders();
+    if holders.names.is_empty() {
+        return Vec::new();
+    }
+
+    let holder = |index: u8| v1::ShareHolder {
+        index: index.into(),
+        name: holders.name(index).unwrap_or_default().to_owned(),
+        self_declared: holders.self_declared.contains(&index),
+    };
+    (1..=seal.shares()).map(holder).collect()
+}
+
+fn renewal_with_names(running: &Renewal) -> v1::Renewal {
+    let names = running.shares.as_ref().and_then(|plan| plan.custodians.clone());
+    v1::Renewal { custodians: names.unwrap_or_default(), ..renewal(running) }
 }
 
 fn ceremony(seal: &SealRecord, running: &CeremonyRecord, reports: &MemberReports) -> v1::Ceremony {
@@ -101,6 +132,7 @@ fn renewal(renewal: &Renewal) -> v1::Renewal {
         recipients: plan.map(|plan| plan.recipients.clone()).unwrap_or_default(),
         excluded: plan.map(|plan| indexes(&plan.excluded)).unwrap_or_default(),
         epoch: renewal.next_epoch().map_or(0, |next| next.epoch),
+        custodians: Vec::new(),
         proven: proven.map(indexes).unwrap_or_default(),
     }
 }

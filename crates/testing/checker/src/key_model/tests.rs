@@ -60,6 +60,7 @@ impl RealStateMachine {
             instance: INSTANCE,
             command_key: Some(signing::command_key()),
             sites: None,
+            custodians: None,
         };
         let share = RecordShare {
             ceremony: CEREMONY,

@@ -150,8 +150,13 @@ fn an_approval_is_refused_if_a_check_of_its_request_no_longer_holds() {
 #[test]
 fn a_rekey_cannot_exclude_a_share_that_no_longer_exists() {
     let mut script = guarded(RECHECKS - 1);
-    let plan =
-        RekeyParams { shares: 3, threshold: 2, recipients: Vec::new(), excluded: [9].into() };
+    let plan = RekeyParams {
+        shares: 3,
+        threshold: 2,
+        recipients: Vec::new(),
+        excluded: [9].into(),
+        custodians: None,
+    };
     let id = waits(script.admin().send(Command::StartRenewal(StartRenewal { shares: Some(plan) })));
 
     script.raise_to(RECHECKS);

@@ -46,7 +46,13 @@ fn ceremony_mutants_are_caught() {
 }
 
 pub fn plan() -> RekeyParams {
-    RekeyParams { shares: 3, threshold: 2, recipients: Vec::new(), excluded: [3].into() }
+    RekeyParams {
+        shares: 3,
+        threshold: 2,
+        recipients: Vec::new(),
+        excluded: [3].into(),
+        custodians: None,
+    }
 }
 
 pub fn next_epoch(epoch: u32, generation: u32) -> NextRootKeyMetadata {

@@ -1,12 +1,16 @@
 //! Tests of init, unseal ceremonies and sealing.
 
+use crate::core::random_ceremonies::plan;
 use crate::core::script::*;
 use conclave_core::access::roles::Role;
 use conclave_core::feature_levels::{PROOFS, SUPPORTED};
 use conclave_core::ids::{KeyspaceId, MemberId};
 use conclave_core::limits;
-use conclave_core::machine::command::{Command, FirstAdmin, InitializeSeal, RecordShare, Seal};
-use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use conclave_core::machine::command::{
+    Command, FirstAdmin, FirstCustodians, InitializeSeal, RecordShare, Seal, StartRenewal,
+};
+use conclave_core::machine::outcome::{CeremonyProblem, Effect, LimitKind, ObjectKind, Refusal};
+use conclave_core::seal::renewal_model::RekeyParams;
 
 #[test]
 fn init_writes_the_seal_and_the_first_credential() {
@@ -107,6 +111,43 @@ fn the_expiry_of_the_first_credential_is_optional() {
     script.unseal();
     script.wait_ms(10_000 * DAY);
     script.admin().create_key("orders").unwrap();
+}
+
+#[test]
+fn new_shares_need_one_valid_name_each() {
+    for names in [&["a"][..], &["a;"; 3], &["a;"; 5]] {
+        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        let refused = Err(CeremonyProblem::InvalidNames.into());
+
+        let first = FirstCustodians { names: names.clone(), recipients: Vec::new() };
+        let init = InitializeSeal { custodians: Some(Box::new(first)), ..init_of(1) };
+        assert_eq!(
+            ScriptedCluster::empty().operator().send(Command::InitializeSeal(init)),
+            refused
+        );
+
+        let rekey =
+            StartRenewal { shares: Some(RekeyParams { custodians: Some(names), ..plan() }) };
+        assert_eq!(ScriptedCluster::unsealed().admin().send(Command::StartRenewal(rekey)), refused);
+    }
+}
+
+#[test]
+fn a_forged_share_is_not_recorded_under_the_name_of_its_custodian() {
+    let mut script = ScriptedCluster::empty();
+    let names = ["Ann", "Bob", "Cy", "Dana", "Eve"].map(str::to_owned).into();
+    let custodians = Some(Box::new(FirstCustodians { names, recipients: Vec::new() }));
+    script
+        .operator()
+        .send(Command::InitializeSeal(InitializeSeal { custodians, ..init_of(1) }))
+        .unwrap();
+
+    let forged = RecordShare { signature: Some([7; 64]), ..share_of("first", 2, 1) };
+    let outcome = script.custodian().unsigned().send(Command::RecordShare(forged));
+    assert_eq!(outcome, Err(Refusal::NotProven));
+
+    let facts = script.audit().pop().unwrap().about.unwrap().0;
+    assert_eq!((facts["share"].as_str(), facts.get("custodian")), ("2", None));
 }
 
 #[test]

@@ -101,6 +101,7 @@ fn init_command(level: u32) -> Command {
         instance: InstanceId(ADMIN),
         command_key: (level >= feature_levels::PROOFS).then(signing::command_key),
         sites: None,
+        custodians: None,
     })
 }
 

@@ -99,6 +99,7 @@ fn init() -> Command {
         instance: InstanceId(Uuid::from_u128(7)),
         command_key: Some(signing::command_key()),
         sites: None,
+        custodians: None,
     })
 }
 

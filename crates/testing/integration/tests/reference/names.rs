@@ -47,6 +47,7 @@ const NAMES: &[(&str, Parser, &str, &[&str])] = &[
     ("Cluster, and likewise an audit sink", names::cluster_name, "prod-eu", &["prod.eu"]),
     ("Site", names::site_name, "eu-west-1a", &["North"]),
     ("Label or annotation", |name| names::label(name, ""), "example.org/team", &["cost center"]),
+    ("Custodian", names::custodian_name, "Müller, Ann", &["Ann; Bob"]),
     ("Email address", names::mail, "ann@example.org", &["ann", "ann@example..org"]),
     (
         "URI in a certificate",

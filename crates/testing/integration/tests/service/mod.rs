@@ -3,6 +3,8 @@
 mod bulk_requests;
 mod call_context;
 mod credential_audit;
+mod custodian_names;
+mod custodian_review;
 mod journal_writer;
 mod jwt;
 mod member_reports;

@@ -590,6 +590,7 @@ fn init() -> Command {
         instance: INSTANCE,
         command_key: Some(signing::command_key()),
         sites: None,
+        custodians: None,
     })
 }
 

@@ -246,6 +246,7 @@ fn initialize_seal(from: &mut PostcardReader<'_>) -> PostcardResult<c::Initializ
         instance: InstanceId(from.uuid()?),
         command_key: None,
         sites: None,
+        custodians: None,
     })
 }
 

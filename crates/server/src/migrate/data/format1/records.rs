@@ -39,6 +39,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         auto_unseal: None,
         retired_login_keys: None,
         endorsements: None,
+        holders: None,
     })
 }
 

@@ -449,6 +449,7 @@ pub fn unsigned_init(epoch: u32) -> InitializeSeal {
         instance: home(),
         command_key: None,
         sites: None,
+        custodians: None,
     }
 }
 

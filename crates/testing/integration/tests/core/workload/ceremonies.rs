@@ -7,7 +7,7 @@ use conclave_core::ids::{CeremonyId, TokenId};
 use conclave_core::keys::model::VersionRecord;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::recovery_model::RecoveryGoal;
-use conclave_core::seal::renewal_model::{Renewal, RenewalPhase};
+use conclave_core::seal::renewal_model::{RekeyParams, Renewal, RenewalPhase};
 use conclave_core::seal::rewrap;
 use conclave_core::state::record_store::{RecordsRead, Table};
 
@@ -121,7 +121,9 @@ impl Workload {
     }
 
     pub(super) fn start_renewal(&mut self) -> (Caller, Command) {
-        let shares = self.maybe(60, |_| plan());
+        let has_names = self.level() >= conclave_core::feature_levels::COMPLETE_RECORDS;
+        let custodians = has_names.then(|| ["Ann", "Bob", "Eve"].map(str::to_owned).into());
+        let shares = self.maybe(60, |_| plan()).map(|plan| RekeyParams { custodians, ..plan });
         self.by_staff(Command::StartRenewal(StartRenewal { shares }))
     }
 
