@@ -11,6 +11,7 @@ use data_encoding::BASE64;
 use rcgen::{KeyPair, PKCS_ED25519, PublicKeyData};
 use serde_json::{Value, json};
 
+use crate::approval_evidence;
 use crate::common::{binary, contains_all, waits};
 
 /// Returns a CLI that authenticates to `node` with `token`.
@@ -152,7 +153,7 @@ impl SigningApprover {
 
 #[test]
 fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
-    let cluster = Cluster::unsealed(&binary()?)?;
+    let mut cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
     let (mary, max) =
         (SigningApprover::join(&cluster, "mary")?, SigningApprover::join(&cluster, "max")?);
@@ -186,6 +187,10 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let says = verified["valid"] == true && verified["signed_by"] == json!(["mary", "max"]);
     ensure(says && verified["approval"] == id, || verified.to_string())?;
     ensure(verified["command"] == in_words.as_str(), || verified.to_string())?;
+
+    let sign = |id: &str| mary.signs(id).and_then(|_| max.signs(id)).map(drop);
+    approval_evidence::outlasts_its_request(&mut cluster, &mary.cli, &sign)?;
+
     fs::write(&trust, mary.line)?;
     nowhere.refused(&verify, 1, "APPROVAL_DENIED").map(drop)
 }

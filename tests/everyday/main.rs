@@ -11,6 +11,7 @@ mod https;
 #[path = "../scheduled_backups.rs"]
 mod scheduled_backups;
 
+mod approval_evidence;
 mod approval_review;
 mod approvals;
 mod audit;
@@ -25,5 +26,6 @@ mod jobs;
 mod limits;
 mod metrics_reference;
 mod protocols;
+mod report_verification;
 mod startup;
 mod version;

@@ -326,6 +326,11 @@ pub const SECTIONS: &[Section] = &[
                 MAX_PRINCIPAL_NAME,
                 Size(|node, n| node.call("Access/CreatePrincipal", json!({"name": text(n)}))),
             ),
+            size(
+                "Name of a custodian",
+                MAX_CUSTODIAN_NAME,
+                In("crates/testing/integration/tests/service/custodian_names.rs"),
+            ),
             count(
                 "Subject or group in a JWT",
                 MAX_ASSERTED,
@@ -566,6 +571,11 @@ pub const SECTIONS: &[Section] = &[
         text: "These limits never cause an error. When one is reached, the oldest entries are discarded, unless the row says otherwise.",
         limits: &[
             count("History entries per key", state::HISTORY_PER_KEY as usize, NoRefusal),
+            count(
+                "Closed approval requests per principal, besides its 100 recent requests",
+                state::ARCHIVED_APPROVALS as usize,
+                NoRefusal,
+            ),
             count("Days for which usage counts are kept", state::USAGE_DAYS as usize, NoRefusal),
             count(
                 "Principals whose uses of one key version are counted separately on one day. Further principals share one count.",

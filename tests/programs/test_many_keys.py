@@ -97,6 +97,8 @@ def test_one_signature_from_each_approver_enables_all_keys(site):
     assert len(site.json("key", "disable", "--label", "team=x", "--yes")["disabled"]) == count
     request = request_for(site, "enable", count)
     assert request_for(site, "enable", count) == request
+    repeated = site.run("key", "enable", "--label", "team=x", "--yes", "--reason", "late", check=False)
+    assert f"--reason was not recorded in request {request}" in repeated.stderr
     listed = site.run("approval", "show", request).stdout
     assert set(keys) <= set(listed.split())
 
@@ -115,6 +117,9 @@ def test_one_signature_from_each_approver_enables_all_keys(site):
     bundle = site.directory / "bundle"
     bundle.write_text(bundle.read_text().replace(keys[0], request))
     assert "not the one that was signed" in site.run(*verify, check=False).stderr
+
+    site.run("audit", "export", "--out", "export")
+    assert site.json("approval", "verify", "export", "--approval", request, "--trust", "trusted")["keys"] == keys
 
 
 @pytest.mark.skipif(not FULL, reason="needs 10,001 keys")

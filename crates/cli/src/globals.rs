@@ -9,6 +9,7 @@ use conclave_client::{Client, Error, Reason, RequestId};
 use conclave_formats::text::{InputText, is_dash, is_open_to_others};
 use conclave_key_file::KeyPair;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -67,7 +68,7 @@ pub struct GlobalArgs {
     #[arg(long, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 
-    /// Reason shown to approvers if the command requires approval: one line, at most 500 bytes
+    /// Reason for a change, kept in the audit log and shown to approvers: one line, at most 500 bytes
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
 
@@ -78,6 +79,10 @@ pub struct GlobalArgs {
     /// Whether `request_id` was generated for this run, rather than passed by the user.
     #[arg(skip)]
     pub(crate) is_request_id_generated: bool,
+
+    /// Set once a node has confirmed that the audit log has `reason`. All clients share it.
+    #[arg(skip)]
+    reason_recorded: Arc<AtomicBool>,
 
     /// The client, once a verb has asked for it.
     #[arg(skip)]
@@ -154,7 +159,18 @@ impl GlobalArgs {
 
     /// Returns a client without credentials. Custodians need none, and an expired one would get them rejected.
     pub(crate) fn client_without_login(&self) -> Result<Client, CliError> {
-        self.builder(self.addrs()).build().map_err(|error| CliError::Usage(Box::new(error)))
+        let client = self.builder(self.addrs()).build().and_then(|client| self.add_reason(client));
+        client.map_err(|error| CliError::Usage(Box::new(error)))
+    }
+
+    /// Whether a call of this run has put `--reason` into the audit log.
+    pub(crate) fn is_reason_recorded(&self) -> bool {
+        self.reason_recorded.load(Ordering::Relaxed)
+    }
+
+    fn add_reason(&self, client: Client) -> Result<Client, Error> {
+        let Some(reason) = &self.reason else { return Ok(client) };
+        Ok(client.with_approval_reason(reason)?.confirming_reason(self.reason_recorded.clone()))
     }
 
     fn builder(&self, addrs: Vec<String>) -> conclave_client::ClientBuilder {
@@ -184,10 +200,7 @@ impl GlobalArgs {
             warn_if_others_may_read(path);
             builder = builder.token_file(path);
         }
-        let client = builder.build().and_then(|client| match &self.reason {
-            Some(reason) => client.with_approval_reason(reason),
-            None => Ok(client),
-        });
+        let client = builder.build().and_then(|client| self.add_reason(client));
         let client = client.map(|client| match self.request_id {
             Some(id) => client.with_audit_request_id(id),
             None => client,

@@ -39,6 +39,7 @@ mod tests;
 
 pub use access::ed25519_key_file::generate_signing_key;
 pub use approvals::policy::approval_presets;
+pub use approvals::reason::warn_if_reason_unrecorded;
 pub use command::CliCommand;
 pub use command_line::parse;
 pub use globals::GlobalArgs;

@@ -93,6 +93,11 @@ async fn run_verb(
         Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
         done => done,
     };
+    // A command that waits has compared the reason with that of its request.
+    if outcome.as_ref().is_ok_and(|answer| answer.code() != exit::WAITING) {
+        approvals::reason::warn_if_reason_unrecorded(&globals);
+    }
+
     let outcome = outcome
         .map_err(|failure| failure.with_next(|error| error_advice::filled_in(error, &arguments)));
     finish(outcome, globals.output)

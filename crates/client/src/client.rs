@@ -1,7 +1,7 @@
 //! The `Client` type and the state shared by its clones.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use conclave_formats::approval_reason;
@@ -21,6 +21,7 @@ use crate::transport::node::NodeEndpoint;
 pub struct Client {
     pub(crate) inner: Arc<ClientState>,
     pub(crate) approval_reason: Option<HeaderValue>,
+    pub(crate) reason_recorded: Option<Arc<AtomicBool>>,
     pub(crate) keeps_approvers: bool,
     pub(crate) audit_request_id: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
@@ -56,13 +57,14 @@ impl Client {
             }),
             timeout,
             approval_reason: None,
+            reason_recorded: None,
             keeps_approvers: false,
             audit_request_id: None,
             context: Vec::new(),
         }
     }
 
-    /// Returns a client that gives approvers this reason for each of its calls that needs approvals. It shares the
+    /// Returns a client whose changes and approval requests carry this reason, for approvers and the audit log. It shares the
     /// connections of this client.
     ///
     /// # Errors
@@ -73,6 +75,13 @@ impl Client {
         })?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
         Ok(Client { approval_reason: Some(value), ..self.clone() })
+    }
+
+    /// Returns a client that sets `recorded` when a node confirms that the audit log has the reason of a call. Reads, key uses
+    /// without approval, and clusters with nodes of release 0.2.0 record none. It shares the connections of this client.
+    #[must_use]
+    pub fn confirming_reason(&self, recorded: Arc<AtomicBool>) -> Client {
+        Client { reason_recorded: Some(recorded), ..self.clone() }
     }
 
     /// Returns a client whose changes fail with `POLICY_INVALID` if they would leave an approval policy with too few

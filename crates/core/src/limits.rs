@@ -199,8 +199,13 @@ pub const REVOKED_LOGINS_MS: u64 = DAY_MS;
 pub const TOKENS_PER_SWEEP: usize = 4_096;
 /// Maximum tokens that one tick expires or deletes.
 pub const TOKENS_PER_TICK: usize = 256;
-/// Maximum stored approval requests per principal. At the limit, the oldest finished one is deleted.
+/// Maximum recent approval requests per principal, which each new one is compared with. At the limit, the oldest closed one
+/// is archived.
 pub const APPROVALS_PER_PRINCIPAL: usize = 100;
+/// Maximum archived approval requests per principal: over 300 a day for [`APPROVAL_KEPT_MS`], and typically 5 MB.
+pub const ARCHIVED_APPROVALS: u64 = 10_000;
+/// An archived request counts once for each of these many bytes in its command and its list of keys.
+pub const ARCHIVED_APPROVAL_BYTES: u64 = 2_048;
 /// Maximum keys in one bulk request. Their IDs fit into one API message, and take 170 KB in the log and the state.
 pub const KEYS_PER_REQUEST: usize = 10_000;
 /// Maximum keys of a bulk request that one log entry changes. Each costs as much as an approved command.
@@ -239,8 +244,14 @@ pub const REQUESTS_DROPPED_PER_ENTRY: usize = 8;
 pub const REQUESTS_DROPPED_PER_TICK: usize = 256;
 /// Maximum size of a directory path in bytes, as limited by Linux.
 pub const FOLDER_BYTES: usize = 4_096;
+/// Bytes of one fact that an audit record keeps. A digest stands for the rest, so that no command can bloat the log.
+pub const FACT_BYTES: usize = 1_024;
+/// Maximum bytes of all facts of an audit record. Readers of audit files treat a record above 64 KiB as damage.
+pub const RECORD_FACTS_BYTES: usize = 60 * 1_024;
 /// The number of recent audit records kept in the replicated state.
 pub const AUDIT_RECORDS: u64 = 100_000;
+/// How often the audit log restates the custodians and approval policies. It equals the shortest `audit.keep_days`.
+pub const OPENING_STATE_MS: u64 = 30 * DAY_MS;
 /// Change records that are dropped together. Few enough that one entry can read them all, to keep their events and
 /// history entries.
 pub const CHANGES_PER_SEGMENT: u64 = 256;

@@ -10,6 +10,8 @@ pub const REQUEST_ID: &str = "x-conclave-request-id";
 pub const KEEP_APPROVERS: &str = "x-conclave-keep-approvers";
 /// Response header with the node's applied log index.
 pub const INDEX: &str = "x-conclave-index";
+/// Response header that confirms that the audit log has the reason of the request.
+pub const REASON_RECORDED: &str = "x-conclave-reason-recorded";
 
 /// The `domain` of every `google.rpc.ErrorInfo` that a node sends.
 pub const DOMAIN: &str = "conclave";

@@ -115,6 +115,10 @@ fn run(
         block_on(conclave_cli::run(invocation, globals, define, arguments))
     };
 
+    if !matches!(command, TopLevelCommand::Verb(_) | TopLevelCommand::Bench(_)) {
+        conclave_cli::warn_if_reason_unrecorded(&globals);
+    }
+
     let outcome = match command {
         TopLevelCommand::Server(args) => command::run(&args, build),
         TopLevelCommand::Dev(args) => block_on(dev::run(args, build)).and_then(|code| code),

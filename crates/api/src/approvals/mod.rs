@@ -48,8 +48,17 @@ impl ApprovalsService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let (mut approvals, mut bytes) = (Vec::new(), 0);
+
+        // Front ends often look for open requests, which must not cost a pass over all closed ones.
+        let recent = matches!(wanted, Some("open" | "granted")).then(|| state.recent_approvals());
         loop {
-            let page = state.approvals(after, limit);
+            let page = match &recent {
+                Some(ids) => {
+                    let rest = &ids[ids.partition_point(|id| Some(*id) <= after)..];
+                    rest.iter().filter_map(|id| state.approval(*id)).take(limit).collect()
+                }
+                None => state.approvals(after, limit),
+            };
             let Some(last) = page.last() else { break };
             after = Some(last.id);
             for record in &page {

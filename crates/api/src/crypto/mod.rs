@@ -116,15 +116,22 @@ macro_rules! answered {
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
         let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
         let call = draft.requested(&$request).and_then(|()| $holder.ctx.call(&$request));
+        let mut is_reason_recorded = false;
         let outcome = match call {
             Ok(call) => {
                 let request = $request.into_inner();
                 let outcome = CryptoService::$method($holder, &call, request, &mut draft).await;
+                is_reason_recorded = call.is_reason_recorded();
                 outcome.map_err(|error| draft.failed(&$holder.ctx, &call, error))
             }
             Err(error) => Err(error),
         };
-        $holder.journal.answer(draft.ends(&*$holder.ctx.clock, outcome)).await
+
+        let mut response = $holder.journal.answer(draft.ends(&*$holder.ctx.clock, outcome)).await;
+        if is_reason_recorded {
+            crate::handler_macro::confirm_reason(&mut response);
+        }
+        response
     }};
 }
 

@@ -1,6 +1,5 @@
 //! Approval bundles: files of signed approvals that can be verified offline.
 
-use crate::access::ed25519_key_file;
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
@@ -13,10 +12,10 @@ use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
 use conclave_core::codec;
 use conclave_core::ids::{ApprovalId, KeyId, KeyspaceId, PrincipalId};
 use conclave_core::machine::command::Command;
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{key_list, trust_file};
+use super::key_list;
+use super::signers::{self, refused};
 use crate::io::text_file;
 use conclave_formats::values::time::UtcTime;
 use data_encoding::{BASE64, HEXLOWER};
@@ -132,29 +131,13 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     let bundle: ApprovalBundle =
         text_file::json(&text_file::read(path)?, "not a valid approval bundle")
             .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
-    let next =
-        "write one line per approver: NAME ssh-ed25519 AAAA…, with the key from their .pub file";
-    let known = trust_file::read(trust, next)?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
-    let mut approvers = BTreeSet::new();
-    for signature in &signatures {
-        let name = known.get(&signature.key).ok_or_else(|| {
-            let key = ed25519_key_file::to_openssh(&signature.key);
-            let text = format!("the signing key {key} is not listed in {}", trust.display());
-            refused(text, "if you trust the key's owner, add a line with their name and this key")
-        })?;
-        if !signature.is_of(&statement) {
-            let text = format!("the signature of {name} does not match the command in the bundle");
-            return Err(refused(text, "do not trust this bundle"));
-        }
-        approvers.insert(name.clone());
-    }
+
+    let names = signers::verify(&signatures, &statement.digest(), trust, "bundle")?;
     let needed = usize::from(statement.quorum.get());
-    if approvers.len() < needed {
-        let text = format!(
-            "the bundle is signed by only {} of {needed} required approvers",
-            approvers.len()
-        );
+    if names.len() < needed {
+        let text =
+            format!("the bundle is signed by only {} of {needed} required approvers", names.len());
         return Err(refused(
             text,
             "wait for the remaining approvals, then create the bundle again",
@@ -169,26 +152,22 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
 
     let command = command(&statement).ok_or_else(damaged)?;
     let name = codec::decode::<Command>(&statement.command).map_err(|_| damaged())?.name();
-    let names: Vec<_> = approvers.into_iter().collect();
     let listed: String = keys.iter().map(|key| format!("key {key}\n")).collect();
     let text = listed
         + &table::fields(&[
             ("command", command.clone()),
             ("signed by", names.join(", ")),
             ("keyspace", statement.keyspace.to_string()),
+            ("trust", signers::TRUST.to_owned()),
         ]);
     let digest = HEXLOWER.encode(&statement.digest());
     let (approval, keyspace) = (bundle.approval, bundle.keyspace);
     let json = json!({
         "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
         "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
-        "keys": bundle.keys,
+        "keys": bundle.keys, "checked": "command", "trust": signers::TRUST,
     });
     Ok(CommandOutput::new(json, text))
-}
-
-fn refused(text: String, next: &str) -> CliError {
-    Error::new(Reason::ApprovalDenied, text, next).into()
 }
 
 fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSignature>)> {

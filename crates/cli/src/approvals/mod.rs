@@ -2,8 +2,11 @@
 
 pub(crate) mod advice;
 pub(crate) mod bundle;
+mod exported;
 mod key_list;
 pub(crate) mod policy;
+pub(crate) mod reason;
+mod signers;
 mod subject;
 pub(crate) mod trust_file;
 
@@ -20,11 +23,12 @@ use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_conventions::exit;
 use key_list::KeyList;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::io::choice;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 const STATES: [&str; 8] =
     ["open", "granted", "executed", "failed", "rejected", "withdrawn", "expired", "void"];
@@ -87,10 +91,14 @@ pub enum ApprovalSubcommand {
     Withdraw(ApprovalIdArg),
     /// Verify the signed approvals of a request, without a cluster
     ///
-    /// The command checks that enough trusted approvers have signed exactly the command that the bundle describes.
+    /// The command checks that enough trusted approvers have signed exactly the command in a bundle or an audit export.
+    /// The audit log keeps only the digest of a command with secret or erasable values, and the output then says so.
     Verify {
-        /// Bundle file written by `approval show --bundle`
+        /// Bundle file written by `approval show --bundle`; with --approval, the result of `audit export`
         bundle: PathBuf,
+        /// ID of the approval request to verify from an audit export
+        #[arg(long, value_name = "ID")]
+        approval: Option<Uuid>,
         /// File of trusted public keys, one per line: NAME ssh-ed25519 KEY
         #[arg(long, value_name = "FILE")]
         trust: PathBuf,
@@ -112,7 +120,9 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     let mut shown_keys = None;
     let answer = match verb {
         // The only verb that works without a cluster.
-        ApprovalSubcommand::Verify { bundle, trust } => return bundle::verify(&bundle, &trust),
+        ApprovalSubcommand::Verify { bundle, approval, trust } => {
+            return verify(&bundle, approval, &trust);
+        }
         ApprovalSubcommand::List { state } => {
             let (client, state) = (client()?, state.unwrap_or_default());
             let page = async |cursor| {
@@ -173,6 +183,20 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     }
     let json = change_json!(answer, "approval_request": request);
     Ok(CommandOutput::new(json, key_table + &detailed_text(&approval)).with_code(code))
+}
+
+fn verify(path: &Path, approval: Option<Uuid>, trust: &Path) -> CliResult {
+    let is_export = path.join("changes.jsonl").is_file()
+        || path.extension().is_some_and(|extension| extension == "jsonl");
+
+    match approval {
+        Some(id) => exported::verify(path, id, trust),
+        None if is_export => Err(CliError::usage(
+            format!("{} is an audit export, which can hold many requests", path.display()),
+            "add --approval ID, with the ID from `about.approval` in the record of the change",
+        )),
+        None => bundle::verify(path, trust),
+    }
 }
 
 /// Returns the key or instance `target` as JSON, as the approved command would have. Null if it cannot be read.
@@ -255,12 +279,8 @@ pub(crate) async fn waiting(error: &Error, globals: &GlobalArgs) -> Option<Comma
 /// Shows the pending approval request `id` and the command that the next approver must run.
 pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
-    if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
-        output::warn(
-            "your --reason was not recorded: the request already had a reason or an approval, or some nodes \
-             have not been upgraded. To change the reason, withdraw the request and run the command again",
-        );
-    }
+    reason::warn_if_not_shown(&approval, globals);
+
     let next = advice::next(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });
     let text = format!("{}next: {next}\n", text(&approval));

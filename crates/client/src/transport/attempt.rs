@@ -251,18 +251,20 @@ impl AttemptSender {
         call: &EncodedCall,
         outcome: Result<Response<Bytes>, Status>,
     ) -> AttemptOutcome {
+        let metadata = outcome.as_ref().map_or_else(Status::metadata, Response::metadata);
+        self.note_index(metadata);
+        if let Some(recorded) = &call.reason_recorded
+            && metadata.contains_key(conclave_formats::metadata::REASON_RECORDED)
+        {
+            recorded.store(true, Ordering::Relaxed);
+        }
+
         match outcome {
-            Ok(answer) => {
-                self.note_index(answer.metadata());
-                match (call.decode)(answer.into_inner()) {
-                    Ok(answer) => AttemptOutcome::Answered(answer),
-                    Err(status) => classify(node, &status),
-                }
-            }
-            Err(status) => {
-                self.note_index(status.metadata());
-                classify(node, &status)
-            }
+            Ok(answer) => match (call.decode)(answer.into_inner()) {
+                Ok(answer) => AttemptOutcome::Answered(answer),
+                Err(status) => classify(node, &status),
+            },
+            Err(status) => classify(node, &status),
         }
     }
 

@@ -1,6 +1,8 @@
 //! A type-erased call, so that retry and failover code is compiled once instead of once per RPC.
 
 use std::any::Any;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use conclave_proto::codec;
 use http::HeaderValue;
@@ -17,6 +19,8 @@ pub(crate) struct EncodedCall {
     pub(crate) request: Bytes,
     /// See [`crate::Client::with_approval_reason`].
     pub(crate) reason: Option<HeaderValue>,
+    /// See [`crate::Client::confirming_reason`].
+    pub(crate) reason_recorded: Option<Arc<AtomicBool>>,
     /// See [`crate::Client::keeping_approvers`].
     pub(crate) keeps_approvers: bool,
     /// See [`crate::Client::with_audit_request_id`].
@@ -36,6 +40,7 @@ impl EncodedCall {
             path,
             request: request.encode_to_vec().into(),
             reason: None,
+            reason_recorded: None,
             keeps_approvers: false,
             audit_request_id: None,
             decode,

@@ -122,6 +122,7 @@ impl Client {
     ) -> Result<R::Answer, Error> {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
         call.reason = self.approval_reason.clone();
+        call.reason_recorded = self.reason_recorded.clone();
         call.keeps_approvers = self.keeps_approvers;
         call.audit_request_id = self.audit_request_id.clone();
         let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);

@@ -1,7 +1,9 @@
 //! Consuming the approval of a key use.
 
-use super::{ApprovalRecord, ApprovalState, approvers, end, has_enough_approvals};
+use super::evidence::facts::{ApprovalStage, FURTHER_APPROVALS};
+use super::{ApprovalRecord, ApprovalState, approvers, end, evidence, has_enough_approvals};
 use crate::access::grant::Scope;
+use crate::audit::fact_value::join_list;
 use crate::machine::command::{Command, UseKey};
 use crate::machine::context::ApplyContext;
 use crate::machine::rules::CommandRules;
@@ -15,6 +17,12 @@ pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
         Some(exact) => vec![exact],
         None => find_native(step, &requests, command).unwrap_or_default(),
     };
+    let Some((first, further)) = grants.split_first() else { return false };
+
+    evidence::record(step, first, ApprovalStage::Used);
+    if !further.is_empty() {
+        step.record_result(FURTHER_APPROVALS, &join_list(further.iter().map(|grant| grant.id)));
+    }
 
     if !Mutant::DoneAgain.active() {
         let index = step.index;
@@ -22,7 +30,7 @@ pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
             end(step, grant.clone(), ApprovalState::Executed { index });
         }
     }
-    !grants.is_empty()
+    true
 }
 
 fn find<'a>(

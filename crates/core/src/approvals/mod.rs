@@ -23,6 +23,7 @@ pub mod dual_control;
 mod dual_delete;
 pub mod entitlement;
 pub(crate) mod erased;
+pub mod evidence;
 mod grants;
 pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
@@ -30,6 +31,7 @@ pub(crate) mod key_setup;
 pub mod lockout;
 pub(crate) mod new_request;
 pub mod policy;
+pub mod policy_fact;
 pub(crate) mod preconditions;
 pub(crate) mod privilege_impact;
 pub mod removal;
@@ -161,10 +163,17 @@ pub(crate) fn needed(step: &ApplyContext, guarded: ApprovalCheckInput<'_>) -> Ve
     let is_free = |key: &KeyRecord| {
         key.approvals.is_none() && guarded.implied.iter().all(|it| it.key == key.id)
     };
-    // Fast path for nearly all commands: it needs no further reads.
+    let has_no_policy = || match guarded.scope {
+        Scope::Ring(id, _) if guarded.implied.is_empty() => {
+            step.read().instance(id).is_some_and(|instance| instance.approvals.is_none())
+        }
+        _ => step.key.as_ref().is_some_and(is_free),
+    };
+
+    // Fast path for nearly all commands on existing and new keys.
     let is_plain = step.machine.approvals.is_none()
         && *guarded.stake == PrivilegeImpact::Nothing
-        && step.key.as_ref().is_some_and(is_free);
+        && has_no_policy();
     if is_known && !is_plain { needs(&step.read(), guarded) } else { Vec::new() }
 }
 

@@ -2,7 +2,7 @@
 
 use super::policy::ApprovalQuorum;
 use super::{
-    ApprovalCheckInput, ApprovalRecord, ApprovalState, PolicyInForce, basis, derive_id,
+    ApprovalCheckInput, ApprovalRecord, ApprovalState, PolicyInForce, basis, derive_id, end,
     preconditions, removal, repeated, votes,
 };
 use crate::access::Authenticated;
@@ -43,7 +43,7 @@ pub(crate) fn ask(
         let oldest = before.iter().find(is_over).cloned();
         let limit = limits::APPROVALS_PER_PRINCIPAL as u64;
         let oldest = oldest.ok_or(Refusal::Limit { what: LimitKind::Approvals, limit })?;
-        step.state.delete_approval(&oldest);
+        make_room(step, oldest);
     }
     let life_ms = needs.iter().map(|need| need.policy.life_ms).min().unwrap_or_default();
     let record = ApprovalRecord {
@@ -69,6 +69,8 @@ pub(crate) fn ask(
         held_until_ms: None,
         unmet: None,
         collected_at_ms: None,
+        archived: None,
+        salted_basis: None,
         bulk: None,
         reason: None,
         implied: Some(guarded.implied.to_vec()).filter(|implied| !implied.is_empty()),
@@ -80,4 +82,22 @@ pub(crate) fn ask(
     let about = step.key.clone();
     step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });
     Ok(record.id)
+}
+
+/// Takes a closed request out of its requester's recent ones.
+fn make_room(step: &mut ApplyContext, request: ApprovalRecord) {
+    if !step.has_complete_records() {
+        return step.state.delete_approval(&request);
+    }
+
+    // No entry may have stored yet that the request is void or has expired.
+    let id = request.id;
+    if !request.state.is_over() {
+        let state = request.state_at(&step.read(), step.time.approvals_ms());
+        end(step, request, state);
+    }
+
+    if let Some(closed) = step.read().approval(id) {
+        step.state.archive_approval(closed);
+    }
 }

@@ -97,6 +97,12 @@ pub struct ApprovalRecord {
     /// When a repeated call returned the key or grant that the request has created, in milliseconds since the Unix epoch.
     #[n(25)]
     pub collected_at_ms: Option<u64>,
+    /// Set once the request is closed and has left its requester's recent requests.
+    #[n(26)]
+    pub archived: Option<bool>,
+    /// Stands for `basis` in the statement, if the command has secret or erasable values.
+    #[cbor(n(27), with = "minicbor::bytes")]
+    pub salted_basis: Option<[u8; 32]>,
 }
 
 impl Encodable for ApprovalRecord {}
@@ -111,13 +117,30 @@ impl ApprovalRecord {
             requested_by: self.requested_by,
             quorum: self.quorum,
             expires_at_ms: self.expires_at_ms,
-            basis: self.basis,
+            basis: self.salted_basis.unwrap_or(self.basis),
         }
     }
 
     /// Decodes the requested command.
     pub fn command(&self) -> Command {
         codec::decode(&self.command).expect("only apply writes it, and it has read it before")
+    }
+
+    /// The principals other than the requester who have approved. Custodians have no principal, so their recovery appears
+    /// as [`PrincipalId::NOBODY`].
+    pub(crate) fn approvers(&self) -> Vec<PrincipalId> {
+        let voters = self.approvals.iter().map(|vote| vote.principal);
+        let custodians = self.recovered_at_ms.map(|_| PrincipalId::NOBODY);
+        voters.filter(|voter| *voter != self.requested_by).chain(custodians).collect()
+    }
+
+    /// Whether anybody but the requester has approved or closed the request.
+    pub(crate) fn was_reviewed(&self) -> bool {
+        let is_closed_by_other = matches!(
+            self.state,
+            ApprovalState::Rejected { by } | ApprovalState::Withdrawn { by } if by != self.requested_by
+        );
+        is_closed_by_other || !self.approvers().is_empty()
     }
 
     /// When the request expires, including any extension by a custodian recovery.

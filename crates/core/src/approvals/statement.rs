@@ -41,7 +41,7 @@ impl ApprovalStatement {
 
     /// The bytes to sign: a domain separation prefix followed by the digest.
     pub fn message(&self) -> Vec<u8> {
-        [b"conclave approval v1\n", &self.digest()[..]].concat()
+        message(&self.digest())
     }
 }
 
@@ -59,7 +59,16 @@ pub struct ApproverSignature {
 impl ApproverSignature {
     /// Whether this is a valid signature over `statement`.
     pub fn is_of(&self, statement: &ApprovalStatement) -> bool {
-        let key = UnparsedPublicKey::new(&ED25519, &self.key);
-        key.verify(&statement.message(), &self.signature).is_ok()
+        self.is_of_digest(&statement.digest())
     }
+
+    /// Whether this is a valid signature over the statement that has this digest.
+    pub fn is_of_digest(&self, digest: &[u8; 32]) -> bool {
+        let key = UnparsedPublicKey::new(&ED25519, &self.key);
+        key.verify(&message(digest), &self.signature).is_ok()
+    }
+}
+
+fn message(digest: &[u8; 32]) -> Vec<u8> {
+    [b"conclave approval v1\n", &digest[..]].concat()
 }

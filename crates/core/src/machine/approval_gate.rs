@@ -6,13 +6,14 @@ use super::context::ApplyContext;
 use super::outcome::{Effect, ObjectKind, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use crate::access::{self, Authenticated, Resource};
+use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage, UNCHANGED};
 use crate::approvals::removal::authority;
 use crate::approvals::{
     self, ApprovalCheckInput, ApprovalRecord, ApprovalState, ImpliedAction, accepted_approvers,
-    dual_control,
+    dual_control, evidence,
 };
 use crate::audit::{self, AuditRecordDraft};
-use crate::ids::{ApprovalId, PrincipalId};
+use crate::ids::ApprovalId;
 use crate::seal::rewrap;
 use crate::{codec, feature_levels, keys};
 use conclave_formats::Reason;
@@ -63,6 +64,7 @@ pub(super) fn wait(
             return Ok(None);
         }
         if let Some(effect) = approvals::repeated::already_done(step, who, command) {
+            step.record_result(UNCHANGED, &true);
             return Ok(Some(effect));
         }
     }
@@ -122,6 +124,7 @@ pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Resul
     let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
     let command = rewrap::command_of(&step.read(), &record);
 
+    let facts_of_vote = std::mem::take(&mut step.result_facts);
     let last = (step.principal, step.request);
     (step.principal, step.request) = (record.requested_by, record.request);
     let done = approvals::preconditions::check(step, &record)
@@ -139,15 +142,6 @@ pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Resul
     };
     (step.principal, step.request) = last;
 
-    let mut about = facts(step, &command);
-    if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
-        about = about.and("approval", id).with_approvers(&approved_by);
-    }
-    if audits_credentials(step) {
-        about = about.with_credential(record.credential.audit_credential().as_ref());
-    }
-    audit::append_with(step.state, step.machine, draft, None, about);
-
     let state = match done {
         // The key use happens on a node, which must consume this grant first.
         Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
@@ -156,6 +150,19 @@ pub(super) fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Resul
         Ok(_) => ApprovalState::Executed { index: step.index },
         Err(refusal) => ApprovalState::Failed { reason: refusal.reason().as_str().to_owned() },
     };
+    let stage = if state.is_over() { ApprovalStage::Executed } else { ApprovalStage::Granted };
+    evidence::record(step, &record, stage);
+
+    let mut about = facts(step, &command, refused.is_some());
+    if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
+        about = about.and(APPROVAL, id).with_approvers(&approved_by);
+    }
+    if audits_credentials(step) {
+        about = about.with_credential(record.credential.audit_credential().as_ref());
+    }
+    audit::append_with(step.state, step.machine, draft, None, about);
+    step.result_facts = facts_of_vote;
+
     approvals::end(step, record, state);
     Ok(Effect::Approval { approval: id, complete: true })
 }
@@ -187,13 +194,12 @@ pub(crate) fn execute_as_requester(
         return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
     }
 
-    let agreed = record.approvals.iter().map(|approval| approval.principal);
-    // With signed approvals the requester signs too, but is not listed as an approver.
-    step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
-    // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
-    step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
+    step.approved_by = record.approvers();
+    step.approval = Some(record.id);
+    let applied = rules.apply(step, &who);
+    step.approval = None;
 
-    let effect = rules.apply(step, &who)?;
+    let effect = applied?;
     accepted_approvers::accept_newcomer(step, record);
     Ok(effect)
 }

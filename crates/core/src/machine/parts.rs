@@ -3,6 +3,7 @@
 use super::command::Command;
 use super::command_name::CommandName;
 use super::context::ApplyContext;
+use crate::approvals::evidence;
 use crate::audit::{self, AuditRecordDraft};
 use conclave_formats::Reason;
 
@@ -22,7 +23,8 @@ pub(crate) fn audit(
         refused: refused.map(|reason| reason.as_str()),
         request: step.request,
     };
-    let facts = part.rules().facts_at(step.machine.feature_level());
+    let mut facts = super::apply::facts(step, part, refused.is_some());
+    facts.0.extend(evidence::of_part(step).0);
     let facts = facts.and("part_of", whole.as_str()).with_approvers(&step.approved_by);
 
     let held = step.take_held_parts();

@@ -348,7 +348,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         }
         // A restore voids all pending approval requests, regardless of their later outcome.
         Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
-        Table::BulkKeys | Table::BulkQueue => return None,
+        Table::ArchivedApprovals | Table::BulkKeys | Table::BulkQueue => return None,
         // A restore starts a new lineage, which ends all logins, whether they were revoked or not.
         Table::LoginRevocations | Table::LoginRevocationEnds => return None,
         // Indexes of the tables above.

@@ -2,6 +2,7 @@
 
 mod access_documents;
 mod approvals;
+mod archived_approvals;
 mod bindings;
 mod bulk_requests;
 pub mod changes;
@@ -282,6 +283,7 @@ impl State<'_> {
             || self.machine().sweeps_policies.is_some()
             || self.machine().releases_holds.is_some()
             || self.machine().version_limits_after.is_some()
+            || (self.machine().is_opening_due(now.at_ms) && self.seal().is_some())
             || self.has_erasure_work()
             || self.has_closed(now.at_ms)
             || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
@@ -418,7 +420,7 @@ impl State<'_> {
         self.page(Table::Approvals, from, Bound::Unbounded, limit)
     }
 
-    /// Returns the approval requests that a principal has made, oldest first.
+    /// Returns the approval requests of a principal that are not archived, oldest first.
     pub fn approvals_of(&self, principal: PrincipalId) -> Vec<ApprovalRecord> {
         let (from, to) =
             (pair_key(principal.bytes(), &[0; 16]), pair_key(principal.bytes(), &[0xff; 16]));
@@ -427,6 +429,20 @@ impl State<'_> {
         let found = self.0.range(Table::ApprovalsOf, from, to, limit);
         let id = |key: &[u8]| Some(ApprovalId(Uuid::from_slice(key.get(16..)?).ok()?));
         found.iter().filter_map(|(key, _)| self.approval(id(key)?)).collect()
+    }
+
+    /// Returns up to `limit` records that follow `cursor` in a table of `T`, and the next cursor. The cursor is empty at both ends.
+    pub fn page_after<T: Encodable>(
+        &self,
+        table: Table,
+        cursor: &[u8],
+        limit: usize,
+    ) -> (Vec<T>, Vec<u8>) {
+        let from = if cursor.is_empty() { Bound::Unbounded } else { Bound::Excluded(cursor) };
+        let page = self.0.range(table, from, Bound::Unbounded, limit);
+        let next = page.last().filter(|_| page.len() == limit).map(|(key, _)| key.clone());
+
+        (page.iter().map(|(_, bytes)| decode_record(bytes)).collect(), next.unwrap_or_default())
     }
 
     pub(crate) fn read<T: Encodable>(&self, table: Table, key: &[u8]) -> Option<T> {

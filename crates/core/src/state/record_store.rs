@@ -136,6 +136,9 @@ crate::named_enum::named_enum! {
     BulkKeys = 56 => "bulk_keys",
     /// Approval id (16 bytes) -> nothing: the approved bulk requests that have keys left.
     BulkQueue = 57 => "bulk_queue",
+    /// Principal id (16 bytes), whether others reviewed the request (1), approval id (16) -> nothing. The principal id
+    /// alone -> how many requests those count as.
+    ArchivedApprovals = 58 => "archived_approvals",
 }
 
 impl Table {

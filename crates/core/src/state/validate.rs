@@ -72,6 +72,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Events => is::<EventRecord>(value),
         Table::Memories => is::<IdempotencySummary>(value),
         Table::Approvals => is::<ApprovalRecord>(value),
+        Table::ArchivedApprovals if is_id => is::<u64>(value),
         Table::BulkKeys => is::<BulkKeysRecord>(value),
         Table::Issuers => is_text && is::<IssuerRecord>(value),
         Table::ImportParams => is::<ImportParams>(value),

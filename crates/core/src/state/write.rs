@@ -225,7 +225,9 @@ impl StateMut<'_> {
     pub fn put_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, Some(record.next_ms()));
         self.put(Table::Approvals, record.id.bytes(), record);
-        self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
+        if record.archived.is_none() {
+            self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
+        }
         self.index_bulk_request(record);
     }
 
@@ -233,7 +235,10 @@ impl StateMut<'_> {
     pub fn delete_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, None);
         self.0.delete(Table::Approvals, record.id.bytes());
-        self.0.delete(Table::ApprovalsOf, &requester_index_key(record));
+        match record.archived {
+            Some(_) => self.unindex_archived_approval(record),
+            None => self.0.delete(Table::ApprovalsOf, &requester_index_key(record)),
+        }
         self.delete_bulk_request(record);
     }
 

@@ -5,6 +5,7 @@ use crate::audit::search;
 use crate::erasure::relay;
 use crate::error::ApiError;
 use crate::seal::CeremonyCoordinator;
+use crate::seal::share_collector::ForwardedCall;
 use conclave_core::machine::entry::Proposal;
 use conclave_core::membership::claims::ClaimId;
 use conclave_core::ports::BoxFuture;
@@ -91,17 +92,10 @@ impl SealAndAuditHandler {
                 timeout_ms,
                 reply_key,
                 source,
+                reason,
             } => {
-                ceremonies
-                    .take_forwarded(
-                        ceremony,
-                        seal_generation,
-                        &sealed,
-                        timeout_ms,
-                        reply_key,
-                        source,
-                    )
-                    .await
+                let call = ForwardedCall { timeout_ms, source, reason };
+                ceremonies.take_forwarded(ceremony, seal_generation, &sealed, reply_key, call).await
             }
             SealPeerRequest::HandoverKey { ceremony, seal_generation } => {
                 ceremonies.offer_handover_key(member, ceremony, seal_generation).await

@@ -44,6 +44,9 @@ pub enum SealPeerRequest {
         /// The custodian's address, for the audit log.
         #[n(5)]
         source: Option<std::net::IpAddr>,
+        /// The custodian's reason, for the audit log.
+        #[n(6)]
+        reason: Option<String>,
     },
     /// Requests an ephemeral key from a sealed member, to which the wrapping keys can be encrypted.
     #[n(2)]

@@ -72,7 +72,7 @@ pub struct CallContext {
     pub(crate) min_index: Option<u64>,
     /// The instance that the client selected; see [`INSTANCE`].
     pub instance: Option<InstanceSelector>,
-    /// The caller's justification for the request, shown to approvers.
+    /// The caller's justification for the request, for approvers and the audit log.
     pub(crate) reason: Option<String>,
     /// See [`KEEP_APPROVERS`].
     pub(crate) keeps_approvers: bool,
@@ -121,6 +121,8 @@ struct CallProgress {
     object: OnceLock<RefusalAuditTarget>,
     /// Whether the control-plane audit log already records the outcome of this call.
     is_in_chain: AtomicBool,
+    /// Whether the command carries a reason, at a feature level at which its audit record keeps it.
+    has_recordable_reason: AtomicBool,
     /// Whether the call only revokes access, which exempts it from the instance's quota.
     revokes: AtomicBool,
     /// Whether the call is in the metric of its instance.
@@ -343,6 +345,16 @@ impl CallContext {
     /// Sets whether the state machine has recorded the outcome; see [`CallContext::is_in_chain`].
     pub fn set_in_chain(&self, is_in_chain: bool) {
         self.progress.is_in_chain.store(is_in_chain, Ordering::Relaxed);
+    }
+
+    /// Notes that the audit record of the call's command will have its reason.
+    pub(super) fn note_recordable_reason(&self) {
+        self.progress.has_recordable_reason.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the audit log has the caller's reason.
+    pub fn is_reason_recorded(&self) -> bool {
+        self.progress.has_recordable_reason.load(Ordering::Relaxed) && self.is_in_chain()
     }
 
     /// Exempts the call from the quota of its instance, so that a client that exhausts the quota cannot block a revocation.

@@ -380,7 +380,7 @@ impl MutationPipeline {
         command: Command,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
-        self.propose_from(None, caller, command, timeout).await
+        self.propose_from(None, None, caller, command, timeout).await
     }
 
     /// Proposes a command with a fresh request id, on behalf of a call that has no request id of its own.
@@ -399,15 +399,17 @@ impl MutationPipeline {
         answer
     }
 
-    /// Proposes a command with a fresh request id, when only the caller's address is available.
+    /// Proposes a command with a fresh request id, when only the caller's address and reason are available.
     pub(crate) async fn propose_from(
         &self,
         source: Option<IpAddr>,
+        reason: Option<String>,
         caller: Caller,
         command: Command,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
-        self.give(self.proposal_with_fresh_id(source, caller, command), timeout).await
+        let proposal = Proposal { reason, ..self.proposal_with_fresh_id(source, caller, command) };
+        self.give(proposal, timeout).await
     }
 
     /// Builds a proposal with a fresh random request id.
@@ -431,9 +433,14 @@ impl MutationPipeline {
     }
 
     /// Returns the caller's justification, unless members on an older release would reject an entry that has one.
-    fn reason(&self, call: &CallContext) -> Option<String> {
-        let level = || self.ctx.view.load().feature_level();
-        call.reason.clone().filter(|_| level() >= feature_levels::APPROVAL_REASONS)
+    pub(crate) fn reason(&self, call: &CallContext) -> Option<String> {
+        let reason = call.reason.as_ref()?;
+        let level = self.ctx.view.load().feature_level();
+        if level >= feature_levels::COMPLETE_RECORDS {
+            call.note_recordable_reason();
+        }
+
+        (level >= feature_levels::APPROVAL_REASONS).then(|| reason.clone())
     }
 
     /// Returns how the client knows its request, unless the idempotency key `request` says all of that, or members on an

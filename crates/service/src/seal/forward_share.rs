@@ -27,7 +27,7 @@ impl CeremonyCoordinator {
     /// Encrypts a verified share and forwards it to the collector. This node keeps no copy.
     pub(super) async fn forward(
         &self,
-        ShareCallContext { deadline, source }: ShareCallContext<'_>,
+        ShareCallContext { deadline, source, reason }: ShareCallContext<'_>,
         seal: &SealRecord,
         collector: MemberId,
         ceremony: CeremonyId,
@@ -62,6 +62,7 @@ impl CeremonyCoordinator {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             reply_key: reply_key.as_ref().map(|key| *key.public_key()),
             source,
+            reason: reason.map(str::to_owned),
         };
         let answer = self.ctx.replica().send_seal_message(collector, ask.encode(), timeout).await;
         // The outcome is unknown: the collector may have accepted the share and then failed.

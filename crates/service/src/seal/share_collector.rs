@@ -38,6 +38,15 @@ pub(super) struct ShareCallContext<'a> {
     pub(super) deadline: &'a Deadline,
     /// The custodian's address.
     pub(super) source: Option<IpAddr>,
+    /// The custodian's reason.
+    pub(super) reason: Option<&'a str>,
+}
+
+/// What the forwarding node knows about the call that submitted a share.
+pub(crate) struct ForwardedCall {
+    pub(crate) timeout_ms: u64,
+    pub(crate) source: Option<IpAddr>,
+    pub(crate) reason: Option<String>,
 }
 
 /// The result of giving a share to the local collector.
@@ -115,7 +124,7 @@ impl CeremonyCoordinator {
 
     async fn record(
         &self,
-        ShareCallContext { deadline, source }: ShareCallContext<'_>,
+        ShareCallContext { deadline, source, reason }: ShareCallContext<'_>,
         seal: &SealRecord,
         ceremony: CeremonyId,
         share: &Share,
@@ -138,7 +147,13 @@ impl CeremonyCoordinator {
         let command = Command::RecordShare(command);
         let applied = self
             .mutations
-            .propose_from(source, Caller::Custodian, command, deadline.remaining())
+            .propose_from(
+                source,
+                reason.map(str::to_owned),
+                Caller::Custodian,
+                command,
+                deadline.remaining(),
+            )
             .await;
         let applied = applied.map_err(|error| match error {
             ProposeError::Unknown => share_unknown(error.to_string()),
@@ -216,9 +231,8 @@ impl CeremonyCoordinator {
         ceremony: CeremonyId,
         seal_generation: u64,
         sealed: &[u8],
-        timeout_ms: u64,
         reply_key: Option<[u8; 32]>,
-        source: Option<IpAddr>,
+        ForwardedCall { timeout_ms, source, reason }: ForwardedCall,
     ) -> Result<SealPeerReply, ApiError> {
         let timeout = Duration::from_millis(timeout_ms).min(MAX_DEADLINE);
         let deadline = Deadline::after(&self.ctx.clock, timeout);
@@ -235,7 +249,8 @@ impl CeremonyCoordinator {
         let Some(running) = seal.ceremony.clone().filter(|running| running.id == ceremony) else {
             return Ok(SealPeerReply::NotCollecting);
         };
-        let submission = ShareCallContext { deadline: &deadline, source };
+        let submission =
+            ShareCallContext { deadline: &deadline, source, reason: reason.as_deref() };
         let collected = self.collect(turn, submission, seal, share, None, running.renewal).await?;
         let CollectShareOutcome::Taken(ProgressAfterShare { have, needed, left_sealed, dealt }) =
             collected

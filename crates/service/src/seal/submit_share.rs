@@ -108,7 +108,12 @@ impl CeremonyCoordinator {
         drop(text);
         let mut lost: Option<(CeremonyId, String)> = None;
         let mut share = Some(share);
-        let submission = ShareCallContext { deadline: &call.deadline, source: call.peer.address() };
+        let reason = self.mutations.reason(call);
+        let submission = ShareCallContext {
+            deadline: &call.deadline,
+            source: call.peer.address(),
+            reason: reason.as_deref(),
+        };
         for _ in 0..PREPARE_ATTEMPTS {
             let turn = self.turn(&call.deadline).await?;
             let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
@@ -126,6 +131,7 @@ impl CeremonyCoordinator {
                 ShareRoute::Here { replaces, restarted } => {
                     match self.collect(turn, submission, seal, given, replaces, renewal).await? {
                         CollectShareOutcome::Taken(taken) => {
+                            call.set_in_chain(true);
                             return Ok(self.answer(call, &header, taken, restarted).await);
                         }
                         CollectShareOutcome::Again(given) => share = Some(given),
@@ -136,6 +142,7 @@ impl CeremonyCoordinator {
                     drop(turn);
                     match self.forward(submission, &seal, collector, ceremony, &given).await? {
                         ForwardShareOutcome::Taken(taken) => {
+                            call.set_in_chain(true);
                             return Ok(self.answer(call, &header, taken, String::new()).await);
                         }
                         ForwardShareOutcome::Lost(why) => {

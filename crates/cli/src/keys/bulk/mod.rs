@@ -165,7 +165,7 @@ pub(super) async fn run(
         requests::open(change, &guarded, &mut keys, &client_in).await?;
         apply_all(change, &mut keys, client).await;
     }
-    Ok(report::output(change, &keys, false, &requests::next_steps(&keys, client).await))
+    Ok(report::output(change, &keys, false, &requests::next_steps(&keys, client, globals).await))
 }
 
 /// Marks the keys whose rotation already waits for approval. Below feature level 15 the cluster does not recognize a

@@ -3,8 +3,9 @@
 use super::report::KeyResult;
 use super::selection::SelectedKey;
 use super::{BulkChange, within_rate_limit};
-use crate::approvals::advice;
+use crate::approvals::{advice, reason};
 use crate::error::CliError;
+use crate::globals::GlobalArgs;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::limits::KEYS_PER_REQUEST;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +60,11 @@ pub(super) async fn open(
 }
 
 /// Says who must approve each of the requests for which keys wait.
-pub(super) async fn next_steps(keys: &[SelectedKey], client: &Client) -> Vec<String> {
+pub(super) async fn next_steps(
+    keys: &[SelectedKey],
+    client: &Client,
+    globals: &GlobalArgs,
+) -> Vec<String> {
     let requests = keys.iter().filter_map(|key| match &key.result {
         KeyResult::Waiting(id) => Some(id),
         _ => None,
@@ -69,7 +74,10 @@ pub(super) async fn next_steps(keys: &[SelectedKey], client: &Client) -> Vec<Str
     for id in requests.collect::<BTreeSet<_>>() {
         // The report names each request anyway.
         let Ok(answer) = client.get_approval(id).await else { break };
-        steps.extend(answer.approval.map(|approval| advice::next(&approval)));
+        let Some(approval) = answer.approval else { continue };
+
+        reason::warn_if_not_shown(&approval, globals);
+        steps.push(advice::next(&approval));
     }
     steps
 }

@@ -2,7 +2,7 @@
 
 use super::AcceptApprovers;
 use crate::approvals::description::format_values::list;
-use crate::approvals::entitlement::Entitlement;
+use crate::approvals::entitlement::{Entitlement, EntitlementKind};
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
@@ -19,12 +19,6 @@ impl CommandRules for AcceptApprovers {
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         PrivilegeImpact::Policy(self.scope)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        let each = self.entitlements.iter().take(limits::ENTITLEMENTS_PER_COMMAND);
-        let each = each.map(|it| format!("{}@{}", it.principal, it.index));
-        AuditFacts::one("scope", self.scope).and("accepted", each.collect::<Vec<_>>().join(" "))
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -46,18 +40,30 @@ impl CommandRules for AcceptApprovers {
         Ok(Effect::ApprovalPolicy { scope: self.scope })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { scope, entitlements } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                scope: record.since(1, "scope", scope),
+                entitlements: {
+                    let allowed = entitlements.iter().take(limits::ENTITLEMENTS_PER_COMMAND);
+                    let accepted: Vec<_> =
+                        allowed.map(|held| format!("{}@{}", held.principal, held.index)).collect();
+                    record.since(1, "accepted", &accepted.join(" "));
+                    record.list("entitlements", entitlements.iter().map(kind_fact));
+                },
+            } = self
+        );
 
-        let each = entitlements.iter().map(|Entitlement { principal, index, kind }| {
-            format!("{kind} of {} (log index {index})", words.principal(principal))
+        record.text(&|words| {
+            let each = entitlements.iter().map(|Entitlement { principal, index, kind }| {
+                format!("{kind} of {} (log index {index})", words.principal(principal))
+            });
+            format!(
+                "let the following count for approvals in {}: {}",
+                words.scope(scope),
+                list(each, "nothing")
+            )
         });
-
-        format!(
-            "let the following count for approvals in {}: {}",
-            words.scope(scope),
-            list(each, "nothing")
-        )
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -66,5 +72,15 @@ impl CommandRules for AcceptApprovers {
 
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Lost
+    }
+}
+
+fn kind_fact(entitlement: &Entitlement) -> String {
+    match &entitlement.kind {
+        EntitlementKind::Role(role) => format!("role:{role}"),
+        EntitlementKind::Group(group) => format!("group:{group}"),
+        EntitlementKind::Token(id) => format!("token:{id}"),
+        EntitlementKind::Credential(id) => format!("credential:{id}"),
+        EntitlementKind::Issuer(name) => format!("issuer:{name}"),
     }
 }

@@ -1,7 +1,9 @@
 //! Approving a pending request.
 
 use super::Approve;
-use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState};
+use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
+use crate::approvals::statement::ApproverSignature;
+use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState, evidence};
 use crate::keys::rotation;
 use crate::machine::command::Command;
 use crate::machine::prelude::*;
@@ -15,10 +17,6 @@ impl CommandRules for Approve {
             given_by: RequiredCaller::AnyPrincipal,
             acts_on: CommandTarget::Approval(self.approval),
         }
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("approval", self.approval)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -54,12 +52,22 @@ impl CommandRules for Approve {
         let signature = self.signature;
         record.approvals.push(Approval { principal, at_ms: step.now_ms, signature, credential });
         step.state.put_approval(&record);
+        evidence::record(step, &record, ApprovalStage::Approved);
+
         let complete = approvals::has_enough_approvals(step, &record);
         Ok(Effect::Approval { approval: record.id, complete })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                approval: record.since(1, APPROVAL, approval),
+                signature: if let Some(ApproverSignature { key, signature }) = signature {
+                    record.fact("signing_key", key);
+                    record.fact("signature", signature);
+                },
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -1,9 +1,9 @@
 //! Requesting the same change to many keys.
 
 use super::ChangeKeys;
-use crate::approvals::PrivilegeImpact;
 use crate::approvals::bulk::model::KeyListDigest;
 use crate::approvals::policy::ApprovalPolicy;
+use crate::approvals::{PrivilegeImpact, policy_fact};
 use crate::codec::hex;
 use crate::instances::check_open;
 use crate::limits;
@@ -26,14 +26,6 @@ impl CommandRules for ChangeKeys {
         PrivilegeImpact::ListedKeys(self.policies.clone())
     }
 
-    fn facts(&self) -> AuditFacts {
-        let KeyListDigest { count, hash } = self.keys.digest();
-        AuditFacts::one("instance", self.instance)
-            .and("change", self.action.verb())
-            .and("keys", count)
-            .and("list_digest", hex(&hash))
-    }
-
     /// Only checks the request. `ContinueKeyChanges` changes the keys.
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let count = self.keys.digest().count as usize;
@@ -52,26 +44,33 @@ impl CommandRules for ChangeKeys {
         Ok(Effect::Instance(self.instance))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { action, instance: _, ring: _, keys, unchanged_since, policies } = self;
-        let KeyListDigest { count, hash } = keys.digest();
-        let required = |policy: &ApprovalPolicy| {
-            let signed = if policy.signed { "signed " } else { "" };
-            let quorum = policy.quorum.get();
-            format!(
-                "; key policies require {quorum} {signed}approvals (approver role: {})",
-                policy.role
-            )
-        };
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                action: record.fact("change", &action.verb()),
+                instance: record.fact("instance", instance),
+                ring: record.fact("ring", ring),
+                keys: {
+                    let KeyListDigest { count, hash } = keys.digest();
+                    record.fact("keys", &count);
+                    record.fact("list_digest", &hash);
+                },
+                unchanged_since: record.fact("unchanged_since", unchanged_since),
+                policies: record.list("key_policies", policies.iter().map(key_policy_fact)),
+            } = self
+        );
 
-        format!(
-            "{} {} in {} (list {}), except any that changed after log index {unchanged_since}{}",
-            action.verb(),
-            counted(count.into(), "key"),
-            words.scope(&self.scope()),
-            hex(&hash),
-            policies.iter().map(required).collect::<String>(),
-        )
+        record.text(&|words| {
+            let KeyListDigest { count, hash } = keys.digest();
+            format!(
+                "{} {} in {} (list {}), except any that changed after log index {unchanged_since}{}",
+                action.verb(),
+                counted(count.into(), "key"),
+                words.scope(&self.scope()),
+                hex(&hash),
+                policies.iter().map(requirement_text).collect::<String>(),
+            )
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -81,4 +80,15 @@ impl CommandRules for ChangeKeys {
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Voided
     }
+}
+
+fn key_policy_fact(policy: &ApprovalPolicy) -> String {
+    let set_at = policy.set_at.map(|index| format!(" set_at={index}"));
+    policy_fact::format(Some(policy)) + &set_at.unwrap_or_default()
+}
+
+fn requirement_text(policy: &ApprovalPolicy) -> String {
+    let signed = if policy.signed { "signed " } else { "" };
+    let quorum = policy.quorum.get();
+    format!("; key policies require {quorum} {signed}approvals (approver role: {})", policy.role)
 }

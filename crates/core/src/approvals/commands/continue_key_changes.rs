@@ -3,10 +3,12 @@
 use super::{ChangeKeys, ContinueKeyChanges};
 use crate::approvals::bulk::BulkRequest;
 use crate::approvals::bulk::model::{BulkAction, SkipReason};
-use crate::approvals::{self, ApprovalRecord, ApprovalState, PrivilegeImpact};
+use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
+use crate::approvals::{self, ApprovalRecord, ApprovalState, PrivilegeImpact, evidence};
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::KeyId;
 use crate::limits;
+use crate::machine::apply;
 use crate::machine::approval_gate::execute_as_requester;
 use crate::machine::command::{Command, DisableKey, EnableKey, RotateKey};
 use crate::machine::prelude::*;
@@ -37,8 +39,14 @@ impl CommandRules for ContinueKeyChanges {
         Ok(Effect::Ticked { keys, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        // Each key gets a record of its own.
+        decide!(
+            Self {
+                approval: record.fact(APPROVAL, approval),
+                rotations: record.secret_if(!rotations.is_empty()),
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -68,14 +76,21 @@ impl ContinueKeyChanges {
         let proposer = std::mem::replace(&mut step.principal, request.requested_by);
         let proposal = std::mem::replace(&mut step.request, request.request);
 
+        let action = bulk.command.action;
+        let shared_facts = evidence::of_request(step, request, ApprovalStage::Part)
+            .with_credential(request.credential.audit_credential().as_ref())
+            .and(AuditFacts::INSTANCE, bulk.command.instance);
+
         for key in batch {
-            let result = self.change_key(step, request, &bulk.command, key);
+            step.result_facts = shared_facts.clone();
+            let command = self.command_for(action, key);
+            let result = Self::change_key(step, request, &bulk.command, key, command.as_ref());
             // The material is missing or stale. The next batch starts with this key.
             if result == Err(SkipReason::Refused(Refusal::Superseded)) {
                 break;
             }
 
-            audit_key(step, request, bulk.command.action, key, result.as_ref().err());
+            audit_key(step, request, action, key, command.as_ref(), result.as_ref().err());
             match result {
                 Ok(()) => bulk.progress.changed += 1,
                 Err(reason) => {
@@ -84,6 +99,7 @@ impl ContinueKeyChanges {
                 }
             }
         }
+        step.result_facts = AuditFacts::default();
         step.principal = proposer;
         step.request = proposal;
 
@@ -98,11 +114,11 @@ impl ContinueKeyChanges {
 
     /// Changes one key as if the request and its votes had been for that key alone.
     fn change_key(
-        &self,
         step: &mut ApplyContext,
         request: &ApprovalRecord,
         requested: &ChangeKeys,
         key: KeyId,
+        command: Option<&Command>,
     ) -> Result<(), SkipReason> {
         step.settle(key)
             .filter(|found| requested.finds_unchanged(found))
@@ -117,18 +133,21 @@ impl ContinueKeyChanges {
             return Err(SkipReason::NotApproved);
         }
 
-        let command = match requested.action {
-            BulkAction::Enable => Command::EnableKey(EnableKey { key }),
-            BulkAction::Disable => Command::DisableKey(DisableKey { key }),
-            BulkAction::Rotate => {
-                self.rotation(key).ok_or(SkipReason::Refused(Refusal::Superseded))?
-            }
-        };
-        match execute_as_requester(step, &single, &command) {
+        let command = command.ok_or(SkipReason::Refused(Refusal::Superseded))?;
+        match execute_as_requester(step, &single, command) {
             Ok(_) => Ok(()),
             // On this key the change has a further effect, whose policy was not asked.
             Err(Refusal::ApprovalOver { .. }) => Err(SkipReason::NotApproved),
             Err(refusal) => Err(SkipReason::Refused(refusal)),
+        }
+    }
+
+    /// Returns the command for one key, or `None` if its new material is missing.
+    fn command_for(&self, action: BulkAction, key: KeyId) -> Option<Command> {
+        match action {
+            BulkAction::Enable => Some(Command::EnableKey(EnableKey { key })),
+            BulkAction::Disable => Some(Command::DisableKey(DisableKey { key })),
+            BulkAction::Rotate => self.rotation(key),
         }
     }
 
@@ -145,6 +164,7 @@ fn audit_key(
     request: &ApprovalRecord,
     action: BulkAction,
     key: KeyId,
+    command: Option<&Command>,
     skipped: Option<&SkipReason>,
 ) {
     let draft = AuditRecordDraft {
@@ -155,9 +175,11 @@ fn audit_key(
         refused: skipped.map(|skipped| skipped.reason().as_str()),
         request: request.request,
     };
-    let facts = AuditFacts::one("approval", request.id)
-        .with_approvers(&std::mem::take(&mut step.approved_by))
-        .with_credential(request.credential.audit_credential().as_ref());
+    let facts = match command {
+        Some(command) => apply::facts(step, command, skipped.is_some()),
+        None => std::mem::take(&mut step.result_facts),
+    };
+    let facts = facts.with_approvers(&std::mem::take(&mut step.approved_by));
 
     let parts = step.take_held_parts();
     audit::append_with_parts(step.state, step.machine, draft, facts, parts);

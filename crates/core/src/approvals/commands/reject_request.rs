@@ -1,8 +1,9 @@
 //! Rejecting an approval request.
 
 use super::RejectApproval;
+use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
 use crate::approvals::removal::veto;
-use crate::approvals::{self, ApprovalState};
+use crate::approvals::{self, ApprovalState, evidence};
 use crate::machine::prelude::*;
 
 impl CommandRules for RejectApproval {
@@ -15,22 +16,19 @@ impl CommandRules for RejectApproval {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("approval", self.approval)
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let record = approvals::open(step, who, self.approval)?;
         approvals::check_approver(step, who, &record, None)?;
         let by = step.principal;
         veto::check(step, who, &record)?;
 
+        evidence::record(step, &record, ApprovalStage::Rejected);
         approvals::end(step, record, ApprovalState::Rejected { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { approval: record.since(1, APPROVAL, approval) } = self);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

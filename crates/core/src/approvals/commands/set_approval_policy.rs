@@ -5,7 +5,9 @@ use crate::approvals::description::format_values;
 use crate::approvals::description::irreversible::KEY_POLICY_STAYS;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::approvals::roster::check_satisfiable;
-use crate::approvals::{PolicyInForce, PrivilegeImpact, accepted_approvers, key_policy_sweep};
+use crate::approvals::{
+    PolicyInForce, PrivilegeImpact, accepted_approvers, key_policy_sweep, policy_fact,
+};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
@@ -38,11 +40,6 @@ impl CommandRules for SetApprovalPolicy {
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         PrivilegeImpact::Policy(self.scope)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        let facts = AuditFacts::one("scope", self.scope);
-        self.existing_keys.into_iter().fold(facts, |facts, it| facts.and("existing_keys", it))
     }
 
     fn widens_rights(&self, _: &ApplyContext) -> bool {
@@ -88,14 +85,28 @@ impl CommandRules for SetApprovalPolicy {
         }
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { scope, policy, existing_keys } = self;
-        let existing = if *existing_keys == Some(true) { " and its existing keys" } else { "" };
-        let scope = format!("{}{existing}", words.scope(scope));
-        match policy {
-            Some(policy) => format_values::approval_policy(policy, &scope),
-            None => format!("remove the approval policy of {scope}"),
-        }
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                scope: record.since(1, "scope", scope),
+                policy: {
+                    record.whole(policy_fact::POLICY, &policy_fact::format(policy.as_ref()));
+                    if let Some(policy) = policy {
+                        record.exempt(&policy.set_at, "the state machine replaces it");
+                    }
+                },
+                existing_keys: record.since(1, "existing_keys", existing_keys),
+            } = self
+        );
+
+        record.text(&|words| {
+            let existing = if *existing_keys == Some(true) { " and its existing keys" } else { "" };
+            let scope = format!("{}{existing}", words.scope(scope));
+            match policy {
+                Some(policy) => format_values::approval_policy(policy, &scope),
+                None => format!("remove the approval policy of {scope}"),
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -1,8 +1,9 @@
 //! Withdrawing an approval request.
 
 use super::WithdrawApproval;
+use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
 use crate::approvals::removal::veto;
-use crate::approvals::{self, ApprovalState};
+use crate::approvals::{self, ApprovalState, evidence};
 use crate::machine::prelude::*;
 
 impl CommandRules for WithdrawApproval {
@@ -13,10 +14,6 @@ impl CommandRules for WithdrawApproval {
             given_by: RequiredCaller::AnyPrincipal,
             acts_on,
         }
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("approval", self.approval)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -31,12 +28,13 @@ impl CommandRules for WithdrawApproval {
         }
         veto::check(step, who, &record)?;
 
+        evidence::record(step, &record, ApprovalStage::Withdrawn);
         approvals::end(step, record, ApprovalState::Withdrawn { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { approval: record.since(1, APPROVAL, approval) } = self);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -1,7 +1,7 @@
 //! The line format of a ledger (revocation log). Each line ends with a checksum.
 
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::codec::{self, hex};
+use crate::codec::{self, hex, unhex};
 use crate::restore::ledger_fact::LedgerFact;
 use crate::state::State;
 use crate::state::record_store::Table;
@@ -117,9 +117,4 @@ pub(super) fn checked(line: &str) -> Option<&str> {
 
 fn checksum(words: &str) -> String {
     hex(&CanonicalHasher::new("conclave ledger v1").text(words).finish()[..4])
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).map(byte).collect()
 }

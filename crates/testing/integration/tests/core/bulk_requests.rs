@@ -65,7 +65,7 @@ fn policy(quorum: u8) -> ApprovalPolicy {
     ApprovalPolicy { quorum: ApprovalQuorum::new(quorum).unwrap(), ..ApprovalPolicy::dual(covered) }
 }
 
-fn select(script: &ScriptedCluster, action: BulkAction, aliases: &[String]) -> ChangeKeys {
+pub fn select(script: &ScriptedCluster, action: BulkAction, aliases: &[String]) -> ChangeKeys {
     let mut selection = BulkSelection::new(action, home());
     aliases.iter().for_each(|alias| selection.add(&script.key(alias)));
     selection.command()

@@ -293,6 +293,7 @@ fn is_bookkeeping(table: Table, key: &[u8]) -> bool {
     match table {
         Meta => key == MACHINE,
         Audit | Changes | ChangeSegments | Approvals | ApprovalsOf | ApprovalEnds => true,
+        ArchivedApprovals => true,
         Requests | RequestOrder | OrderedRequests | RequestSegments | Memories | MemoryEnds => true,
         _ => false,
     }

@@ -184,6 +184,7 @@ async fn a_share_for_a_ceremony_that_this_node_does_not_collect_is_not_taken() {
         timeout_ms: 1_000,
         reply_key: Default::default(),
         source: None,
+        reason: None,
     };
     let reply = answer(&cluster, 2, 1, &ask.encode()).await;
     assert!(matches!(reply, SealPeerReply::NotCollecting), "{reply:?}");

@@ -409,6 +409,8 @@ pub fn approval_record() -> ApprovalRecord {
         held_until_ms: Some(START_MS + 2 * DAY),
         bulk: None,
         collected_at_ms: None,
+        archived: None,
+        salted_basis: None,
         rewrapped: Some(material(2)),
     }
 }
@@ -469,6 +471,7 @@ pub fn seal_record() -> SealRecord {
         recoveries: Some(vec![Recovery {
             goal: RecoveryGoal::Admin { token: token_id("new"), hash: [0x53; 32] },
             started_by: 2,
+            reason: None,
             signed: [1, 2].into(),
             against: [3].into(),
             appointment: None,
@@ -481,6 +484,7 @@ pub fn seal_record() -> SealRecord {
             shares: Some(plan()),
             expires_at_ms: START_MS + DAY,
             moved_ms: START_MS,
+            reason: None,
             stage: RenewalPhase::Proving {
                 epoch: next_epoch(3, 1),
                 key: next_key(2),
@@ -489,6 +493,7 @@ pub fn seal_record() -> SealRecord {
         }),
         retired_login_keys: None,
         endorsements: None,
+        holders: None,
     }
 }
 
@@ -526,6 +531,7 @@ pub fn machine_record() -> MachineRecord {
         backup_saved_ms: Some(START_MS),
         changes: None,
         version_limits_after: None,
+        last_opening_ms: None,
     }
 }
 

@@ -1,0 +1,113 @@
+//! Copies the evidence of an approval into the audit log, which outlasts the request.
+//!
+//! The record of an execution stands by itself, because a purge or the log's retention can drop the earlier ones.
+
+pub mod facts;
+
+use super::ApprovalRecord;
+use crate::audit::attributes::AuditFacts;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::ApprovalId;
+use crate::machine::context::ApplyContext;
+use crate::machine::entry::Proposal;
+use facts::{ApprovalEvidence, ApprovalStage};
+
+/// The largest encoded command that a record keeps. A whole record must stay below 64 KiB.
+const COMMAND_BYTES: usize = 8 * 1_024;
+/// The most signatures that a record keeps: eight times the largest quorum.
+const SIGNATURES: usize = 64;
+
+/// Adds the caller's reason to the record of the current command.
+pub(crate) fn record_reason(step: &mut ApplyContext) {
+    if let Some(reason) = step.reason {
+        step.record_result(facts::JUSTIFICATION, &facts::bounded(reason));
+    }
+}
+
+/// Adds the request for which `proposal` waits to its record.
+pub(crate) fn record_request(step: &mut ApplyContext, id: ApprovalId, proposal: &Proposal) {
+    if !step.has_complete_records() {
+        return;
+    }
+    let Some(mut request) = step.read().approval(id) else { return };
+
+    if request.requested_index == step.index {
+        salt(step, &mut request, proposal);
+        record(step, &request, ApprovalStage::Requested);
+    } else {
+        record(step, &request, ApprovalStage::Repeated);
+    }
+}
+
+/// Adds `request` to the record of the current command.
+pub(crate) fn record(step: &mut ApplyContext, request: &ApprovalRecord, stage: ApprovalStage) {
+    let facts = of_request(step, request, stage);
+    step.result_facts.0.extend(facts.0);
+}
+
+/// Returns the request or the reason of the running command, for the record of one of its parts.
+pub(crate) fn of_part(step: &ApplyContext) -> AuditFacts {
+    if !step.has_complete_records() {
+        return AuditFacts::default();
+    }
+
+    match step.approval.and_then(|id| step.read().approval(id)) {
+        Some(request) => {
+            of_request(step, &request, ApprovalStage::Part).with_approvers(&step.approved_by)
+        }
+        None => {
+            AuditFacts::default().and_some(facts::JUSTIFICATION, step.reason.map(facts::bounded))
+        }
+    }
+}
+
+/// Returns the facts that a record of `stage` has about `request`.
+pub(super) fn of_request(
+    step: &ApplyContext,
+    request: &ApprovalRecord,
+    stage: ApprovalStage,
+) -> AuditFacts {
+    if !step.has_complete_records() {
+        return AuditFacts::default();
+    }
+    let Some(seal) = step.read().seal() else { return AuditFacts::default() };
+
+    let statement = request.statement(seal.keyspace);
+    let keeps_command = (stage == ApprovalStage::Requested || stage.is_execution())
+        && request.command.len() <= COMMAND_BYTES
+        && request.command().may_be_recorded();
+
+    // A request can have thousands of parts, whose digest leads to the record with the signatures.
+    let votes = request.approvals.iter().filter(|_| stage != ApprovalStage::Part);
+    let signatures = votes.filter_map(|vote| Some((vote.principal, vote.signature?)));
+
+    let evidence = ApprovalEvidence {
+        approval: request.id,
+        stage,
+        digest: statement.digest(),
+        requested_by: request.requested_by,
+        command_name: request.name.clone(),
+        quorum: request.quorum,
+        expires_at_ms: request.expires_at_ms,
+        reason: request.reason.clone(),
+        signatures: signatures.take(SIGNATURES).collect(),
+        statement: keeps_command.then_some(statement),
+    };
+    let approvers = if stage.is_execution() { request.approvers() } else { Vec::new() };
+    evidence.to_facts().with_approvers(&approvers)
+}
+
+/// Makes the statement of a new request unpredictable, if its command stays out of the audit log. A reader could otherwise
+/// test guesses of a purged key's labels against the digest. The salt is the node's signature of the proposal, which no
+/// record holds.
+fn salt(step: &mut ApplyContext, request: &mut ApprovalRecord, proposal: &Proposal) {
+    let Some(proof) = proposal.proof.as_ref().filter(|_| !proposal.command.may_be_recorded())
+    else {
+        return;
+    };
+
+    let mut hasher = CanonicalHasher::new("conclave salted approval basis v1");
+    hasher.bytes(request.id.bytes()).bytes(&request.basis).bytes(&proof.signature);
+    request.salted_basis = Some(hasher.finish());
+    step.state.put_approval(request);
+}

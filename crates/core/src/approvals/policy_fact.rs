@@ -1,0 +1,48 @@
+//! An approval policy as a fact of an audit record.
+
+use super::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use crate::audit::fact_value::join_list;
+
+/// The name of the fact.
+pub const POLICY: &str = "approval_policy";
+
+const NONE: &str = "none";
+
+/// Returns `none`, or a text such as `preset=dual-control quorum=2 role=Manager life_ms=3600000 signed=false`.
+/// It leaves out `set_at`, which is no setting.
+pub fn format(policy: Option<&ApprovalPolicy>) -> String {
+    let Some(ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ }) = policy else {
+        return NONE.to_owned();
+    };
+
+    let covered = match covered {
+        CoveredActions::Preset(preset) => format!("preset={preset}"),
+        CoveredActions::Actions(actions) => format!("actions={}", join_list(actions)),
+    };
+    format!("{covered} quorum={} role={role} life_ms={life_ms} signed={signed}", quorum.get())
+}
+
+/// Reads the result of [`format()`]. Returns `None` for any other text.
+pub fn parse(text: &str) -> Option<Option<ApprovalPolicy>> {
+    if text == NONE {
+        return Some(None);
+    }
+    let setting =
+        |name: &str| text.split(' ').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+
+    let covered = match setting("preset") {
+        Some(preset) => CoveredActions::Preset(preset.parse().ok()?),
+        None => {
+            let names = setting("actions")?.split_terminator(',');
+            CoveredActions::Actions(names.map(|name| name.parse().ok()).collect::<Option<_>>()?)
+        }
+    };
+    Some(Some(ApprovalPolicy {
+        covered,
+        quorum: ApprovalQuorum::new(setting("quorum")?.parse().ok()?)?,
+        role: setting("role")?.parse().ok()?,
+        life_ms: setting("life_ms")?.parse().ok()?,
+        signed: setting("signed")?.parse().ok()?,
+        set_at: None,
+    }))
+}
