@@ -8,6 +8,7 @@ pub(crate) mod caller;
 pub mod caller_roles;
 pub(crate) mod commands;
 pub mod credentials;
+mod declarations;
 pub mod document;
 pub(crate) mod document_change;
 pub mod front_end_calls;

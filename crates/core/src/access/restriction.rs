@@ -97,8 +97,9 @@ impl fmt::Display for ContextCondition {
             let values: Vec<_> = values.iter().map(quoted).collect();
             format!("{}={}", quoted(name), values.join("|"))
         };
-        let mut parts: Vec<_> = self.pairs.iter().map(pair).collect();
-        if self.exact {
+        let Self { pairs, exact } = self;
+        let mut parts: Vec<_> = pairs.iter().map(pair).collect();
+        if *exact {
             parts.push(if parts.is_empty() { "no pairs" } else { "no other pairs" }.to_owned());
         }
         f.write_str(&parts.join(" and "))

@@ -1,13 +1,11 @@
 //! Audit attributes of a command other than its key: object ids, or names for objects without an id.
 
-use crate::access::document::{AccessDocument, Allowance};
-use crate::access::grant::{Grant, Scope, Subject};
-use crate::access::restriction::Restriction;
-use crate::access::roles::Action;
+use super::fact_value::{FactValue, shorten};
+use crate::access::grant::Scope;
 use crate::ids::PrincipalId;
-use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
+use crate::limits;
 use minicbor::{Decode, Encode};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -33,6 +31,17 @@ impl AuditFacts {
     pub const CORRELATION_ID: &str = "correlation_id";
     /// The name of the attribute that holds the protocol and the operation of a front end's request.
     pub const CLIENT_OPERATION: &str = "client_operation";
+    /// The name of the attribute that lists the given fields whose values are left out because they must stay erasable.
+    pub const ERASABLE_FIELDS: &str = "fields";
+    /// The name of the attribute that holds the end of a role binding or a revocation, in milliseconds since the Unix epoch.
+    pub const UNTIL: &str = "until_ms";
+    /// The name of the attribute that counts the attributes for which the record had no room.
+    pub const OMITTED: &str = "omitted_facts";
+
+    /// The size of all names and values, in bytes.
+    pub fn text_bytes(&self) -> usize {
+        self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
+    }
 
     /// The principals that approved the command; [`PrincipalId::NOBODY`] represents the custodians.
     pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {
@@ -49,72 +58,48 @@ impl AuditFacts {
         self.and_some(Self::SOURCE, source)
     }
 
-    /// Adds each setting of a deletion policy that `change` names, under its name in the API.
-    pub(crate) fn and_windows(self, change: &DeletionPolicyChange) -> Self {
-        let DeletionPolicyChange {
-            preset,
-            grace_ms,
-            restore_window_ms,
-            purge_floor_ms,
-            auto_purge_ms,
-            delete_now,
-            rotate_while_disabled,
-            rotate_while_pending,
-            restore_to,
-            disable_deactivated,
-            enable_cooldown_ms,
-            restore_cooldown_ms,
-            rotate_cooldown_ms,
-            rotation_restarts,
-            drops_history,
-            locks_grants,
-        } = *change;
-        let seconds = |ms: Option<u64>| ms.map(|ms| ms / 1_000);
-        let restore_to = restore_to.map(|state| match state {
-            RestoredKeyState::AskedFrom => "prior",
-            RestoredKeyState::Enabled => "enabled",
+    /// Keeps the facts within [`limits::RECORD_FACTS_BYTES`].
+    pub(super) fn limit_size(&mut self) {
+        let bytes = self.0.iter().map(|(name, value)| encoded_bytes(name, value)).sum();
+        if bytes > limits::RECORD_FACTS_BYTES {
+            self.shrink(bytes);
+        }
+    }
+
+    /// Shortens the longest values. If that is not enough, drops the facts with numbered names, which describe the items of
+    /// a list, and only then others.
+    #[cold]
+    fn shrink(&mut self, mut bytes: usize) {
+        let mut facts = Vec::from_iter(std::mem::take(&mut self.0));
+        facts.sort_by_key(|(name, value)| {
+            (name.split(['_', '.']).any(|word| word.parse::<u32>().is_ok()), value.len())
         });
-        self.and_some("preset", preset)
-            .and_some("grace_s", seconds(grace_ms))
-            .and_some("restore_window_s", seconds(restore_window_ms))
-            .and_some("purge_floor_s", seconds(purge_floor_ms))
-            .and_some("auto_purge_s", seconds(auto_purge_ms))
-            .and_some("delete_now", delete_now)
-            .and_some("rotate_while_disabled", rotate_while_disabled)
-            .and_some("rotate_while_pending", rotate_while_pending)
-            .and_some("restore_to", restore_to)
-            .and_some("disable_deactivated", disable_deactivated)
-            .and_some("enable_cooldown_s", seconds(enable_cooldown_ms))
-            .and_some("restore_cooldown_s", seconds(restore_cooldown_ms))
-            .and_some("rotate_cooldown_s", seconds(rotate_cooldown_ms))
-            .and_some("rotation_restarts", rotation_restarts)
-            .and_some("history", drops_history.map(|drops| if drops { "drop" } else { "keep" }))
-            .and_some("lock_grants", locks_grants)
+
+        for (_, value) in facts.iter_mut().rev() {
+            if bytes > limits::RECORD_FACTS_BYTES && value.len() > 2 * limits::FACT_BYTES {
+                bytes -= value.len();
+                shorten(value);
+                bytes += value.len();
+            }
+        }
+
+        let mut omitted = 0_u64;
+        for (name, value) in facts.into_iter().rev() {
+            if bytes > limits::RECORD_FACTS_BYTES {
+                bytes -= encoded_bytes(&name, &value);
+                omitted += 1;
+            } else {
+                self.0.insert(name, value);
+            }
+        }
+        self.set(Self::OMITTED, &(omitted > 0).then_some(omitted));
     }
 
-    /// Adds the actions and the context condition of a narrowed binding.
-    pub(crate) fn and_restriction(self, restriction: Option<&Restriction>) -> Self {
-        let Some(Restriction { actions, context }) = restriction else { return self };
-        let names = |all: &BTreeSet<Action>| all.iter().map(Action::to_string).collect::<Vec<_>>();
-        let only = actions.as_ref().map(|all| names(all).join(","));
-        self.and_some("only", only).and_some("context", context.as_ref())
-    }
-
-    /// Adds the id of a grant or an access policy and what it allows, but not its text.
-    pub(crate) fn and_document(self, document: Option<&AccessDocument>) -> Self {
-        let Some(AccessDocument { id, text: _, allowances, retirers }) = document else {
-            return self;
-        };
-        let allowed = |Allowance { principal, actions, context }: &Allowance| {
-            let actions: Vec<_> = actions.iter().map(Action::to_string).collect();
-            let condition = context.as_ref().map_or_else(String::new, |it| format!(" if {it}"));
-            format!("{principal}: {}{condition}", actions.join(","))
-        };
-        let allows: Vec<_> = allowances.iter().map(allowed).collect();
-        let retirers: Vec<_> = retirers.iter().map(ToString::to_string).collect();
-        self.and(Self::DOCUMENT, id)
-            .and_some("allows", (!allows.is_empty()).then(|| allows.join("; ")))
-            .and_some("retirers", (!retirers.is_empty()).then(|| retirers.join(",")))
+    /// Sets the fact `name`, unless `value` is absent.
+    pub(crate) fn set(&mut self, name: &str, value: &dyn FactValue) {
+        if let Some(value) = value.to_fact() {
+            self.0.insert(name.to_owned(), value);
+        }
     }
 
     pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> Self {
@@ -134,14 +119,9 @@ impl AuditFacts {
     }
 }
 
-impl Grant {
-    pub(crate) fn facts(&self) -> AuditFacts {
-        let facts = AuditFacts::one("role", self.role).and("scope", self.scope);
-        match &self.subject {
-            Subject::Principal(principal) => facts.and("principal", principal),
-            Subject::Group(group) => facts.and("group", group),
-        }
-    }
+/// The size of a fact in a record, with the two CBOR headers.
+fn encoded_bytes(name: &str, value: &str) -> usize {
+    name.len() + value.len() + 6
 }
 
 impl fmt::Display for Scope {

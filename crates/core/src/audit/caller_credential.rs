@@ -60,10 +60,15 @@ impl CallerCredential {
 }
 
 impl AuditFacts {
-    pub(crate) fn with_credential(self, credential: Option<&CallerCredential>) -> Self {
+    pub(crate) fn with_credential(mut self, credential: Option<&CallerCredential>) -> Self {
         let Some(CallerCredential { id, subject, session }) = credential else { return self };
-        self.and(Self::CALLER_CREDENTIAL, id)
-            .and_some(Self::CALLER_SUBJECT, subject.as_ref())
-            .and_some(Self::CALLER_SESSION, *session)
+
+        match id {
+            CredentialId::Token(token) => self.set(Self::CALLER_CREDENTIAL, token),
+            CredentialId::Named(name) => self.set(Self::CALLER_CREDENTIAL, &&**name),
+        }
+        self.set(Self::CALLER_SUBJECT, &subject.as_deref());
+        self.set(Self::CALLER_SESSION, session);
+        self
     }
 }

@@ -7,12 +7,16 @@ pub mod attributes;
 pub mod caller_credential;
 pub mod client_request;
 pub(crate) mod commands;
+pub mod fact_value;
 pub mod journal;
+pub mod key_facts;
 pub mod model;
+pub mod opening;
+pub(crate) mod placement;
 pub mod removal;
 pub mod removal_check;
 
-use crate::feature_levels::AUDIT_FILES;
+use crate::feature_levels::{AUDIT_FILES, COMPLETE_RECORDS};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::command_name::CommandName;
@@ -73,13 +77,17 @@ fn extend_chain(
     machine: &mut MachineRecord,
     draft: AuditRecordDraft<'_>,
     journals: Option<Vec<WorkerAuditLogHead>>,
-    about: AuditFacts,
+    mut about: AuditFacts,
 ) -> AuditRecord {
     debug_assert!(
         actions::names().any(|name| name == draft.action),
         "{} is not a `CommandName`",
         draft.action
     );
+    if machine.feature_level() >= COMPLETE_RECORDS {
+        about.limit_size();
+    }
+
     // Members of older releases do not store the attributes.
     let is_kept = machine.feature_level() >= AUDIT_FILES && !about.0.is_empty();
     let record = AuditRecord {

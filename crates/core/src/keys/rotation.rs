@@ -12,7 +12,12 @@ pub(crate) fn accept_generation(
     seal: &SealRecord,
     material: &WrappedMaterial,
 ) -> Result<(), Refusal> {
-    if seal.wrapping_generation() != material.generation {
+    check_generation(seal.wrapping_generation(), material)
+}
+
+/// Like `accept_generation`, for a caller that has read only the current generation.
+pub(crate) fn check_generation(current: u32, material: &WrappedMaterial) -> Result<(), Refusal> {
+    if current != material.generation {
         return Err(Refusal::Superseded);
     }
     Ok(())

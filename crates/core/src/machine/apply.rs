@@ -11,7 +11,7 @@ use super::{command_signature, idempotency};
 use crate::access::caller::CredentialRef;
 use crate::access::{self, Authenticated, HeldRoles, Resource};
 use crate::approvals::removal::authority;
-use crate::approvals::{self, bulk, justification};
+use crate::approvals::{self, bulk, evidence, justification};
 use crate::audit::attributes::AuditFacts;
 use crate::audit::caller_credential::CallerCredential;
 use crate::audit::{self, AuditRecordDraft};
@@ -69,14 +69,18 @@ pub fn apply(
         request: entry.proposal.recorded_request(),
         key: None,
         approved_by: Vec::new(),
+        approval: None,
+        reason: entry.proposal.reason.as_deref(),
         held_event: None,
         held_history: None,
+        result_facts: Default::default(),
     };
     let applied = match (command_signature::check(&step, &entry.proposal), &entry.proposal.caller) {
         (Err(refusal), _) => unproven(&mut step, entry, refusal),
         (Ok(()), Caller::Cluster) => apply_cluster_command(&mut step, entry),
         (Ok(()), _) => judge(&mut step, entry),
     };
+    audit::opening::record_after(&mut step, &entry.proposal.command, &applied);
     step.finish();
     (applied, changes)
 }
@@ -119,8 +123,11 @@ pub(crate) fn in_dry_run(
         request: RequestId::NONE,
         key: None,
         approved_by: Vec::new(),
+        approval: None,
+        reason: None,
         held_event: None,
         held_history: None,
+        result_facts: Default::default(),
     };
     run(&mut step)
 }
@@ -202,9 +209,11 @@ fn answer(step: &mut ApplyContext, entry: &Entry, who: Result<Authenticated, Ref
     }
     let outcome =
         execute(step, &who, &entry.proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
-    if let (Outcome::Done(Effect::Waits { approval }), Some(reason)) = (&outcome, &proposal.reason)
-    {
-        justification::record(step, *approval, reason);
+    if let Outcome::Done(Effect::Waits { approval }) = outcome {
+        if let Some(reason) = &proposal.reason {
+            justification::record(step, approval, reason);
+        }
+        evidence::record_request(step, approval, proposal);
     }
     if let Outcome::Refused(refusal) = &outcome
         && !refusal.is_remembered()
@@ -304,11 +313,13 @@ fn append_audit_record(
     outcome: &Outcome,
     credential: Option<&CallerCredential>,
 ) {
+    evidence::record_reason(step);
+
     let answered = approvals::repeated::as_answered(&entry.proposal.command, outcome);
     let command = answered.as_ref().unwrap_or(&entry.proposal.command);
     let draft = AuditRecordDraft { key: command.key(), ..audited(entry, step.index, outcome) };
     let client_request = entry.proposal.client_request.as_ref();
-    let about = facts(step, command)
+    let about = facts(step, command, matches!(outcome, Outcome::Refused(_)))
         .with_source(entry.proposal.source)
         .with_credential(credential)
         .and_some(
@@ -323,9 +334,12 @@ fn append_audit_record(
     audit::append_with_parts(step.state, step.machine, draft, about, parts);
 }
 
-/// The audit attributes of a command that all members record.
-pub(super) fn facts(step: &ApplyContext, command: &Command) -> AuditFacts {
-    command.rules().facts_at(step.machine.feature_level())
+/// Returns the facts that a command declares, and takes those about its result from the context.
+pub(crate) fn facts(step: &mut ApplyContext, command: &Command, is_refused: bool) -> AuditFacts {
+    let results = std::mem::take(&mut step.result_facts);
+    let mut facts = command.add_facts(results, step.machine.feature_level(), is_refused);
+    audit::placement::add(step, command.rules().about().acts_on, &mut facts);
+    facts
 }
 
 /// Builds the audit record for a command and its outcome.

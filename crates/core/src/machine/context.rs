@@ -2,7 +2,9 @@
 
 use super::model::MachineRecord;
 use super::outcome::Refusal;
-use crate::ids::{PrincipalId, RequestId};
+use crate::audit::attributes::AuditFacts;
+use crate::audit::fact_value::FactValue;
+use crate::ids::{ApprovalId, PrincipalId, RequestId};
 use crate::keys::history::{EventKind, EventRecord, HistoryRecord};
 use crate::keys::model::KeyRecord;
 use crate::state::changes::{ChangeParts, NewHistoryEntry};
@@ -25,10 +27,16 @@ pub(crate) struct ApplyContext<'s, 'r> {
     pub(crate) key: Option<KeyRecord>,
     /// The principals other than the requester who approved the command. Empty if no approval was needed.
     pub(crate) approved_by: Vec<PrincipalId>,
+    /// The request whose approved command is running.
+    pub(crate) approval: Option<ApprovalId>,
+    /// The reason that the caller gave.
+    pub(crate) reason: Option<&'s str>,
     /// The newest event, which is held back to share a record with the command's audit record.
     pub(crate) held_event: Option<HeldEvent>,
     /// A history entry that is held back likewise.
     pub(crate) held_history: Option<NewHistoryEntry>,
+    /// Facts about the result of the command, for its audit record.
+    pub(crate) result_facts: AuditFacts,
 }
 
 /// An event that is not stored yet.
@@ -62,6 +70,19 @@ impl ApplyContext<'_, '_> {
     /// Refuses to start a time period during an unconfirmed clock jump, because confirming the jump would expire it.
     pub(crate) fn check_clock_confirmed(&self) -> Result<(), Refusal> {
         if self.time.is_held() { Err(Refusal::TimeHeld) } else { Ok(()) }
+    }
+
+    /// Whether audit records have the facts that older releases do not write.
+    pub(crate) fn has_complete_records(&self) -> bool {
+        self.machine.feature_level() >= feature_levels::COMPLETE_RECORDS
+    }
+
+    /// Adds a fact about the command's result to its audit record, even if the command is then refused. The value must be
+    /// bounded by the state's limits. A declared fact of the same name takes precedence.
+    pub(crate) fn record_result(&mut self, name: &str, value: &dyn FactValue) {
+        if self.has_complete_records() {
+            self.result_facts.set(name, value);
+        }
     }
 
     /// Queues an event about a key.

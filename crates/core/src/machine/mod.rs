@@ -7,6 +7,7 @@ pub mod command_name;
 pub mod command_signature;
 pub(crate) mod commands;
 pub(crate) mod context;
+pub(crate) mod declaration;
 pub mod dry_run;
 pub mod entry;
 pub mod idempotency;

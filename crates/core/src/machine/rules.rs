@@ -4,11 +4,11 @@
 use super::command::{Command, payload};
 use super::command_name::CommandName;
 use super::context::ApplyContext;
+use super::declaration::Declaration;
 use super::outcome::{Effect, Refusal};
 use crate::access::Authenticated;
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
-use crate::approvals::description::CommandDescriber;
 use crate::approvals::description::irreversible::EffectDescriber;
 use crate::approvals::privilege_impact::{ImpliedAction, PrivilegeImpact};
 use crate::audit::attributes::AuditFacts;
@@ -47,22 +47,6 @@ pub(crate) trait CommandRules {
         1
     }
 
-    /// Returns the details for the command's audit record. They never include descriptions, labels or secrets.
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default()
-    }
-
-    /// Returns the feature level from which audit records include `facts`. All members must write the same record.
-    fn facts_since(&self) -> u32 {
-        1
-    }
-
-    /// Returns the facts that audit records have at feature level `level`. A command that had facts in a release, and
-    /// gets more, adds them here.
-    fn facts_at(&self, level: u32) -> AuditFacts {
-        if level >= self.facts_since() { self.facts() } else { AuditFacts::default() }
-    }
-
     /// Applies the command for an authorized caller. Runs every check, in the precedence order of [`Refusal`], before
     /// changing any state.
     ///
@@ -70,9 +54,9 @@ pub(crate) trait CommandRules {
     /// Returns a refusal, which is the same on every replica.
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal>;
 
-    /// Describes the command for approvers, as [`describe`](crate::approvals::description::describe) specifies.
-    /// Destructure `self` without `..`, so that a new field does not compile until it is described.
-    fn describe(&self, words: &CommandDescriber) -> String;
+    /// Declares what the command does: a decision for the audit record about each field, taken with `decide!`, and then
+    /// the text for approvers.
+    fn declare(&self, record: &mut Declaration);
 
     /// Tells approvers, in whole sentences without user input, what the command does that no later command can undo.
     ///
@@ -197,6 +181,16 @@ impl Command {
     /// The command's name in audit records.
     pub fn name(&self) -> &'static str {
         self.rules().about().name.as_str()
+    }
+
+    /// Adds the facts that the command's audit record has at feature level `level`.
+    pub fn add_facts(&self, facts: AuditFacts, level: u32, is_refused: bool) -> AuditFacts {
+        Declaration::add_facts(facts, level, is_refused, |record| self.rules().declare(record))
+    }
+
+    /// Whether an audit record may keep the encoded command, because it holds nothing secret or erasable.
+    pub fn may_be_recorded(&self) -> bool {
+        Declaration::is_public(|record| self.rules().declare(record))
     }
 
     /// The action that the caller's roles must permit; `None` for commands that are not authorized by role.

@@ -3,6 +3,7 @@
 pub mod actual;
 pub mod claims;
 pub(crate) mod commands;
+mod declarations;
 mod readmission;
 pub mod safety;
 pub mod sites;

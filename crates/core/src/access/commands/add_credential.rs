@@ -37,15 +37,6 @@ impl CommandRules for AddCredential {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("principal", self.principal)
-    }
-
-    fn facts_at(&self, level: u32) -> AuditFacts {
-        let id = (level >= feature_levels::CREDENTIALS_AUDITED).then(|| self.credential.id());
-        self.facts().and_some("credential", id)
-    }
-
     fn issues_credentials(&self) -> bool {
         true
     }
@@ -79,14 +70,28 @@ impl CommandRules for AddCredential {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { principal, credential } = self;
-        let matches = match credential {
-            Credential::SubjectPattern { .. } => ", which accepts every subject that matches it,",
-            _ => "",
-        };
-        let credential = quoted(&credential.id());
-        format!("add the credential {credential}{matches} to {}", words.principal(principal))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                principal: record.since(1, "principal", principal),
+                credential: record.since(
+                    feature_levels::CREDENTIALS_AUDITED,
+                    "credential",
+                    &credential.id()
+                )
+            } = self
+        );
+
+        record.text(&|words| {
+            let matches = match credential {
+                Credential::SubjectPattern { .. } => {
+                    ", which accepts every subject that matches it,"
+                }
+                _ => "",
+            };
+            let credential = quoted(&credential.id());
+            format!("add the credential {credential}{matches} to {}", words.principal(principal))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

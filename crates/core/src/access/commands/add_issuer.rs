@@ -18,10 +18,6 @@ impl CommandRules for AddIssuer {
         PrivilegeImpact::Policy(Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("issuer", &self.issuer.name)
-    }
-
     fn issues_credentials(&self) -> bool {
         true
     }
@@ -61,9 +57,10 @@ impl CommandRules for AddIssuer {
         Ok(Effect::Issuer)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { issuer } = self;
-        format_values::issuer(issuer)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { issuer: issuer.declare(record) } = self);
+
+        record.text(&|_| format_values::issuer(issuer));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -30,10 +30,6 @@ impl CommandRules for BindRole {
         self.restriction.as_ref().map_or(1, |_| NARROWED_BINDINGS).max(self.grant.since())
     }
 
-    fn facts(&self) -> AuditFacts {
-        self.grant.facts().and_restriction(self.restriction.as_deref())
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let (grant, restriction) = (self.grant.clone(), self.restriction.clone());
         let (id, until_ms, since) = (self.id, self.until_ms, step.since());
@@ -61,25 +57,36 @@ impl CommandRules for BindRole {
         Ok(Effect::Binding(id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { grant: Grant { role, subject, scope, source: _ }, id: _, until_ms, restriction } =
-            self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                grant: grant.declare(record),
+                id: record.fact("binding", id),
+                until_ms: record.fact(AuditFacts::UNTIL, until_ms),
+                restriction: if let Some(restriction) = restriction {
+                    restriction.declare(record)
+                }
+            } = self
+        );
 
-        let until =
-            until_ms.map_or_else(String::new, |at| format!(" until {}", words.names.time(at)));
-        let subject = words.subject(subject);
-        let scope = words.scope(scope);
+        record.text(&|words| {
+            let Grant { role, subject, scope, source: _ } = grant;
+            let until =
+                until_ms.map_or_else(String::new, |at| format!(" until {}", words.names.time(at)));
+            let subject = words.subject(subject);
+            let scope = words.scope(scope);
 
-        let actions = restriction.as_ref().and_then(|restriction| restriction.actions.as_ref());
-        let context = restriction.as_ref().and_then(|restriction| restriction.context.as_ref());
-        let only = actions.map_or_else(String::new, |all| {
-            format!(", only for {}", list(all.iter().map(ToString::to_string), "nothing"))
+            let actions = restriction.as_ref().and_then(|restriction| restriction.actions.as_ref());
+            let context = restriction.as_ref().and_then(|restriction| restriction.context.as_ref());
+            let only = actions.map_or_else(String::new, |all| {
+                format!(", only for {}", list(all.iter().map(ToString::to_string), "nothing"))
+            });
+            let context = context.map_or_else(String::new, |condition| {
+                format!(", for key uses whose encryption context has {condition}")
+            });
+
+            format!("bind the role {role} to {subject} in {scope}{until}{only}{context}")
         });
-        let context = context.map_or_else(String::new, |condition| {
-            format!(", for key uses whose encryption context has {condition}")
-        });
-
-        format!("bind the role {role} to {subject} in {scope}{until}{only}{context}")
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -21,10 +21,6 @@ impl CommandRules for CreatePrincipal {
         self.mail.as_ref().map_or(1, |_| feature_levels::NOTICES)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("principal", self.id)
-    }
-
     fn issues_credentials(&self) -> bool {
         true
     }
@@ -62,13 +58,23 @@ impl CommandRules for CreatePrincipal {
         Ok(Effect::Principal(self.id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { id: _, name, certificate, mail } = self;
-        let certificate =
-            certificate.iter().map(|uri| format!("the certificate name {}", quoted(uri)));
-        let mail = mail.iter().map(|address| format!("the email address {address}"));
-        let details = list(certificate.chain(mail), "no credential");
-        format!("create the principal {name} with {details}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                id: record.since(1, "principal", id),
+                name: record.fact("name", name),
+                certificate: record.fact("credential", certificate),
+                mail: record.fact("email", mail)
+            } = self
+        );
+
+        record.text(&|_| {
+            let certificate =
+                certificate.iter().map(|uri| format!("the certificate name {}", quoted(uri)));
+            let mail = mail.iter().map(|address| format!("the email address {address}"));
+            let details = list(certificate.chain(mail), "no credential");
+            format!("create the principal {name} with {details}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -8,6 +8,7 @@ use crate::access::shared_logins;
 use crate::approvals::description::format_values::duration;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::codec::hex;
+use crate::feature_levels::COMPLETE_RECORDS;
 use crate::keys::rotation;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
@@ -37,18 +38,6 @@ impl CommandRules for CreateToken {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        let facts = AuditFacts::one("token", self.token).and("principal", self.principal);
-        let facts = match self.max_ttl_ms {
-            Some(max_ttl_ms) => facts.and("max_ttl_s", max_ttl_ms / 1_000),
-            None => facts,
-        };
-        match &self.access_key {
-            Some(access_key) => facts.and("instance", access_key.instance),
-            None => facts,
-        }
-    }
-
     fn issues_credentials(&self) -> bool {
         true
     }
@@ -62,22 +51,35 @@ impl CommandRules for CreateToken {
         self.create(step, who, None)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { token, principal, hash: _, ttl_ms, bound_certificate, access_key, max_ttl_ms } =
-            self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                token: record.since(1, "token", token),
+                principal: record.since(1, "principal", principal),
+                hash: record.secret(hash),
+                ttl_ms: record.seconds(COMPLETE_RECORDS, "ttl_s", Some(*ttl_ms)),
+                bound_certificate: record.fact("certificate_sha256", bound_certificate),
+                access_key: if let Some(access_key) = access_key {
+                    access_key.declare(record)
+                },
+                max_ttl_ms: record.seconds(1, "max_ttl_s", *max_ttl_ms)
+            } = self
+        );
 
-        let bound = bound_certificate.map_or_else(String::new, |sha256| {
-            format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
-        });
-        let owner = words.principal(principal);
-        let life = duration(*ttl_ms);
-        let kind = access_key.as_ref().map_or("a token".to_owned(), |access_key| {
-            format!("an access key in {}", words.scope(&Scope::Instance(access_key.instance)))
-        });
-        let most = max_ttl_ms
-            .map_or_else(String::new, |ms| format!(" and renewable up to {}", duration(ms)));
+        record.text(&|words| {
+            let bound = bound_certificate.map_or_else(String::new, |sha256| {
+                format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
+            });
+            let owner = words.principal(principal);
+            let life = duration(*ttl_ms);
+            let kind = access_key.as_ref().map_or("a token".to_owned(), |access_key| {
+                format!("an access key in {}", words.scope(&Scope::Instance(access_key.instance)))
+            });
+            let most = max_ttl_ms
+                .map_or_else(String::new, |ms| format!(" and renewable up to {}", duration(ms)));
 
-        format!("create {kind} for {owner} with ID {token}, valid for {life}{most}{bound}")
+            format!("create {kind} for {owner} with ID {token}, valid for {life}{most}{bound}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

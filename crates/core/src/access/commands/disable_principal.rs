@@ -14,10 +14,6 @@ impl CommandRules for DisablePrincipal {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("principal", self.principal)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut record = principal_helpers::find(step.state, self.principal)?;
@@ -26,9 +22,10 @@ impl CommandRules for DisablePrincipal {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { principal } = self;
-        format!("disable {}", words.principal(principal))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { principal: record.since(1, "principal", principal) } = self);
+
+        record.text(&|words| format!("disable {}", words.principal(principal)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -1,7 +1,8 @@
 //! Onboarding a principal: several commands that are approved together, and of which all or none take effect.
 
 use super::OnboardPrincipal;
-use crate::access::onboarding::{NewHome, Newcomer};
+use crate::access::credentials::Credential;
+use crate::access::onboarding::{NewHome, NewRole, Newcomer};
 use crate::approvals::description::{self, NameResolver};
 use crate::approvals::privilege_impact::PartImpact;
 use crate::approvals::{self, PrivilegeImpact};
@@ -25,11 +26,6 @@ impl CommandRules for OnboardPrincipal {
         PrivilegeImpact::Parts(self.parts().iter().filter_map(impact).collect())
     }
 
-    /// Each part has an audit record of its own, with its facts.
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("principal", self.principal_id())
-    }
-
     fn issues_credentials(&self) -> bool {
         true
     }
@@ -49,21 +45,41 @@ impl CommandRules for OnboardPrincipal {
         Ok(Effect::Principal(self.principal_id()))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let names = NewNames { onboarding: self, known: words.names };
-        let describe = |part: &Command| match part {
-            // Its own description would say that the principal has no credential.
-            Command::CreatePrincipal(new) if new.mail.is_none() => {
-                format!("create the principal {}", new.name)
-            }
-            part => description::describe(part, &names),
-        };
+    fn declare(&self, record: &mut Declaration) {
+        // Each part also has an audit record of its own, once it has run.
+        record.fact("principal", &self.principal_id());
+        decide!(
+            Self {
+                seed: record.fact("seed", seed),
+                principal: principal.declare(record),
+                credentials: record.list("credentials", credentials.iter().map(Credential::id)),
+                token: if let Some(token) = token {
+                    token.declare(record)
+                },
+                groups: record.list("groups", groups),
+                home: if let Some(home) = home {
+                    home.declare(record)
+                },
+                roles: NewRole::declare_all(roles, record)
+            } = self
+        );
 
-        let parts: Vec<_> = self.parts().iter().map(describe).collect();
-        if parts.is_empty() {
-            return format!("leave {} unchanged", words.principal(&self.principal_id()));
-        }
-        parts.join("; ")
+        record.text(&|words| {
+            let names = NewNames { onboarding: self, known: words.names };
+            let describe = |part: &Command| match part {
+                // Its own description would say that the principal has no credential.
+                Command::CreatePrincipal(new) if new.mail.is_none() => {
+                    format!("create the principal {}", new.name)
+                }
+                part => description::describe(part, &names),
+            };
+
+            let parts: Vec<_> = self.parts().iter().map(describe).collect();
+            if parts.is_empty() {
+                return format!("leave {} unchanged", words.principal(&self.principal_id()));
+            }
+            parts.join("; ")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -22,24 +22,30 @@ impl CommandRules for PutAccessDocument {
         })
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("scope", Scope::Key(self.key)).and_document(Some(&self.document))
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let key = step.key.as_ref().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
         DocumentChange::check(step, who, key, &self.document)?.write(step);
         Ok(Effect::Binding(self.document.id.id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, document } = self;
-        let key = words.key(key);
-        let described = words.access_document(document);
-        match document.id.kind {
-            DocumentKind::Grant => format!("give {key} the grant {described}"),
-            DocumentKind::Policy => format!("replace the access policy of {key} by {described}"),
-        }
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.since(1, "scope", &Scope::Key(*key)),
+                document: document.declare(record, 1)
+            } = self
+        );
+
+        record.text(&|words| {
+            let key = words.key(key);
+            let described = words.access_document(document);
+            match document.id.kind {
+                DocumentKind::Grant => format!("give {key} the grant {described}"),
+                DocumentKind::Policy => {
+                    format!("replace the access policy of {key} by {described}")
+                }
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

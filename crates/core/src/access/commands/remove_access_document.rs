@@ -14,10 +14,6 @@ impl CommandRules for RemoveAccessDocument {
         CommandSpec::of_place(name, Action::BindRole, Scope::Key(self.key))
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("scope", Scope::Key(self.key)).and(AuditFacts::DOCUMENT, self.document)
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let key = step.key.as_ref().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
         let what = match self.document.kind {
@@ -34,9 +30,17 @@ impl CommandRules for RemoveAccessDocument {
         Ok(Effect::Binding(self.document.id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, document } = self;
-        format!("remove {document} and its role bindings from {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.since(1, "scope", &Scope::Key(*key)),
+                document: record.since(1, AuditFacts::DOCUMENT, document)
+            } = self
+        );
+
+        record.text(&|words| {
+            format!("remove {document} and its role bindings from {}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

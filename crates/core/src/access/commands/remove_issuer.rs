@@ -9,10 +9,6 @@ impl CommandRules for RemoveIssuer {
         CommandSpec::of_place(CommandName::RemoveIssuer, Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("issuer", &self.name)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let issuer = step.read().issuer(&self.name);
         let issuer = issuer.ok_or(Refusal::NotFound { what: ObjectKind::Issuer })?;
@@ -20,9 +16,10 @@ impl CommandRules for RemoveIssuer {
         Ok(Effect::Issuer)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { name } = self;
-        format!("stop trusting OIDC issuer {name}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { name: record.since(1, "issuer", name) } = self);
+
+        record.text(&|_| format!("stop trusting OIDC issuer {name}"));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -3,6 +3,7 @@
 use super::RenewToken;
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::model::PreviousTokenSecret;
+use crate::feature_levels::COMPLETE_RECORDS;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
 
@@ -18,11 +19,6 @@ impl CommandRules for RenewToken {
 
     fn since(&self) -> u32 {
         self.keeps_secret.map_or(1, |_| feature_levels::TRANSIT)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        self.keeps_secret
-            .map_or_else(AuditFacts::default, |keeps| AuditFacts::one("same_secret", keeps))
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -62,8 +58,15 @@ impl CommandRules for RenewToken {
         Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                shown: record.secret(shown),
+                hash: record.secret(hash),
+                ttl_ms: record.seconds(COMPLETE_RECORDS, "ttl_s", Some(*ttl_ms)),
+                keeps_secret: record.since(1, "same_secret", keeps_secret)
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -21,10 +21,6 @@ impl CommandRules for RetireGrant {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("scope", Scope::Key(self.key)).and(AuditFacts::DOCUMENT, self.document())
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let found =
             step.key.as_ref().and_then(|key| step.read().access_document(key, self.document()));
@@ -33,8 +29,16 @@ impl CommandRules for RetireGrant {
         Ok(Effect::Binding(self.grant))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.since(1, "scope", &Scope::Key(*key)),
+                grant: {
+                    let document = DocumentId { kind: DocumentKind::Grant, id: *grant };
+                    record.since(1, AuditFacts::DOCUMENT, &document)
+                }
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

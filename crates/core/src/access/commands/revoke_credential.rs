@@ -14,23 +14,24 @@ impl CommandRules for RevokeCredential {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("credential", &self.credential)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let owner = step.read().owner_of(&self.credential);
         let owner = owner.ok_or(Refusal::NotFound { what: ObjectKind::Credential })?;
         let mut owner = principal_helpers::find(step.state, owner)?;
         principal_helpers::remove_credential(step.state, &mut owner, &self.credential);
         step.state.put_principal(&owner);
+
+        step.record_result("principal", &owner.id);
         Ok(Effect::Principal(owner.id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { credential } = self;
-        let owner = words.of_owner(words.names.credential_owner(credential));
-        format!("revoke the credential {}{owner}", quoted(credential))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { credential: record.since(1, "credential", credential) } = self);
+
+        record.text(&|words| {
+            let owner = words.of_owner(words.names.credential_owner(credential));
+            format!("revoke the credential {}{owner}", quoted(credential))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

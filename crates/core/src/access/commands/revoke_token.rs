@@ -11,10 +11,6 @@ impl CommandRules for RevokeToken {
         CommandSpec::of_place(CommandName::RevokeToken, Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("token", self.token)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let token = step.read().token(self.token);
@@ -24,6 +20,8 @@ impl CommandRules for RevokeToken {
             return Ok(Effect::Token { token: self.token, expires_at_ms: None });
         }
         let mut token = token.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
+        step.record_result("principal", &token.principal);
+
         if !token.revoked {
             token.revoked = true;
             principal_helpers::end(step.state, token.clone(), step.time.unscaled_ms);
@@ -31,9 +29,12 @@ impl CommandRules for RevokeToken {
         Ok(Effect::Token { token: self.token, expires_at_ms: token.expires_at_ms })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { token } = self;
-        format!("revoke the token {token}{}", words.of_owner(words.names.token_owner(*token)))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { token: record.since(1, "token", token) } = self);
+
+        record.text(&|words| {
+            format!("revoke the token {token}{}", words.of_owner(words.names.token_owner(*token)))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

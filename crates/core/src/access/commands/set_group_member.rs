@@ -20,12 +20,6 @@ impl CommandRules for SetGroupMember {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("group", &self.group)
-            .and("principal", self.principal)
-            .and("member", self.member)
-    }
-
     fn widens_rights(&self, _: &ApplyContext) -> bool {
         self.member
     }
@@ -58,12 +52,19 @@ impl CommandRules for SetGroupMember {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { group, principal, member } = self;
-        match member {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                group: record.since(1, "group", group),
+                principal: record.since(1, "principal", principal),
+                member: record.since(1, "member", member)
+            } = self
+        );
+
+        record.text(&|words| match member {
             true => format!("add {} to the group {group}", words.principal(principal)),
             false => format!("remove {} from the group {group}", words.principal(principal)),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -12,11 +12,6 @@ impl CommandRules for SetHomeRing {
         CommandSpec::of_place(CommandName::SetHomeRing, Action::BindRole, ring)
     }
 
-    fn facts(&self) -> AuditFacts {
-        let facts = AuditFacts::one("principal", self.principal).and("instance", self.instance);
-        facts.and("ring", self.ring).and("is_home", self.is_home)
-    }
-
     /// The roles on the ring will cover keys that they would otherwise not.
     fn widens_rights(&self, _: &ApplyContext) -> bool {
         true
@@ -44,14 +39,24 @@ impl CommandRules for SetHomeRing {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { principal, instance, ring, is_home } = self;
-        let principal = words.principal(principal);
-        let ring = words.scope(&Scope::Ring(*instance, *ring));
-        match is_home {
-            true => format!("make {ring} the home ring of {principal}"),
-            false => format!("remove {ring} as the home ring of {principal}"),
-        }
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                principal: record.since(1, "principal", principal),
+                instance: record.since(1, "instance", instance),
+                ring: record.since(1, "ring", ring),
+                is_home: record.since(1, "is_home", is_home)
+            } = self
+        );
+
+        record.text(&|words| {
+            let principal = words.principal(principal);
+            let ring = words.scope(&Scope::Ring(*instance, *ring));
+            match is_home {
+                true => format!("make {ring} the home ring of {principal}"),
+                false => format!("remove {ring} as the home ring of {principal}"),
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

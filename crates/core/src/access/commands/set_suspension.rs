@@ -28,10 +28,6 @@ impl CommandRules for SetSuspension {
         !self.suspended
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("principal", self.principal)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         // The last Administrator would leave nobody who can resume it.
         if self.suspended && self.principal == step.principal {
@@ -48,14 +44,22 @@ impl CommandRules for SetSuspension {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { principal, suspended } = self;
-        let principal = words.principal(principal);
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                principal: record.since(1, "principal", principal),
+                suspended: record.fact("suspended", suspended)
+            } = self
+        );
 
-        match suspended {
-            true => format!("suspend {principal}, so that its roles count only for approvals"),
-            false => format!("resume {principal}, so that all its roles apply again"),
-        }
+        record.text(&|words| {
+            let principal = words.principal(principal);
+
+            match suspended {
+                true => format!("suspend {principal}, so that its roles count only for approvals"),
+                false => format!("resume {principal}, so that all its roles apply again"),
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -3,6 +3,7 @@
 use super::SignIn;
 use crate::access::caller::CredentialRef;
 use crate::access::model::SessionConstraints;
+use crate::feature_levels::COMPLETE_RECORDS;
 use crate::machine::command::CreateToken;
 use crate::machine::prelude::*;
 
@@ -10,10 +11,6 @@ impl CommandRules for SignIn {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
         CommandSpec { name: CommandName::SignIn, given_by: RequiredCaller::AnyPrincipal, acts_on }
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("token", self.token)
     }
 
     fn issues_credentials(&self) -> bool {
@@ -47,8 +44,17 @@ impl CommandRules for SignIn {
         )
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                token: record.since(1, "token", token),
+                hash: record.secret(hash),
+                ttl_ms: record.seconds(COMPLETE_RECORDS, "ttl_s", Some(*ttl_ms)),
+                bound_certificate: record.fact("certificate_sha256", bound_certificate),
+                network: record.fact("network", network),
+                shown: record.secret_if(shown.is_some())
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -13,10 +13,6 @@ impl CommandRules for SignOut {
         CommandSpec { name: CommandName::SignOut, given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("token", self.token)
-    }
-
     fn since(&self) -> u32 {
         self.revokes_own_token.map_or(1, |_| feature_levels::TRANSIT)
     }
@@ -43,8 +39,13 @@ impl CommandRules for SignOut {
         Ok(Effect::Token { token: self.token, expires_at_ms })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                token: record.since(1, "token", token),
+                revokes_own_token: record.fact("revokes_own_token", revokes_own_token)
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -14,10 +14,6 @@ impl CommandRules for UnbindRole {
         self.grant.since()
     }
 
-    fn facts(&self) -> AuditFacts {
-        self.grant.facts()
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let binding = step.read().binding(&self.grant);
         check_grant(step, who, &self.grant, &binding)?;
@@ -26,11 +22,15 @@ impl CommandRules for UnbindRole {
         Ok(Effect::Binding(binding.id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { grant: Grant { role, subject, scope, source: _ } } = self;
-        let subject = words.subject(subject);
-        let scope = words.scope(scope);
-        format!("unbind the role {role} from {subject} in {scope}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { grant: grant.declare(record) } = self);
+
+        record.text(&|words| {
+            let Grant { role, subject, scope, source: _ } = grant;
+            let subject = words.subject(subject);
+            let scope = words.scope(scope);
+            format!("unbind the role {role} from {subject} in {scope}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

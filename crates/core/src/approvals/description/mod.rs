@@ -1,68 +1,33 @@
 //! Human-readable descriptions of commands, for the people who approve or sign them.
 //!
 //! Nodes and offline verifiers use the same description and differ only in their [`NameResolver`]. Each command builds
-//! its own in `CommandRules::describe`, from the phrases in this folder.
+//! its own in `CommandRules::declare`, from the phrases in this folder.
 
 pub(crate) mod format_values;
 pub(crate) mod irreversible;
 mod key_use;
+pub(crate) mod names;
 
 pub use format_values::quoted;
 pub use irreversible::irreversible_effects;
+pub(crate) use names::CommandDescriber;
+pub use names::NameResolver;
 
 use crate::access::document::{AccessDocument, Allowance};
 use crate::access::grant::{Scope, Subject};
-use crate::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
+use crate::ids::{InstanceId, KeyId, PrincipalId};
 use crate::machine::command::Command;
-use crate::machine::command_name::CommandName;
+use crate::machine::declaration::Declaration;
 use format_values::list;
-
-/// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
-pub trait NameResolver {
-    /// Formats a time given in milliseconds since the Unix epoch.
-    fn time(&self, at_ms: u64) -> String;
-
-    /// Names a key, without the word "key".
-    fn key(&self, id: KeyId) -> String {
-        id.to_string()
-    }
-
-    /// Names an instance, without the word "instance".
-    fn instance(&self, id: InstanceId) -> String {
-        id.to_string()
-    }
-
-    /// Names a key ring, without the words "key ring".
-    fn ring(&self, id: RingId) -> String {
-        id.to_string()
-    }
-
-    /// Names a principal.
-    fn principal(&self, id: PrincipalId) -> String {
-        id.to_string()
-    }
-
-    /// Returns the principal that a token or an access key belongs to.
-    fn token_owner(&self, _: TokenId) -> Option<PrincipalId> {
-        None
-    }
-
-    /// Returns the principal that has the credential with this ID.
-    fn credential_owner(&self, _: &str) -> Option<PrincipalId> {
-        None
-    }
-}
 
 /// Describes a command with all parameters that affect what it does, as an imperative phrase in lower case.
 ///
 /// Free text appears in double quotes. Wrapped material and hashes of secrets are left out.
 pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
-    command.rules().describe(&CommandDescriber { names })
-}
-
-/// Builds the phrases of a command description from [`NameResolver`].
-pub(crate) struct CommandDescriber<'a> {
-    pub(crate) names: &'a dyn NameResolver,
+    // No policy can cover a command without a text: it comes from the cluster or from custodians, or needs no role.
+    let text =
+        Declaration::text_of(&CommandDescriber { names }, |record| command.rules().declare(record));
+    text.unwrap_or_else(|| format!("run {}, which never needs approvals", command.name()))
 }
 
 impl CommandDescriber<'_> {
@@ -119,10 +84,5 @@ impl CommandDescriber<'_> {
             "{id} ({})",
             if parts.is_empty() { "allows nothing".to_owned() } else { parts.join("; ") }
         )
-    }
-
-    /// Describes a command that no approval policy can cover: it comes from the cluster or from custodians, or needs no role.
-    pub(crate) fn never_needs_approvals(&self, name: CommandName) -> String {
-        format!("run {}, which never needs approvals", name.as_str())
     }
 }

@@ -36,8 +36,13 @@ impl CommandRules for AnchorAudit {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                kept: record.exempt(kept, "only lets the state prune records that files hold"),
+                journals: record.exempt(journals, "the anchor holds them outside its facts")
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

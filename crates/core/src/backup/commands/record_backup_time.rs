@@ -13,8 +13,8 @@ impl CommandRules for NoteBackup {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, _: &mut Declaration) {
+        let Self = self;
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

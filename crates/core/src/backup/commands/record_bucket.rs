@@ -18,8 +18,8 @@ impl CommandRules for RecordBucket {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { url: record.fact("url", url) } = self);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

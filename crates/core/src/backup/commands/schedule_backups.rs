@@ -2,26 +2,14 @@
 
 use super::ScheduleBackups;
 use crate::approvals::description::format_values::{self, counted};
+use crate::feature_levels::TRACKED_BACKUPS;
+use crate::limits;
 use crate::machine::model::BackupSchedule;
 use crate::machine::prelude::*;
-use crate::{feature_levels, limits};
 
 impl CommandRules for ScheduleBackups {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place(CommandName::ScheduleBackups, Action::ManageMembers, Scope::Cluster)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        match &self.schedule {
-            Some(BackupSchedule { every_ms, keep, folder }) => {
-                AuditFacts::one("every_s", every_ms / 1_000).and("keep", keep).and("folder", folder)
-            }
-            None => AuditFacts::one("schedule", "off"),
-        }
-    }
-
-    fn facts_since(&self) -> u32 {
-        feature_levels::TRACKED_BACKUPS
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -31,12 +19,20 @@ impl CommandRules for ScheduleBackups {
         Ok(Effect::BackupsScheduled)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { schedule } = self;
-        match schedule {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                schedule: match schedule {
+                    Some(schedule) => schedule.declare(record),
+                    None => record.since(TRACKED_BACKUPS, "schedule", &"off"),
+                }
+            } = self
+        );
+
+        record.text(&|_| match schedule {
             Some(schedule) => format_values::backups(schedule),
             None => "turn scheduled backups off".to_owned(),
-        }
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
@@ -55,5 +51,17 @@ impl CommandRules for ScheduleBackups {
 
     fn on_restore(&self) -> RestoreRule {
         RestoreRule::Lost
+    }
+}
+
+impl BackupSchedule {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                every_ms: record.seconds(TRACKED_BACKUPS, "every_s", Some(*every_ms)),
+                keep: record.since(TRACKED_BACKUPS, "keep", keep),
+                folder: record.since(TRACKED_BACKUPS, "folder", folder)
+            } = self
+        );
     }
 }

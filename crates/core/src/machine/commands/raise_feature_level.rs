@@ -19,8 +19,8 @@ impl CommandRules for RaiseFeatureLevel {
         Ok(Effect::FeatureLevel { level })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { level: record.fact("level", level) } = self);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -33,8 +33,8 @@ impl CommandRules for Tick {
         Ok(Effect::Ticked { keys, lapsed })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, _: &mut Declaration) {
+        let Self = self;
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

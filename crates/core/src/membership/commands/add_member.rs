@@ -3,6 +3,7 @@
 use super::AddMember;
 use crate::approvals::description::format_values::quoted;
 use crate::codec::hex;
+use crate::ids::MemberId;
 use crate::machine::prelude::*;
 use crate::membership::Member;
 use crate::{erasure, feature_levels};
@@ -14,10 +15,6 @@ impl CommandRules for AddMember {
 
     fn since(&self) -> u32 {
         self.replaces.as_ref().map_or(1, |_| feature_levels::ERASURE_LOOKUPS)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("node", self.member.node_id)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -43,10 +40,23 @@ impl CommandRules for AddMember {
         Ok(Effect::Member { node_id: self.member.node_id })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { member, replaces } = self;
-        let replaced = replaces.iter().flatten().map(|id| format!(", replacing member {id:016x}"));
-        format!("add {} to the cluster{}", describe_member(member), replaced.collect::<String>())
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                member: member.declare(record),
+                replaces: record.list("replaces", replaces.iter().flatten().copied().map(MemberId))
+            } = self
+        );
+
+        record.text(&|_| {
+            let replaced =
+                replaces.iter().flatten().map(|id| format!(", replacing member {id:016x}"));
+            format!(
+                "add {} to the cluster{}",
+                describe_member(member),
+                replaced.collect::<String>()
+            )
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

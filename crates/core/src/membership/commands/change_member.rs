@@ -2,6 +2,7 @@
 
 use super::add_member::describe_member;
 use super::{ChangeMember, MemberChange};
+use crate::audit::fact_value::join_list;
 use crate::feature_levels;
 use crate::machine::prelude::*;
 use crate::membership::{Demotion, Member, MembersRecord, targets};
@@ -27,14 +28,6 @@ impl CommandRules for ChangeMember {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        let others =
-            Vec::from_iter(self.members().skip(1).map(|member| member.node_id.to_string()));
-        AuditFacts::one("node", self.member.node_id)
-            .and_some("other_nodes", (!others.is_empty()).then(|| others.join(",")))
-            .and_some("force", self.force)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         targets::check_in_state(&step.read(), self).map_err(Refusal::Precondition)?;
 
@@ -56,23 +49,37 @@ impl CommandRules for ChangeMember {
         Ok(Effect::Member { node_id: self.member.node_id })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { member: _, to, force: _, together } = self;
+    fn declare(&self, record: &mut Declaration) {
+        let others = join_list(self.members().skip(1).map(|member| member.node_id));
+        record.fact("other_nodes", &(!others.is_empty()).then_some(others));
+        decide!(
+            Self {
+                member: member.declare(record),
+                to: record.fact("change", to),
+                force: record.fact("force", force),
+                together: for (other, number) in together.iter().flatten().zip(1..) {
+                    record.prefixed(&format!("other_{number}_"), &|record| other.declare(record));
+                }
+            } = self
+        );
 
-        let members = Vec::from_iter(self.members().map(describe_member)).join(" and ");
-        let change = match to {
-            MemberChange::Voter if together.is_some() => format!("promote {members} to voters"),
-            MemberChange::Voter => format!("promote {members} to a voter"),
-            MemberChange::Removed => format!("permanently remove {members}"),
-            MemberChange::Leader => format!("transfer leadership to {members}"),
-            MemberChange::Learner => format!("demote {members} to a learner"),
-        };
+        record.text(&|_| {
+            let members = Vec::from_iter(self.members().map(describe_member)).join(" and ");
+            let change = match to {
+                MemberChange::Voter if together.is_some() => format!("promote {members} to voters"),
+                MemberChange::Voter => format!("promote {members} to a voter"),
+                MemberChange::Removed => format!("permanently remove {members}"),
+                MemberChange::Leader => format!("transfer leadership to {members}"),
+                MemberChange::Learner => format!("demote {members} to a learner"),
+            };
 
-        if self.is_forced() {
-            change + ", even if losing one site would then stop the service or lose data (--force)"
-        } else {
-            change
-        }
+            if self.is_forced() {
+                change
+                    + ", even if losing one site would then stop the service or lose data (--force)"
+            } else {
+                change
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -24,20 +24,6 @@ impl CommandRules for ChangeSites {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self {
-            Self::Site(node, site) => {
-                AuditFacts::one("node", node).and_some("site", site.as_deref())
-            }
-            Self::Prefer(site) => AuditFacts::default().and_some("site", site.as_deref()),
-            Self::InviteWitness(invitation) => invitation.facts(),
-            Self::Drilled(site, index) => AuditFacts::default()
-                .and_some("site", site.as_deref())
-                .and_some("backup_log_index", *index),
-            Self::EndUploads => AuditFacts::default(),
-        }
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         targets::check_in_state(&step.read(), self).map_err(Refusal::Precondition)?;
 
@@ -65,8 +51,22 @@ impl CommandRules for ChangeSites {
         Ok(effect)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
+    fn declare(&self, record: &mut Declaration) {
         match self {
+            Self::Site(node, site) => {
+                record.since(1, "node", node);
+                record.since(1, "site", site);
+            }
+            Self::Prefer(site) => record.since(1, "site", site),
+            Self::InviteWitness(invitation) => invitation.declare(record),
+            Self::Drilled(site, index) => {
+                record.since(1, "site", site);
+                record.since(1, "backup_log_index", index);
+            }
+            Self::EndUploads => {}
+        }
+
+        record.text(&|_| match self {
             Self::Site(node, Some(site)) => {
                 format!("record that node {node} stands in the site {site:?}")
             }
@@ -78,7 +78,7 @@ impl CommandRules for ChangeSites {
             }
             Self::Drilled(..) => "record that a site drill has passed".to_owned(),
             Self::EndUploads => "accept that no node uploads off-site backups".to_owned(),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -10,10 +10,6 @@ impl CommandRules for ClearClaim {
         CommandSpec::of_place(CommandName::ClearClaim, Action::ManageMembers, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("claim", self.claim)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
 
@@ -31,8 +27,12 @@ impl CommandRules for ClearClaim {
         Ok(Effect::Member { node_id: 0 })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        format!("clear the claim {}, which says that a promotion replaced this cluster", self.claim)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { claim: record.fact("claim", &claim.to_string()) } = self);
+
+        record.text(&|_| {
+            format!("clear the claim {claim}, which says that a promotion replaced this cluster")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

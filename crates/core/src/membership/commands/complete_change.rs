@@ -2,6 +2,7 @@
 
 use super::{MemberChange, SettleMember};
 use crate::erasure;
+use crate::ids::MemberId;
 use crate::machine::prelude::*;
 use crate::membership::Member;
 
@@ -53,8 +54,13 @@ impl CommandRules for SettleMember {
         Ok(Effect::Member { node_id: settled.node_id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                member: record.fact("member", &MemberId(*member)),
+                was_to: record.fact("change", was_to)
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -10,10 +10,6 @@ impl CommandRules for InviteMember {
         CommandSpec::of_place(CommandName::InviteMember, Action::ManageMembers, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("node", self.node_id)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (mut members, now_ms) = (step.read().members(), step.time.unscaled_ms);
         members.check_number(self.node_id)?;
@@ -25,9 +21,12 @@ impl CommandRules for InviteMember {
         Ok(Effect::Member { node_id: self.node_id })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { node_id, hash: _ } = self;
-        format!("let a new node {node_id} join the cluster with a join token")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { node_id: record.since(1, "node", node_id), hash: record.secret(hash) } = self
+        );
+
+        record.text(&|_| format!("let a new node {node_id} join the cluster with a join token"));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

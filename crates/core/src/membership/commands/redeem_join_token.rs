@@ -1,6 +1,7 @@
 //! Admitting a node that presents a join token.
 
 use super::AdmitMember;
+use crate::ids::MemberId;
 use crate::machine::prelude::*;
 use crate::membership::Member;
 use crate::{erasure, feature_levels};
@@ -12,10 +13,6 @@ impl CommandRules for AdmitMember {
 
     fn since(&self) -> u32 {
         self.replaces.as_ref().map_or(1, |_| feature_levels::ERASURE_LOOKUPS)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("node", self.member.node_id)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -33,8 +30,14 @@ impl CommandRules for AdmitMember {
         Ok(Effect::Member { node_id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                member: member.declare(record),
+                hash: record.secret(hash),
+                replaces: record.list("replaces", replaces.iter().flatten().copied().map(MemberId))
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

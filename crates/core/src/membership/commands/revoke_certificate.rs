@@ -21,11 +21,20 @@ impl CommandRules for RevokeCertificate {
         Ok(Effect::Certificate)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { certificate: RevokedCertificate { sha256, over_ms } } = self;
-        let sha256 = hex(sha256);
-        let until = words.names.time(*over_ms);
-        format!("refuse certificates whose public key has SHA-256 {sha256} until {until}")
+    fn declare(&self, record: &mut Declaration) {
+        let Self { certificate } = self;
+        decide!(
+            RevokedCertificate {
+                sha256: record.fact("public_key_sha256", sha256),
+                over_ms: record.fact(AuditFacts::UNTIL, over_ms)
+            } = certificate
+        );
+
+        record.text(&|words| {
+            let sha256 = hex(sha256);
+            let until = words.names.time(*over_ms);
+            format!("refuse certificates whose public key has SHA-256 {sha256} until {until}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -23,12 +23,15 @@ impl CommandRules for AcceptTime {
         Ok(follow(step, ahead_ms))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { ahead_ms } = self;
-        format!(
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { ahead_ms: record.fact("ahead_ms", ahead_ms) } = self);
+
+        record.text(&|_| {
+format!(
             "move cluster time forward by {} h: timers that are due by then will run immediately and may destroy keys",
             ahead_ms / crate::limits::HOUR_MS
         )
+});
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -14,11 +14,12 @@ impl CommandRules for SettleTime {
             return Err(Refusal::NotDue);
         }
         let ahead_ms = step.time.ahead_ms.unwrap_or(0);
+        step.record_result("ahead_ms", &ahead_ms);
         Ok(follow(step, ahead_ms))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, _: &mut Declaration) {
+        let Self = self;
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
