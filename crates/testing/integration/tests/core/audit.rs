@@ -249,6 +249,6 @@ fn the_record_names_a_key_by_id_and_holds_no_contents() {
     script.admin().send(Command::UpdateKey(change)).unwrap();
     for record in script.audit() {
         let text = format!("{record:?}");
-        assert!(!text.contains("orders") && !text.contains("description"), "{text}");
+        assert!(!text.contains("orders") && !text.contains("stays in"), "{text}");
     }
 }
