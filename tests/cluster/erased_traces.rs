@@ -10,7 +10,8 @@ use data_encoding::BASE64;
 use memchr::memmem;
 use serde_json::{Value, json};
 
-use super::erasure::{start, wait_open};
+use super::erasure::{files_with, run, start, wait_open};
+use crate::common::{tenant, waits};
 use crate::https;
 
 /// Where a key's material comes from.
@@ -90,6 +91,48 @@ impl Marker<'_> {
         Ok(key)
     }
 
+    /// Creates, changes and purges a key in a new instance in which each of these steps needs an approval. The instance is
+    /// named after its setting `history`. Returns the key's ID.
+    fn purge_under_policy(&mut self, history: &str, reason: &str) -> Result<String> {
+        let admin = self.cluster.cli();
+        let windows = "--grace 0s --restore-window 0s --purge-floor 0s --auto-purge 0s";
+        run(
+            &admin,
+            &format!("instance create {history} --preset scheduled --history {history} {windows}"),
+        )?;
+        let mary = tenant(self.cluster, &format!("mary-{history}"), "Manager", history)?;
+        let max = tenant(self.cluster, &format!("max-{history}"), "Manager", history)?;
+        let operations = "CreateKey,UpdateKey,ManageAliases,DeleteKey";
+        run(
+            &admin,
+            &format!("policy set instance:{history} --operations {operations} --approvers 2 --yes"),
+        )?;
+
+        let decide = |command: &str, verb: &str, reason: &str| {
+            let line = format!("key {command} --reason {reason} -o json");
+            let request = waits(&mary.run(&line.split(' ').collect::<Vec<_>>())?)?;
+            let id = request["id"].as_str().unwrap_or_default();
+            let voter = if verb == "withdraw" { &mary } else { &max };
+            run(voter, &format!("approval {verb} {id} --reason {reason}"))
+        };
+
+        let alias = self.text("an approved alias")?;
+        let label = self.text("an approved label")?;
+        decide(&format!("create {alias} --label mark={label}"), "approve", reason)?;
+        self.add_wrapped_material(&label)?;
+        let shown = run(&mary, &format!("key show {alias}"))?;
+        let key = shown["key"]["id"].as_str().unwrap_or_default();
+
+        for verb in ["approve", "reject", "withdraw"] {
+            let description = self.text("a requested description")?;
+            decide(&format!("update {key} --description {description}"), verb, reason)?;
+        }
+        let alias = self.text("a requested alias")?;
+        decide(&format!("alias add {key} {alias}"), "approve", reason)?;
+        decide(&format!("delete {key} --yes"), "approve", "end-of-contract")?;
+        Ok(key.to_owned())
+    }
+
     /// Takes the wrapped material from the log entry that created the key, where it follows the label.
     fn add_wrapped_material(&mut self, label: &str) -> Result<()> {
         for file in files_below(&self.cluster.dir().join("node-1/data/log"))? {
@@ -142,4 +185,32 @@ fn after_a_receipt_no_file_holds_a_purged_key_of_any_algorithm_or_origin() -> Re
     let shown = wait_open(&auditor, &format!("key erasure {last}"), &[])?;
     let traces = marker.traces()?;
     ensure(traces.is_empty(), || format!("{traces:#?}\nremain after {shown}"))
+}
+
+#[test]
+fn approvals_leave_nothing_of_a_purged_key_and_reasons_go_with_its_history() -> Result<()> {
+    let (cluster, auditor) = start(1, "every_s = 1", "--history keep")?;
+    let mut marker =
+        Marker { cluster: &cluster, token: String::new(), scanner: SecretScanner::default() };
+    let dropped_reason = marker.text("a reason in a dropped history")?;
+
+    for (history, reason) in [("keep", "reason-that-stays"), ("drop", &dropped_reason)] {
+        let key = marker.purge_under_policy(history, reason)?;
+        let shown = wait_open(&auditor, &format!("key erasure {key}"), &[])?;
+        let traces = marker.traces()?;
+        ensure(traces.is_empty(), || format!("{traces:#?}\nremain after {shown}"))?;
+
+        let listed = run(&auditor, &format!("audit list --key {key} --action DeleteKey"))?;
+        let purge = &listed["records"][0];
+        let is_explained = purge["about"]["justification"] == "end-of-contract"
+            && purge["about"]["key_state"] == "Purged"
+            && purge["about"]["nodes"] == "1"
+            && purge["approved_by"] == json!([format!("max-{history}")]);
+        ensure(is_explained, || purge.to_string())?;
+    }
+
+    run(&auditor, "audit export --out export")?;
+    run(&auditor, "audit verify export --anchors export/changes.jsonl")?;
+    let kept = files_with(&cluster.dir().join("export"), b"reason-that-stays")?;
+    ensure(!kept.is_empty(), || "a kept history has lost its reasons".to_owned())
 }

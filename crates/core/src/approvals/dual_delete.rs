@@ -2,7 +2,7 @@
 
 use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions, PolicyExtras};
 use super::roster::check_satisfiable;
-use super::{PolicyInForce, accepted_approvers};
+use super::{PolicyInForce, accepted_approvers, policy_fact};
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
 use crate::access::{self, Authenticated, Resource};
@@ -14,6 +14,20 @@ impl PolicyExtras {
     pub(crate) fn changes(&self, present: Option<&ApprovalPolicy>) -> bool {
         let is_dual = present.is_some_and(|policy| policy.covers(Action::DeleteKey));
         self.dual_delete.is_some_and(|wanted| wanted != is_dual)
+    }
+
+    /// Adds the policy that has replaced `former` in `scope` to the command's audit record, if this has changed it.
+    pub(crate) fn record_policy(
+        &self,
+        step: &mut ApplyContext,
+        scope: Scope,
+        former: Option<&ApprovalPolicy>,
+        new: Option<&ApprovalPolicy>,
+    ) {
+        if self.changes(former) {
+            step.record_result("scope", &scope);
+            step.record_result(policy_fact::POLICY, &policy_fact::format(new));
+        }
     }
 
     /// Returns the approval policy that replaces `present` in `scope`. Only an instance can lose its policy.

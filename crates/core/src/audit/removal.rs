@@ -70,9 +70,11 @@ pub struct RemovedRecords {
 
 impl RemovedRecords {
     pub(crate) fn facts(&self) -> AuditFacts {
-        let log = self.journal.map(|JournalId { node, worker }| format!("{node}/{worker}"));
-        let count = self.runs.iter().map(|run| run.count).fold(0, u64::saturating_add);
-        let runs: Vec<_> = self.runs.iter().map(RemovedRun::text).collect();
+        let Self { journal, runs } = self;
+
+        let log = journal.map(|JournalId { node, worker }| format!("{node}/{worker}"));
+        let count = runs.iter().map(|run| run.count).fold(0, u64::saturating_add);
+        let runs: Vec<_> = runs.iter().map(RemovedRun::text).collect();
         AuditFacts::one(LOG_FACT, log.as_deref().unwrap_or(CHANGES_LOG))
             .and(COUNT_FACT, count)
             .and(RUNS_FACT, runs.join(","))

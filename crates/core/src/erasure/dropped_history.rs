@@ -27,7 +27,9 @@ impl State<'_> {
     }
 }
 
-/// Returns the key that a record is about. The record of a role binding names it only as the scope.
+/// Returns the key that a record is about. The record of a role binding names it only as the scope, and that of a
+/// vote only as the key of its request.
 fn key_of(key: Option<KeyId>, facts: Option<&AuditFacts>) -> Option<KeyId> {
-    key.or_else(|| facts?.0.get("scope")?.strip_prefix("key:")?.parse().ok().map(KeyId))
+    key.or_else(|| facts?.request_key())
+        .or_else(|| facts?.0.get("scope")?.strip_prefix("key:")?.parse().ok().map(KeyId))
 }

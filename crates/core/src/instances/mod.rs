@@ -8,6 +8,7 @@ pub mod rules;
 
 use crate::access::binding_limits_and_gc;
 use crate::approvals::policy::ApprovalPolicy;
+use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys::history::Tombstone;
@@ -138,15 +139,8 @@ pub(crate) fn purge_closed(step: &mut ApplyContext) -> u32 {
         }
         if let Some(key) = step.read().key(id) {
             records += keys::records_of(&key);
-            let draft = AuditRecordDraft {
-                index: step.index,
-                principal: PrincipalId::NOBODY,
-                action: CommandName::PurgeClosed.as_str(),
-                key: Some(id),
-                refused: None,
-                request: RequestId::NONE,
-            };
-            audit::append(step.state, step.machine, draft);
+            let facts = keys::audit_records::purge_facts(step, &key);
+            record_purge(step, Some(id), facts);
             keys::remove(step, &key, now_ms);
         }
         purged += 1;
@@ -154,8 +148,24 @@ pub(crate) fn purge_closed(step: &mut ApplyContext) -> u32 {
     if step.read().keys_of(instance.id, None, 1).is_empty() {
         set_closing(step, &instance, None);
         remove(step, &instance);
+        if step.has_complete_records() {
+            record_purge(step, None, AuditFacts::one(AuditFacts::INSTANCE, instance.id));
+        }
     }
     purged
+}
+
+/// Records the purge of a closed instance, or of one of its keys.
+fn record_purge(step: &mut ApplyContext, key: Option<KeyId>, facts: AuditFacts) {
+    let draft = AuditRecordDraft {
+        index: step.index,
+        principal: PrincipalId::NOBODY,
+        action: CommandName::PurgeClosed.as_str(),
+        key,
+        refused: None,
+        request: RequestId::NONE,
+    };
+    audit::append_with(step.state, step.machine, draft, None, facts);
 }
 
 /// Until when an instance can be reopened if its window starts now.

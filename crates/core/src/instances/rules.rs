@@ -48,14 +48,21 @@ pub struct KeyAdmission {
 }
 
 impl KeyAdmission {
-    /// Describes what is forbidden.
+    /// Describes what is forbidden. Audit records contain these words, so they must not change.
     pub fn forbidden(self) -> Vec<&'static str> {
+        let Self {
+            no_generated_keys,
+            no_generated_secrets,
+            no_imported_keys,
+            no_imported_secrets,
+            no_plain_imports,
+        } = self;
         let all = [
-            (self.no_generated_keys, "generated keys"),
-            (self.no_generated_secrets, "generated secrets"),
-            (self.no_imported_keys, "imported keys"),
-            (self.no_imported_secrets, "imported secrets"),
-            (self.no_plain_imports, "unwrapped imports"),
+            (no_generated_keys, "generated keys"),
+            (no_generated_secrets, "generated secrets"),
+            (no_imported_keys, "imported keys"),
+            (no_imported_secrets, "imported secrets"),
+            (no_plain_imports, "unwrapped imports"),
         ];
         all.into_iter().filter_map(|(is_forbidden, name)| is_forbidden.then_some(name)).collect()
     }

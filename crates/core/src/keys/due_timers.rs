@@ -3,9 +3,8 @@
 use super::history::{EventKind, HistoryRecord};
 use super::lifecycle::{KeyState, TransitionTarget};
 use super::model::KeyRecord;
-use super::store;
 use super::timers::{self, FiredTimer};
-use crate::audit::{self, AuditRecordDraft};
+use super::{audit_records, store};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::context::ApplyContext;
@@ -37,7 +36,7 @@ fn run_all(step: &mut ApplyContext, key: &KeyRecord) -> Option<KeyRecord> {
     let mut present = key.clone();
     let mut after = present.clone();
     while let Some(fired) = timers::run_next(&mut after, step.now_ms) {
-        audit_of(step, key, &fired);
+        audit_records::record_timer(step, &present, &after, &fired);
         if fired.next == TransitionTarget::Purged {
             store::remove(step, &present, fired.at_ms);
             return None;
@@ -68,18 +67,6 @@ fn entry(step: &ApplyContext, after: &KeyRecord, fired: &FiredTimer) -> HistoryR
         index: step.index,
         approved_by: None,
     }
-}
-
-fn audit_of(step: &mut ApplyContext, key: &KeyRecord, fired: &FiredTimer) {
-    let draft = AuditRecordDraft {
-        index: step.index,
-        principal: PrincipalId::NOBODY,
-        action: fired.timer.name(),
-        key: Some(key.id),
-        refused: fired.held.then_some("RETENTION"),
-        request: RequestId::NONE,
-    };
-    audit::append(step.state, step.machine, draft);
 }
 
 /// Runs the due timers of a bounded number of keys, the earliest first. Returns the number of keys.

@@ -1,6 +1,7 @@
 //! Helpers shared by the commands on keys. Every command that changes an existing key goes through [`on_key`], which
 //! maintains the key's history and derived records.
 
+pub(crate) mod audit_records;
 pub mod certificates;
 pub mod client_cache;
 pub(crate) mod commands;
@@ -36,6 +37,7 @@ pub(crate) use due_timers::records_of;
 pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
+use crate::audit::attributes::AuditFacts;
 use crate::instances::check_open;
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
@@ -56,6 +58,9 @@ pub(crate) fn on_key(
     work: impl FnOnce(&mut ApplyContext, &mut KeyRecord) -> Result<TransitionTarget, Refusal>,
 ) -> Result<Effect, Refusal> {
     let before = step.key.take().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
+    // This saves the audit record a second read of the key.
+    step.record_result(AuditFacts::INSTANCE, &before.instance);
+
     let mut after = before.clone();
     // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
     let is_free = command.about().given_by == RequiredCaller::Cluster;
@@ -70,10 +75,14 @@ pub(crate) fn on_key(
         }
     };
     if next == TransitionTarget::Purged {
+        audit_records::add_result(step, &before, None);
         store::remove(step, &before, step.now_ms);
         return Ok(Effect::Purged { key: before.id });
     }
     timers::enter(&mut after, next, step.now_ms);
+    if before.deletion.is_some() || after.deletion.is_some() {
+        audit_records::add_result(step, &before, Some(&after));
+    }
     Ok(changed(step, &before, after, command.about().name.as_str()))
 }
 

@@ -52,6 +52,14 @@ impl VersionSet {
         self.0.iter().flat_map(|(first, last)| *first..=*last)
     }
 
+    /// Returns each range as audit records have it: `7` or `1-3`.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(first, last)| match first == last {
+            true => first.to_string(),
+            false => format!("{first}-{last}"),
+        })
+    }
+
     pub(super) fn is_single(&self) -> bool {
         matches!(self.0[..], [(first, last)] if first == last)
     }

@@ -143,8 +143,16 @@ impl TransitChange {
         Err(Refusal::Transit(problem))
     }
 
-    /// Describes the change for approvers.
+    /// Describes the change for approvers. Audit records contain these words, so they must not change.
     pub(crate) fn describe(&self) -> Vec<String> {
+        let Self {
+            deletion_allowed,
+            allow_plaintext_backup,
+            exportable,
+            min_encryption_version,
+            min_decryption_version,
+        } = *self;
+
         let deletion = |allowed| {
             if allowed {
                 "allow deletion through transit"
@@ -153,11 +161,11 @@ impl TransitChange {
             }
         };
         [
-            self.exportable.then(|| "make it exportable, permanently".to_owned()),
-            self.allow_plaintext_backup.then(|| "allow plaintext backups".to_owned()),
-            self.deletion_allowed.map(|it| deletion(it).to_owned()),
-            self.min_encryption_version.map(|it| format!("minimum encryption version {it}")),
-            self.min_decryption_version.map(|it| format!("minimum decryption version {it}")),
+            exportable.then(|| "make it exportable, permanently".to_owned()),
+            allow_plaintext_backup.then(|| "allow plaintext backups".to_owned()),
+            deletion_allowed.map(|allowed| deletion(allowed).to_owned()),
+            min_encryption_version.map(|version| format!("minimum encryption version {version}")),
+            min_decryption_version.map(|version| format!("minimum decryption version {version}")),
         ]
         .into_iter()
         .flatten()

@@ -26,7 +26,9 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
     };
     if is_purged(merge, &before, later.as_ref()) {
         merge.name(RestoreProblem::Purged, instance_name(step, &before), Some(before.id.0));
-        keys::remove(step, &as_purged(merge, before, later.as_ref()), step.now_ms);
+        let purged = as_purged(merge, before, later.as_ref());
+        keys::audit_records::record_purge_within(step, &purged, merge.action);
+        keys::remove(step, &purged, step.now_ms);
         merge.report.purged += 1;
         return;
     }

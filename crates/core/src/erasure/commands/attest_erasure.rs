@@ -1,16 +1,15 @@
 //! Storing a member's erasure receipt.
 
 use super::AttestErasure;
+use crate::audit::key_facts;
+use crate::erasure::receipt::{ErasureReceipt, SignedErasureReceipt};
+use crate::ids::MemberId;
 use crate::limits;
 use crate::machine::prelude::*;
 
 impl CommandRules for AttestErasure {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_cluster(CommandName::AttestErasure)
-    }
-
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("node", self.0.receipt.node).and("log_index", self.0.receipt.covers)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -34,8 +33,27 @@ impl CommandRules for AttestErasure {
         Ok(Effect::Member { node_id: receipt.node })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        let Self(signed) = self;
+        decide!(
+            SignedErasureReceipt {
+                receipt: record.digest("receipt_sha256", receipt.text().as_bytes()),
+                node_key: record.fact("node_key", node_key),
+                signature: record.exempt(signature, "only the whole receipt can be verified")
+            } = &**signed
+        );
+
+        decide!(
+            ErasureReceipt {
+                keyspace: record.exempt(keyspace, "the digest of the receipt covers it"),
+                node: record.since(1, key_facts::NODE, node),
+                member: record.fact(key_facts::MEMBER, &MemberId(*member)),
+                covers: record.since(1, key_facts::LOG_INDEX, covers),
+                attested_at_ms: record.fact("attested_at_ms", attested_at_ms),
+                erased: record.fact("erased_files", &erased.len()),
+                kept: record.fact(key_facts::KEPT_FILES, &kept.len())
+            } = receipt
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -10,10 +10,6 @@ impl CommandRules for DropHistory {
         CommandSpec::of_cluster(CommandName::DropHistory)
     }
 
-    fn facts(&self) -> AuditFacts {
-        self.0.facts()
-    }
-
     /// A refusal is not audited, so every record of this action in the audit log stands for an accepted list.
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let has_dropped = step.read().erasure_log().is_some_and(|it| it.latest_history_drop > 0);
@@ -39,8 +35,11 @@ impl CommandRules for DropHistory {
         Ok(Effect::HistoryDropped)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        let Self(removed) = self;
+        for (name, value) in &removed.facts().0 {
+            record.since(1, name, value);
+        }
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -17,14 +17,6 @@ impl CommandRules for AddSubscription {
         self.topics.iter().map(|topic| topic.since()).max().unwrap_or(1)
     }
 
-    fn facts(&self) -> AuditFacts {
-        let to = match &self.to {
-            NotificationDestination::Webhook { host, .. } => host,
-            NotificationDestination::Mail(address) => address,
-        };
-        AuditFacts::one("subscription", self.id).and("to", to)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         if step.principal == PrincipalId::NOBODY {
@@ -69,14 +61,33 @@ impl CommandRules for AddSubscription {
         Ok(Effect::Subscription(self.id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { id: _, name, to, topics } = self;
-        let events = list(topics.iter().map(|topic| topic.name().to_owned()), "all events");
-        let to = match to {
-            NotificationDestination::Webhook { host, wrapped: _ } => format!("a webhook on {host}"),
-            NotificationDestination::Mail(address) => address.clone(),
-        };
-        format!("add the subscription {name}, which sends {events} to {to}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                id: record.since(1, "subscription", id),
+                name: record.fact("name", name),
+                to: match to {
+                    NotificationDestination::Webhook { host, wrapped } => {
+                        record.since(1, "to", host);
+                        record.flag("webhook", true);
+                        record.secret(wrapped);
+                    }
+                    NotificationDestination::Mail(address) => record.since(1, "to", address),
+                },
+                topics: record.list("topics", topics.iter().map(|topic| topic.name()))
+            } = self
+        );
+
+        record.text(&|_| {
+            let events = list(topics.iter().map(|topic| topic.name().to_owned()), "all events");
+            let to = match to {
+                NotificationDestination::Webhook { host, wrapped: _ } => {
+                    format!("a webhook on {host}")
+                }
+                NotificationDestination::Mail(address) => address.clone(),
+            };
+            format!("add the subscription {name}, which sends {events} to {to}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

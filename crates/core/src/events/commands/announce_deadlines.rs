@@ -40,8 +40,11 @@ impl CommandRules for AnnounceDeadlines {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { deadlines: record.exempt(deadlines, "reminders leave events, and no record") } =
+                self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

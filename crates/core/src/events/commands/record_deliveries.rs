@@ -27,8 +27,11 @@ impl CommandRules for NoteDeliveries {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { told: record.exempt(told, "the progress of deliveries leaves no record") } =
+                self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -9,10 +9,6 @@ impl CommandRules for RemoveSubscription {
         CommandSpec::of_place(CommandName::RemoveSubscription, Action::Status, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("subscription", self.id)
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
         let manages = held.permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
@@ -23,9 +19,13 @@ impl CommandRules for RemoveSubscription {
         Ok(Effect::Subscription(self.id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { name, id: _ } = self;
-        format!("remove the subscription {name}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { name: record.fact("name", name), id: record.since(1, "subscription", id) } =
+                self
+        );
+
+        record.text(&|_| format!("remove the subscription {name}"));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -13,14 +13,6 @@ impl CommandRules for SetMail {
         CommandSpec::of_place(CommandName::SetMail, Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        let facts = AuditFacts::one("principal", self.principal);
-        match &self.mail {
-            Some(mail) => facts.and("email", mail),
-            None => facts,
-        }
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut record = principal_helpers::find(step.state, self.principal)?;
@@ -29,14 +21,20 @@ impl CommandRules for SetMail {
         Ok(Effect::Principal(self.principal))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { principal, mail } = self;
-        match mail {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                principal: record.since(1, "principal", principal),
+                mail: record.since(1, "email", mail)
+            } = self
+        );
+
+        record.text(&|words| match mail {
             Some(mail) => {
                 format!("set the email address of {} to {mail}", words.principal(principal))
             }
             None => format!("remove the email address of {}", words.principal(principal)),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

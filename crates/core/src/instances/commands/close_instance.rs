@@ -32,10 +32,6 @@ impl CommandRules for CloseInstance {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("instance", self.instance)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let instance = instances::find_open(step, self.instance)?;
         if instance.name == instances::DEFAULT {
@@ -59,13 +55,23 @@ impl CommandRules for CloseInstance {
         Ok(Effect::Instance(self.instance))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, only_destroyed } = self;
-        let instance = words.instance(instance);
-        if *only_destroyed == Some(true) {
-            return format!("close {instance}, whose keys are all destroyed");
-        }
-        format!("close {instance}: its keys will stop working immediately and will be purged later")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.since(1, AuditFacts::INSTANCE, instance),
+                only_destroyed: record.fact("only_destroyed", only_destroyed)
+            } = self
+        );
+
+        record.text(&|words| {
+            let instance = words.instance(instance);
+            if *only_destroyed == Some(true) {
+                return format!("close {instance}, whose keys are all destroyed");
+            }
+            format!(
+                "close {instance}: its keys will stop working immediately and will be purged later"
+            )
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

@@ -16,17 +16,6 @@ impl CommandRules for CreateInstance {
         self.annotations.as_ref().map_or(self.policy.since(), |_| feature_levels::INSTANCE_RULES)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("instance", self.id)
-    }
-
-    fn facts_at(&self, level: u32) -> AuditFacts {
-        match level >= feature_levels::SETTINGS_AUDITED {
-            true => self.facts().and_windows(&self.policy),
-            false => self.facts(),
-        }
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let (id, name) = (self.id, &self.name);
@@ -49,10 +38,20 @@ impl CommandRules for CreateInstance {
         Ok(Effect::Instance(id))
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { id: _, name, policy, annotations: _ } = self;
-        let policy = list(format_values::deletion_policy(policy), "the default");
-        format!("create instance {name} with this deletion policy: {policy}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                id: record.since(1, AuditFacts::INSTANCE, id),
+                name: record.fact("name", name),
+                policy: policy.declare(record),
+                annotations: record.erasable("annotations", annotations.is_some())
+            } = self
+        );
+
+        record.text(&|_| {
+            let policy = list(format_values::deletion_policy(policy), "the default");
+            format!("create instance {name} with this deletion policy: {policy}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -14,10 +14,6 @@ impl CommandRules for CreateRing {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ring", self.id)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (id, instance, name) = (self.id, self.instance, &self.name);
         let mut record = instances::find_open(step, instance)?;
@@ -42,9 +38,16 @@ impl CommandRules for CreateRing {
         Ok(Effect::Ring { instance, ring: id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { id: _, instance, name } = self;
-        format!("create key ring {name} in {}", words.instance(instance))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                id: record.since(1, "ring", id),
+                instance: record.fact(AuditFacts::INSTANCE, instance),
+                name: record.fact("name", name)
+            } = self
+        );
+
+        record.text(&|words| format!("create key ring {name} in {}", words.instance(instance)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

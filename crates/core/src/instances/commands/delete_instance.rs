@@ -20,10 +20,6 @@ impl CommandRules for DeleteInstance {
         PrivilegeImpact::Keys(Scope::Instance(self.instance))
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("instance", self.instance)
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let id = self.instance;
         let instance = instances::find_open(step, id)?;
@@ -43,6 +39,7 @@ impl CommandRules for DeleteInstance {
             let versions = keys.iter().map(|key| key.version_count() as usize).sum();
             LimitKind::VersionsAtOnce.check(versions, limits::VERSIONS_PURGED_PER_ENTRY)?;
             for key in &keys {
+                keys::audit_records::record_purge_within(step, key, self.about().name.as_str());
                 keys::remove(step, key, step.now_ms);
             }
         }
@@ -50,9 +47,12 @@ impl CommandRules for DeleteInstance {
         Ok(Effect::Instance(id))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance } = self;
-        format!("delete {} and purge its destroyed keys", words.instance(instance))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { instance: record.since(1, AuditFacts::INSTANCE, instance) } = self);
+
+        record.text(&|words| {
+            format!("delete {} and purge its destroyed keys", words.instance(instance))
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

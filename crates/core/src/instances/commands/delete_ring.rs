@@ -22,10 +22,6 @@ impl CommandRules for DeleteRing {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ring", self.ring)
-    }
-
     fn widens_rights(&self, _: &ApplyContext) -> bool {
         self.force
     }
@@ -53,10 +49,20 @@ impl CommandRules for DeleteRing {
         Ok(Effect::Ring { instance, ring: id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, ring, force } = self;
-        let moves = if *force { ", and move its destroyed keys to the default ring" } else { "" };
-        format!("delete {}{moves}", words.scope(&Scope::Ring(*instance, *ring)))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.fact(AuditFacts::INSTANCE, instance),
+                ring: record.since(1, "ring", ring),
+                force: record.flag("force", *force)
+            } = self
+        );
+
+        record.text(&|words| {
+            let moves =
+                if *force { ", and move its destroyed keys to the default ring" } else { "" };
+            format!("delete {}{moves}", words.scope(&Scope::Ring(*instance, *ring)))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

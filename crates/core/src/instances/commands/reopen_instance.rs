@@ -13,10 +13,6 @@ impl CommandRules for ReopenInstance {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("instance", self.instance)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let instance = instances::find(step, self.instance)?;
         if let Some(closing) = instance.closing.filter(|_| instance.is_over(step.now_ms)) {
@@ -28,9 +24,10 @@ impl CommandRules for ReopenInstance {
         Ok(Effect::Instance(self.instance))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance } = self;
-        format!("reopen {}", words.instance(instance))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { instance: record.since(1, AuditFacts::INSTANCE, instance) } = self);
+
+        record.text(&|words| format!("reopen {}", words.instance(instance)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

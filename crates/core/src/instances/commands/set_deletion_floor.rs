@@ -15,10 +15,6 @@ impl CommandRules for SetDeletionFloor {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("floor_ms", self.floor_ms)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         if self.floor_ms > limits::MAX_WINDOW_MS {
@@ -28,9 +24,11 @@ impl CommandRules for SetDeletionFloor {
         Ok(Effect::DeletionFloor { floor_ms: self.floor_ms })
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
-        let Self { floor_ms } = self;
-        format!("set the deletion floor of the cluster to {}", duration(*floor_ms))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { floor_ms: record.since(1, "floor_ms", floor_ms) } = self);
+
+        record
+            .text(&|_| format!("set the deletion floor of the cluster to {}", duration(*floor_ms)));
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

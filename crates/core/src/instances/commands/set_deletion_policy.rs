@@ -5,6 +5,7 @@ use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
 use crate::approvals::description::format_values::{self, list};
 use crate::approvals::description::irreversible::weakened_protections;
+use crate::instances::rules::InstanceRules;
 use crate::instances::{self, model::InstanceRecord};
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels, limits};
@@ -36,20 +37,6 @@ impl CommandRules for SetInstancePolicy {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        let dual_delete = self.extras.iter().filter_map(|extras| extras.dual_delete);
-        dual_delete.fold(AuditFacts::one("instance", self.instance), |facts, it| {
-            facts.and("dual_delete", it)
-        })
-    }
-
-    fn facts_at(&self, level: u32) -> AuditFacts {
-        match level >= feature_levels::SETTINGS_AUDITED {
-            true => self.facts().and_windows(&self.policy).and_some("name", self.name.as_ref()),
-            false => self.facts(),
-        }
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut instance = instances::find_open(step, self.instance)?;
         let new_name = self.checked_name(step, who, &instance)?;
@@ -61,8 +48,9 @@ impl CommandRules for SetInstancePolicy {
         }
         if let Some(extras) = &self.extras {
             let scope = Scope::Instance(instance.id);
-            instance.approvals =
-                extras.approval_policy(step, who, scope, instance.approvals.as_ref())?;
+            let former = instance.approvals.take();
+            instance.approvals = extras.approval_policy(step, who, scope, former.as_ref())?;
+            extras.record_policy(step, scope, former.as_ref(), instance.approvals.as_ref());
             instance.annotations = annotations::update::write(
                 step,
                 instance.annotations.as_ref(),
@@ -77,18 +65,36 @@ impl CommandRules for SetInstancePolicy {
         Ok(Effect::Instance(self.instance))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, policy, rules, extras, name } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.since(1, AuditFacts::INSTANCE, instance),
+                policy: policy.declare(record),
+                rules: if let Some(rules) = rules {
+                    declare_rules(rules, record);
+                },
+                extras: if let Some(extras) = extras {
+                    extras.declare(record, 1);
+                },
+                name: record.since(feature_levels::SETTINGS_AUDITED, "name", name)
+            } = self
+        );
 
-        let mut changes = format_values::deletion_policy(policy);
-        changes.extend(rules.iter().flat_map(format_values::rules));
-        changes.extend(extras.iter().flat_map(format_values::extras));
-        changes.extend(name.iter().map(|name| format!("rename it to {name}")));
+        record.text(&|words| {
+            let mut changes = format_values::deletion_policy(policy);
+            changes.extend(rules.iter().flat_map(format_values::rules));
+            changes.extend(extras.iter().flat_map(format_values::extras));
+            changes.extend(name.iter().map(|name| format!("rename it to {name}")));
 
-        let is_extended = rules.is_some() || extras.is_some() || name.is_some();
-        let what = if is_extended { "policies" } else { "deletion policy" };
+            let is_extended = rules.is_some() || extras.is_some() || name.is_some();
+            let what = if is_extended { "policies" } else { "deletion policy" };
 
-        format!("change the {what} of {}: {}", words.instance(instance), list(changes, "no change"))
+            format!(
+                "change the {what} of {}: {}",
+                words.instance(instance),
+                list(changes, "no change")
+            )
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
@@ -133,4 +139,28 @@ impl SetInstancePolicy {
         LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
         Ok(Some(name))
     }
+}
+
+fn declare_rules(rules: &InstanceRules, record: &mut Declaration) {
+    decide!(
+        InstanceRules {
+            rotate_every_ms: record.seconds(
+                feature_levels::COMPLETE_RECORDS,
+                "rotate_every_s",
+                *rotate_every_ms
+            ),
+            admission: match admission.map(|admission| admission.forbidden()) {
+                Some(kinds) if kinds.is_empty() => record.fact("forbid", &"nothing"),
+                Some(kinds) => record.list("forbid", kinds),
+                None => {}
+            },
+            metrics: record.fact("metrics", metrics),
+            networks: match networks.as_deref() {
+                Some([]) => record.fact("networks", &"any"),
+                Some(networks) => record.list("networks", networks.iter().map(ToString::to_string)),
+                None => {}
+            },
+            private_only: record.fact("private_only", private_only)
+        } = rules
+    );
 }

@@ -11,10 +11,6 @@ impl CommandRules for SetQuota {
         CommandSpec::of_place(CommandName::SetQuota, Action::CreateInstance, Scope::Cluster)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("instance", self.instance)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut instance = instances::find_open(step, self.instance)?;
         let before = instance.quota.unwrap_or_default();
@@ -26,10 +22,19 @@ impl CommandRules for SetQuota {
         Ok(Effect::Instance(self.instance))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, keys, calls_per_second } = self;
-        let changes = format_values::quota(*keys, *calls_per_second);
-        format!("change the quota of {}: {changes}", words.instance(instance))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.since(1, AuditFacts::INSTANCE, instance),
+                keys: record.fact("max_keys", keys),
+                calls_per_second: record.fact("calls_per_second", calls_per_second)
+            } = self
+        );
+
+        record.text(&|words| {
+            let changes = format_values::quota(*keys, *calls_per_second);
+            format!("change the quota of {}: {changes}", words.instance(instance))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -37,9 +37,10 @@ impl CommandRules for UseKey {
         Ok(Effect::MayUse { key: self.key, action })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, purpose } = self;
-        purpose.describe(&words.key(key), words)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key), purpose: purpose.declare(record) } = self);
+
+        record.text(&|words| purpose.describe(&words.key(key), words));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -25,9 +25,10 @@ impl CommandRules for CancelDeletion {
         on_key(step, self, |step, key| decide(key, KeyAction::CancelDeletion, step.now_ms))
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("cancel the deletion of {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("cancel the deletion of {}", words.key(key)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -53,8 +53,18 @@ impl CommandRules for CountUses {
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        const REASON: &str = "a usage report leaves no record, because each use has its own";
+
+        decide!(
+            Self {
+                member: record.exempt(member, REASON),
+                report: record.exempt(report, REASON),
+                counts: record.exempt(counts, REASON),
+                status: record.exempt(status, REASON),
+                credentials: record.exempt(credentials, REASON)
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

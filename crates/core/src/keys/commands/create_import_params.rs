@@ -17,10 +17,6 @@ impl CommandRules for CreateImportParams {
         self.scope.map_or(1, |_| feature_levels::HOME_RINGS)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default().and_some("scope", self.scope)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         let instance = instances::find_open(step, self.instance)?.id;
@@ -50,15 +46,28 @@ impl CommandRules for CreateImportParams {
         Ok(Effect::ImportParams { instance, id: self.id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, id, public: _, private: _, nonce: _, life_ms, retrievals, scope } =
-            self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.fact(AuditFacts::INSTANCE, instance),
+                id: record.fact("import_params", id),
+                public: record.digest("public_key_sha256", public),
+                private: record.secret(private),
+                nonce: record.secret(nonce),
+                life_ms: record.fact("life_ms", life_ms),
+                retrievals: record.fact("retrievals", retrievals),
+                scope: record.since(1, "scope", scope)
+            } = self
+        );
 
-        let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
-        let life = duration(*life_ms);
-        let limit = retrievals.map(|most| format!(" and {}", counted(most.into(), "retrieval")));
-        let limit = limit.unwrap_or_default();
-        format!("create the import parameters {id} in {place}, valid for {life}{limit}")
+        record.text(&|words| {
+            let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+            let life = duration(*life_ms);
+            let limit =
+                retrievals.map(|most| format!(" and {}", counted(most.into(), "retrieval")));
+            let limit = limit.unwrap_or_default();
+            format!("create the import parameters {id} in {place}, valid for {life}{limit}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -51,27 +51,6 @@ impl CommandRules for CreateKey {
         of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
-    fn facts(&self) -> AuditFacts {
-        let options = self.options.as_deref();
-        let is_exportable = self.origin.is_some_and(|it| it.exportable);
-        let allows_backup =
-            options.and_then(|it| it.transit).is_some_and(|it| it.allow_plaintext_backup);
-        AuditFacts::default()
-            .and_some("exportable", is_exportable.then_some(true))
-            .and_some("key_part", self.public_only().map(|_| "public"))
-            .and_some("object", self.object().map(|_| true))
-            .and_some("allow_plaintext_backup", allows_backup.then_some(true))
-            .and_some("expires_at_ms", self.expires_at_ms)
-            .and_some("rotate_every_s", self.rotate_every_ms.map(|ms| ms / 1_000))
-            .and_some("max_versions", self.max_versions())
-            .and_some("dual_delete", options.and_then(|it| it.extras.dual_delete))
-            .and_document(self.access_policy())
-    }
-
-    fn facts_since(&self) -> u32 {
-        feature_levels::SETTINGS_AUDITED
-    }
-
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let inherited = || step.read().instance(self.instance)?.approvals;
         let changes_approvals =
@@ -88,7 +67,7 @@ impl CommandRules for CreateKey {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        let seal = seal::confirmed(step.state)?;
+        let generation = seal::wrapping_generation::confirmed(&step.read())?;
         self.check_home_ring(step)?;
         let now_ms = step.now_ms;
         let instance = step.read().instance(self.instance);
@@ -118,6 +97,12 @@ impl CommandRules for CreateKey {
         let ring = Scope::Ring(self.instance, self.ring);
         let approvals =
             options.extras.approval_policy(step, who, ring, instance.approvals.as_ref())?;
+        options.extras.record_policy(
+            step,
+            Scope::Key(self.key),
+            instance.approvals.as_ref(),
+            approvals.as_ref(),
+        );
         let annotations = annotations::update::write(step, None, &options.extras.annotations)?;
         if self.expires_at_ms.is_some_and(|end| end <= now_ms) {
             return Err(Refusal::ExpiryInThePast);
@@ -125,7 +110,7 @@ impl CommandRules for CreateKey {
         options.max_versions.map_or(Ok(()), |limit| check_version_limit(limit, 1))?;
         let allowed = MetadataLimits::at(step.machine.feature_level());
         allowed.check_texts(self.alias.as_deref(), &self.description, &self.labels)?;
-        rotation::accept_generation(&seal, &self.material)?;
+        rotation::check_generation(generation, &self.material)?;
         let mut key = KeyRecord {
             aliases,
             description: self.description.clone(),
@@ -181,75 +166,104 @@ impl CommandRules for CreateKey {
         Ok(effect)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self {
-            key,
-            instance,
-            ring,
-            alias,
-            algorithm,
-            description,
-            labels,
-            expires_at_ms,
-            rotate_every_ms,
-            material: _,
-            origin,
-            options,
-        } = self;
-        let ImportExportFlags { imported, exportable } = origin.unwrap_or_default();
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                instance: record.fact(AuditFacts::INSTANCE, instance),
+                ring: if *ring != instance.default_ring() {
+                    record.fact("ring", ring);
+                },
+                alias: record.erasable("alias", alias.is_some()),
+                algorithm: record.fact("algorithm", &algorithm.name()),
+                description: record.erasable("description", !description.is_empty()),
+                labels: record.erasable("labels", !labels.is_empty()),
+                expires_at_ms: record.since(
+                    feature_levels::SETTINGS_AUDITED,
+                    "expires_at_ms",
+                    expires_at_ms
+                ),
+                rotate_every_ms: record.seconds(
+                    feature_levels::SETTINGS_AUDITED,
+                    "rotate_every_s",
+                    *rotate_every_ms
+                ),
+                material: record.secret(material),
+                origin: if let Some(origin) = origin {
+                    origin.declare(record);
+                },
+                options: if let Some(options) = options {
+                    options.declare(record);
+                }
+            } = self
+        );
 
-        let mut details = vec![format!("algorithm {}", algorithm.name())];
-        details.extend(alias.iter().map(|alias| format!("alias {alias}")));
-        details.extend(imported.then(|| "imported material".to_owned()));
-        details.extend(exportable.then(|| "exportable".to_owned()));
-        details.extend(expires_at_ms.map(|at| format!("expires {}", words.names.time(at))));
-        details
-            .extend(rotate_every_ms.map(|ms| format_values::rotation(RotationChange::Every(ms))));
-        if !description.is_empty() {
-            details.push(format!("description {}", quoted(description)));
-        }
-        details
-            .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
+        record.text(&|words| {
+            let ImportExportFlags { imported, exportable } = origin.unwrap_or_default();
 
-        if let Some(KeyOptions {
-            more_aliases,
-            no_default_rotation,
-            extras,
-            transit,
-            awaits_import,
-            public_only,
-            access_policy,
-            max_versions,
-            wrapped_import: _,
-            in_home_ring: _,
-            object,
-        }) = options.as_deref()
-        {
-            details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
-            details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
+            let mut details = vec![format!("algorithm {}", algorithm.name())];
+            details.extend(alias.iter().map(|alias| format!("alias {alias}")));
+            details.extend(imported.then(|| "imported material".to_owned()));
+            details.extend(exportable.then(|| "exportable".to_owned()));
+            details.extend(expires_at_ms.map(|at| format!("expires {}", words.names.time(at))));
             details.extend(
-                max_versions.map(|limit| format!("at most {}", counted(limit.into(), "version"))),
+                rotate_every_ms.map(|ms| format_values::rotation(RotationChange::Every(ms))),
             );
-            details.extend(format_values::extras(extras));
+            if !description.is_empty() {
+                details.push(format!("description {}", quoted(description)));
+            }
             details.extend(
-                access_policy
-                    .iter()
-                    .map(|document| format!("access policy {}", words.access_document(document))),
+                labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))),
             );
-            details.extend(object.iter().map(|object| {
-                format!(
-                    "KMIP object with {}",
-                    list(object.attributes.iter().map(format_values::attribute), "no attributes")
-                )
-            }));
-            details.extend(public_only.map(|_| "only a public key, which verifies".to_owned()));
-            details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
-            details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
-        }
 
-        let ring = words.scope(&Scope::Ring(*instance, *ring));
+            if let Some(KeyOptions {
+                more_aliases,
+                no_default_rotation,
+                extras,
+                transit,
+                awaits_import,
+                public_only,
+                access_policy,
+                max_versions,
+                wrapped_import: _,
+                in_home_ring: _,
+                object,
+            }) = options.as_deref()
+            {
+                details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
+                details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
+                details.extend(
+                    max_versions
+                        .map(|limit| format!("at most {}", counted(limit.into(), "version"))),
+                );
+                details.extend(format_values::extras(extras));
+                details.extend(
+                    access_policy.iter().map(|document| {
+                        format!("access policy {}", words.access_document(document))
+                    }),
+                );
+                details.extend(object.iter().map(|object| {
+                    format!(
+                        "KMIP object with {}",
+                        list(
+                            object.attributes.iter().map(format_values::attribute),
+                            "no attributes"
+                        )
+                    )
+                }));
+                details.extend(public_only.map(|_| "only a public key, which verifies".to_owned()));
+                details.extend(
+                    awaits_import.map(|_| "unusable until material is imported".to_owned()),
+                );
+                details.extend(
+                    transit.map(|_| "transit key, which can be made exportable".to_owned()),
+                );
+            }
 
-        format!("create key {key} in {ring}: {}", details.join(", "))
+            let ring = words.scope(&Scope::Ring(*instance, *ring));
+
+            format!("create key {key} in {ring}: {}", details.join(", "))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -21,9 +21,12 @@ impl CommandRules for DeleteNow {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("destroy {} now, skipping the rest of its grace period", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| {
+            format!("destroy {} now, skipping the rest of its grace period", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

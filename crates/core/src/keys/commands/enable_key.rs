@@ -20,9 +20,10 @@ impl CommandRules for EnableKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("enable {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("enable {}", words.key(key)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

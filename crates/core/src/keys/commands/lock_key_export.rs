@@ -18,9 +18,10 @@ impl CommandRules for LockKeyExport {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("lock {} against export", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("lock {} against export", words.key(key)));
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

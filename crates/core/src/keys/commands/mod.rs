@@ -27,11 +27,13 @@ pub(crate) mod set_key_policy;
 mod set_publication;
 mod set_version_enabled;
 mod set_version_limit;
+mod setting_declarations;
 mod sync_key;
 mod trim_key;
 mod unregister_resource;
 mod update_key;
 mod update_object;
+mod use_declaration;
 
 use super::lifecycle::DeletionPolicyChange;
 use super::model::ImportExportFlags;

@@ -19,9 +19,10 @@ impl CommandRules for PurgeKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("purge {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("purge {}", words.key(key)));
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

@@ -46,18 +46,27 @@ impl CommandRules for RegisterResource {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, resource, description, prevent_deletion } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                resource: record.erasable("resource", !resource.is_empty()),
+                description: record.erasable("description", !description.is_empty()),
+                prevent_deletion: record.flag("prevent_deletion", *prevent_deletion)
+            } = self
+        );
 
-        let retention = if *prevent_deletion { "with" } else { "without" };
-        let resource = quoted(resource);
-        let key = words.key(key);
-        let description = match description.as_str() {
-            "" => String::new(),
-            text => format!(", described as {}", quoted(text)),
-        };
+        record.text(&|words| {
+            let retention = if *prevent_deletion { "with" } else { "without" };
+            let resource = quoted(resource);
+            let key = words.key(key);
+            let description = match description.as_str() {
+                "" => String::new(),
+                text => format!(", described as {}", quoted(text)),
+            };
 
-        format!("register {resource} for {key}, {retention} retention{description}")
+            format!("register {resource} for {key}, {retention} retention{description}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -21,10 +21,6 @@ impl CommandRules for ReplaceKey {
         CommandSpec::of_key(CommandName::ReplaceKey, Action::DeleteKey, self.key)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("moved_to", self.successor)
-    }
-
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let bindings = self.bindings_to_move(step);
         if bindings.is_empty() {
@@ -70,11 +66,16 @@ impl CommandRules for ReplaceKey {
         Ok(effect)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, successor } = self;
-        let key = words.key(key);
-        let successor = words.key(successor);
-        format!("delete {key}, and move its aliases and role bindings to {successor}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self { key: record.key(key), successor: record.since(1, "moved_to", successor) } = self
+        );
+
+        record.text(&|words| {
+            let key = words.key(key);
+            let successor = words.key(successor);
+            format!("delete {key}, and move its aliases and role bindings to {successor}")
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

@@ -21,10 +21,6 @@ impl CommandRules for DeleteKey {
         self.aliases.map_or(1, |_| feature_levels::TRANSIT).max(of_grace)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default().and_some("min_grace_s", self.min_grace_ms.map(|ms| ms / 1_000))
-    }
-
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         if self.aliases.is_some() { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
@@ -84,21 +80,32 @@ impl CommandRules for DeleteKey {
         Ok(effect)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, force, aliases, min_grace_ms } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                force: record.flag("force", *force),
+                aliases: if let Some(aliases) = aliases {
+                    aliases.declare(record, feature_levels::COMPLETE_RECORDS);
+                },
+                min_grace_ms: record.seconds(1, "min_grace_s", *min_grace_ms)
+            } = self
+        );
 
-        let after =
-            min_grace_ms.map_or_else(String::new, |ms| format!(" after at least {}", duration(ms)));
-        let despite = if *force { ", even if resources are registered" } else { "" };
-        let aliases = match aliases {
-            None => String::new(),
-            Some(AliasRelease::Free) => ", and free its aliases".to_owned(),
-            Some(AliasRelease::MoveTo(to)) => {
-                format!(", and move its aliases to {}", words.key(to))
-            }
-        };
+        record.text(&|words| {
+            let after = min_grace_ms
+                .map_or_else(String::new, |ms| format!(" after at least {}", duration(ms)));
+            let despite = if *force { ", even if resources are registered" } else { "" };
+            let aliases = match aliases {
+                None => String::new(),
+                Some(AliasRelease::Free) => ", and free its aliases".to_owned(),
+                Some(AliasRelease::MoveTo(to)) => {
+                    format!(", and move its aliases to {}", words.key(to))
+                }
+            };
 
-        format!("delete {}{after}{despite}{aliases}", words.key(key))
+            format!("delete {}{after}{despite}{aliases}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

@@ -21,10 +21,6 @@ impl CommandRules for ReserveUses {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("version", self.version)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let key = step.key.take().filter(|key| key.primary_version == self.version);
         let key = key.ok_or(Refusal::Superseded)?;
@@ -54,8 +50,15 @@ impl CommandRules for ReserveUses {
         Ok(Effect::UsesReserved { uses })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                version: record.since(1, "version", version),
+                set_at: record.fact("limit_index", set_at),
+                left: record.fact("uses_left", left)
+            } = self
+        );
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -45,9 +45,10 @@ impl CommandRules for RestoreKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("restore {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("restore {}", words.key(key)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

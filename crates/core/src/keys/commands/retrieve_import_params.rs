@@ -14,10 +14,6 @@ impl CommandRules for TakeImportParams {
         self.scope.map_or(1, |_| feature_levels::HOME_RINGS)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default().and_some("scope", self.scope)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (instance, id) = (instances::find_open(step, self.instance)?.id, self.id);
         let missing = Refusal::NotFound { what: ObjectKind::ImportParams };
@@ -33,10 +29,19 @@ impl CommandRules for TakeImportParams {
         Ok(Effect::ImportParams { instance, id })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { instance, id, scope } = self;
-        let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
-        format!("retrieve the import parameters {id} of {place}")
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                instance: record.fact(AuditFacts::INSTANCE, instance),
+                id: record.fact("import_params", id),
+                scope: record.since(1, "scope", scope)
+            } = self
+        );
+
+        record.text(&|words| {
+            let place = words.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+            format!("retrieve the import parameters {id} of {place}")
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

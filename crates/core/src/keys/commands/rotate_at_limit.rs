@@ -4,7 +4,7 @@ use super::RotateAtLimit;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
-use crate::seal;
+use crate::{feature_levels, seal};
 
 impl CommandRules for RotateAtLimit {
     fn about(&self) -> CommandSpec {
@@ -30,8 +30,9 @@ impl CommandRules for RotateAtLimit {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        let Self(rotation) = self;
+        rotation.declare_fields(record, feature_levels::COMPLETE_RECORDS);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -29,18 +29,6 @@ impl CommandRules for RotateKey {
         self.wrapped_import.map_or(of_origin, |_| feature_levels::IMPORT_FINGERPRINTS)
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self.part {
-            Some(KeyPairPart::Public(hash)) => {
-                AuditFacts::one("key_part", "public").and("public_key_sha256", hex(&hash))
-            }
-            Some(KeyPairPart::Private) => AuditFacts::one("key_part", "private"),
-            None => AuditFacts::default()
-                .and_some("expires_at_ms", self.terms().and_then(|it| it.expires_at_ms))
-                .and_some("renews_version", self.is_renewal().then_some(self.version)),
-        }
-    }
-
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
     }
@@ -127,8 +115,11 @@ impl CommandRules for RotateKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, version, part, material: _, imported, wrapped_import: _, terms } = self;
+    fn declare(&self, record: &mut Declaration) {
+        self.declare_fields(record, 1);
+
+        record.text(&|words| {
+let Self { key, version, part, material: _, imported, wrapped_import: _, terms } = self;
 
         match part.filter(|_| *imported == Some(true)) {
             Some(KeyPairPart::Public(hash)) => {
@@ -158,6 +149,7 @@ impl CommandRules for RotateKey {
 
         let expiry = expiry.map_or_else(String::new, |expiry| expiry + " at the latest");
         format!("rotate {} to version {version}, with {material} material{expiry}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
@@ -181,6 +173,30 @@ impl CommandRules for RotateKey {
 }
 
 impl RotateKey {
+    /// Declares a manual or automatic rotation. Records describe an import from feature level `level` on.
+    pub(super) fn declare_fields(&self, record: &mut Declaration, level: u32) {
+        decide!(
+            Self {
+                key: record.key(key),
+                version: record.fact("version", version),
+                material: record.secret(material),
+                imported: record.fact("imported", imported),
+                wrapped_import: if let Some(wrapped_import) = wrapped_import {
+                    wrapped_import.declare(record);
+                },
+                part: if let Some(part) = part {
+                    part.declare(record, level);
+                },
+                terms: if let Some(terms) = terms {
+                    // Earlier releases record only the terms that take effect.
+                    let takes_effect = self.terms().is_some();
+                    let level = if takes_effect { level } else { feature_levels::COMPLETE_RECORDS };
+                    terms.declare(record, level, *version);
+                }
+            } = self
+        );
+    }
+
     pub(crate) fn is_imported(&self) -> bool {
         self.imported == Some(true)
     }

@@ -41,6 +41,7 @@ impl CommandRules for ScheduledRotation {
                 if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
                     key.upgrade_version_limit();
                 }
+                step.record_result("rotation_stopped", &true);
                 step.raise(key, now_ms, EventKind::RotationStopped);
             } else {
                 self.0.add_version(step, key);
@@ -49,8 +50,9 @@ impl CommandRules for ScheduledRotation {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
+    fn declare(&self, record: &mut Declaration) {
+        let Self(rotation) = self;
+        rotation.declare_fields(record, feature_levels::COMPLETE_RECORDS);
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

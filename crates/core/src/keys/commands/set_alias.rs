@@ -32,13 +32,6 @@ impl CommandRules for SetAlias {
         self.release.and_then(AliasRelease::implied_action).into_iter().collect()
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self.release {
-            Some(AliasRelease::MoveTo(to)) => AuditFacts::one("moved_to", to),
-            _ => AuditFacts::default(),
-        }
-    }
-
     fn since(&self) -> u32 {
         let is_new = self.release.is_some() || self.alias.len() > limits::NAME_BYTES;
         if is_new { feature_levels::AWS_KMS } else { 1 }
@@ -66,15 +59,25 @@ impl CommandRules for SetAlias {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, alias, present, release } = self;
-        match (present, release) {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                alias: record.erasable("alias", !alias.is_empty()),
+                present: record.fact("change", &if *present { "add" } else { "remove" }),
+                release: if let Some(release) = release {
+                    release.declare(record, 1);
+                }
+            } = self
+        );
+
+        record.text(&|words| match (present, release) {
             (true, _) => format!("add the alias {alias} to {}", words.key(key)),
             (false, Some(AliasRelease::MoveTo(to))) => {
                 format!("move the alias {alias} from {} to {}", words.key(key), words.key(to))
             }
             (false, _) => format!("remove the alias {alias} from {}", words.key(key)),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -13,10 +13,6 @@ impl CommandRules for SetCacheAge {
         CommandSpec::of_key(CommandName::SetCacheAge, Action::SetKeyPolicy, self.key)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default().and("max_cache_age_s", self.max_age_s)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
@@ -30,9 +26,15 @@ impl CommandRules for SetCacheAge {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, max_age_s } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                max_age_s: record.since(1, "max_cache_age_s", max_age_s)
+            } = self
+        );
 
+        record.text(&|words| {
         match u64::from(*max_age_s) {
             0 => format!("forbid local encryption with {}", words.key(key)),
             age_s => format!(
@@ -41,6 +43,7 @@ impl CommandRules for SetCacheAge {
                 duration(1_000 * age_s)
             ),
         }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

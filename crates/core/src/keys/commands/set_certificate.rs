@@ -13,12 +13,6 @@ impl CommandRules for SetCertificate {
         CommandSpec::of_key(CommandName::SetCertificate, Action::UpdateKey, self.key)
     }
 
-    /// The names in a certificate stay out of the audit log, which outlives the key's erasure.
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("version", self.version)
-            .and_some("certificate_sha256", self.chain.as_ref().map(CertificateChain::fingerprint))
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
@@ -39,18 +33,30 @@ impl CommandRules for SetCertificate {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, version, chain } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                version: record.since(1, "version", version),
+                chain: {
+                    let fingerprint = chain.as_ref().map(CertificateChain::fingerprint);
+                    record.since(1, "certificate_sha256", &fingerprint);
+                    record.erasable("chain", chain.is_some());
+                }
+            } = self
+        );
 
-        let holder = format!("version {version} of {}", words.key(key));
-        match chain {
-            Some(chain) => format!(
-                "store a chain of {} (SHA-256 of the first: {}) with {holder}",
-                counted(chain.certificates.len() as u64, "certificate"),
-                chain.fingerprint()
-            ),
-            None => format!("remove the certificate chain of {holder}"),
-        }
+        record.text(&|words| {
+            let holder = format!("version {version} of {}", words.key(key));
+            match chain {
+                Some(chain) => format!(
+                    "store a chain of {} (SHA-256 of the first: {}) with {holder}",
+                    counted(chain.certificates.len() as u64, "certificate"),
+                    chain.fingerprint()
+                ),
+                None => format!("remove the certificate chain of {holder}"),
+            }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

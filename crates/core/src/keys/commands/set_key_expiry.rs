@@ -11,13 +11,6 @@ impl CommandRules for SetKeyExpiry {
         CommandSpec::of_key(CommandName::SetKeyExpiry, Action::SetKeyPolicy, self.key)
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self.expires_at_ms {
-            Some(at_ms) => AuditFacts::one("expires_at_ms", at_ms),
-            None => AuditFacts::one("expires_at_ms", "never"),
-        }
-    }
-
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let Some(key) = &step.key else { return PrivilegeImpact::Nothing };
         let [old, new] = [key.expires_at_ms, self.expires_at_ms].map(|it| it.unwrap_or(u64::MAX));
@@ -59,12 +52,21 @@ impl CommandRules for SetKeyExpiry {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, expires_at_ms } = self;
-        match expires_at_ms {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                expires_at_ms: match expires_at_ms {
+                    Some(at_ms) => record.since(1, "expires_at_ms", at_ms),
+                    None => record.since(1, "expires_at_ms", &"never"),
+                }
+            } = self
+        );
+
+        record.text(&|words| match expires_at_ms {
             Some(at_ms) => format!("let {} expire {}", words.key(key), words.names.time(*at_ms)),
             None => format!("remove the expiry date of {}", words.key(key)),
-        }
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

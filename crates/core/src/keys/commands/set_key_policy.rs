@@ -27,30 +27,6 @@ impl CommandRules for SetKeyPolicy {
             .max(self.transit.map_or(1, |_| feature_levels::TRANSIT))
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self.transit {
-            Some(change) => AuditFacts::one("transit", change.describe().join(", ")),
-            None => AuditFacts::default(),
-        }
-    }
-
-    fn facts_at(&self, level: u32) -> AuditFacts {
-        if level < feature_levels::SETTINGS_AUDITED {
-            return self.facts();
-        }
-        let rotate_every_s = self.rotation.map(|change| match change {
-            RotationChange::Every(every_ms) => every_ms / 1_000,
-            RotationChange::Off => 0,
-        });
-        let limit = self.usage_limit.filter(|it| it.uses > 0);
-        self.facts()
-            .and_windows(&self.windows)
-            .and_some("rotate_every_s", rotate_every_s)
-            .and_some("max_uses", self.usage_limit.map(|it| it.uses))
-            .and_some("at_limit", limit.map(|it| if it.rotates { "rotate" } else { "refuse" }))
-            .and_some("dual_delete", self.extras.as_ref().and_then(|it| it.dual_delete))
-    }
-
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let key = step.key.as_ref();
         let present = key.and_then(|key| key.approvals.as_ref());
@@ -134,12 +110,10 @@ impl CommandRules for SetKeyPolicy {
                 }
             }
             if let Some(extras) = &self.extras {
-                key.approvals = extras.approval_policy(
-                    step,
-                    who,
-                    Scope::Key(key.id),
-                    key.approvals.as_ref(),
-                )?;
+                let scope = Scope::Key(key.id);
+                let former = key.approvals.take();
+                key.approvals = extras.approval_policy(step, who, scope, former.as_ref())?;
+                extras.record_policy(step, scope, former.as_ref(), key.approvals.as_ref());
                 key.annotations = annotations::update::write(
                     step,
                     key.annotations.as_ref(),
@@ -150,14 +124,34 @@ impl CommandRules for SetKeyPolicy {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, rotation, windows, usage_limit, extras, transit } = self;
-        let mut changes = format_values::deletion_policy(windows);
-        changes.extend(rotation.map(format_values::rotation));
-        changes.extend(usage_limit.map(format_values::usage_limit));
-        changes.extend(transit.iter().flat_map(|change| change.describe()));
-        changes.extend(extras.iter().flat_map(format_values::extras));
-        format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                rotation: if let Some(rotation) = rotation {
+                    rotation.declare(record);
+                },
+                windows: windows.declare(record),
+                usage_limit: if let Some(usage_limit) = usage_limit {
+                    usage_limit.declare(record);
+                },
+                extras: if let Some(extras) = extras {
+                    extras.declare(record, feature_levels::SETTINGS_AUDITED);
+                },
+                transit: if let Some(transit) = transit {
+                    record.since(1, "transit", &transit.describe().join(", "));
+                }
+            } = self
+        );
+
+        record.text(&|words| {
+            let mut changes = format_values::deletion_policy(windows);
+            changes.extend(rotation.map(format_values::rotation));
+            changes.extend(usage_limit.map(format_values::usage_limit));
+            changes.extend(transit.iter().flat_map(|change| change.describe()));
+            changes.extend(extras.iter().flat_map(format_values::extras));
+            format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

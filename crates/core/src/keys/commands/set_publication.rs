@@ -16,13 +16,6 @@ impl CommandRules for SetPublication {
         CommandSpec::of_key(CommandName::SetPublication, Action::SetKeyPolicy, self.key)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default()
-            .and_some("publish_ahead_ms", self.ahead_ms)
-            .and_some("public_jwks", self.public_jwks)
-            .and_some("jwt_algorithm", self.jwt_algorithm.as_deref())
-    }
-
     /// The publication time decides when a rotation takes effect.
     fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
         let present_ms = step.key.as_ref().map(|key| key.publication().ahead_ms);
@@ -48,23 +41,32 @@ impl CommandRules for SetPublication {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, ahead_ms, public_jwks, jwt_algorithm } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                ahead_ms: record.since(1, "publish_ahead_ms", ahead_ms),
+                public_jwks: record.since(1, "public_jwks", public_jwks),
+                jwt_algorithm: record.since(1, "jwt_algorithm", jwt_algorithm)
+            } = self
+        );
 
-        let changes = [
-            ahead_ms.map(|ms| match ms {
-                0 => "let new versions sign immediately".to_owned(),
-                ms => format!("publish new versions {} before they sign", duration(ms)),
-            }),
-            public_jwks.map(|is_public| match is_public {
-                true => "serve its JWK set without a credential".to_owned(),
-                false => "stop serving its JWK set without a credential".to_owned(),
-            }),
-            jwt_algorithm.as_ref().map(|name| format!("sign JWTs with {}", quoted(name))),
-        ];
+        record.text(&|words| {
+            let changes = [
+                ahead_ms.map(|ms| match ms {
+                    0 => "let new versions sign immediately".to_owned(),
+                    ms => format!("publish new versions {} before they sign", duration(ms)),
+                }),
+                public_jwks.map(|is_public| match is_public {
+                    true => "serve its JWK set without a credential".to_owned(),
+                    false => "stop serving its JWK set without a credential".to_owned(),
+                }),
+                jwt_algorithm.as_ref().map(|name| format!("sign JWTs with {}", quoted(name))),
+            ];
 
-        let changes = list(changes.into_iter().flatten(), "no change");
-        format!("change the publication of {}: {changes}", words.key(key))
+            let changes = list(changes.into_iter().flatten(), "no change");
+            format!("change the publication of {}: {changes}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -17,10 +17,6 @@ impl CommandRules for SetVersionEnabled {
         )
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("version", self.version).and("enabled", self.enabled)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SwitchVersion, step.now_ms)?;
@@ -52,10 +48,19 @@ impl CommandRules for SetVersionEnabled {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, version, enabled } = self;
-        let verb = if *enabled { "enable" } else { "disable" };
-        format!("{verb} version {version} of {}", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                version: record.since(1, "version", version),
+                enabled: record.since(1, "enabled", enabled)
+            } = self
+        );
+
+        record.text(&|words| {
+            let verb = if *enabled { "enable" } else { "disable" };
+            format!("{verb} version {version} of {}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -13,10 +13,6 @@ impl CommandRules for SetVersionLimit {
         CommandSpec::of_key(CommandName::SetVersionLimit, Action::SetKeyPolicy, self.key)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("max_versions", self.max_versions)
-    }
-
     fn implied_actions(&self, step: &ApplyContext) -> Vec<ImpliedAction> {
         let Some(key) = &step.key else { return Vec::new() };
         let mut changed = key.clone();
@@ -38,9 +34,17 @@ impl CommandRules for SetVersionLimit {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, max_versions } = self;
-        format!("limit {} to {}", words.key(key), counted((*max_versions).into(), "version"))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                max_versions: record.since(1, "max_versions", max_versions)
+            } = self
+        );
+
+        record.text(&|words| {
+            format!("limit {} to {}", words.key(key), counted((*max_versions).into(), "version"))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

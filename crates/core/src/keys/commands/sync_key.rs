@@ -36,9 +36,10 @@ impl CommandRules for SyncKey {
         Ok(effect)
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key } = self;
-        format!("notify the subscribers of {} again", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key) } = self);
+
+        record.text(&|words| format!("notify the subscribers of {} again", words.key(key)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -33,10 +33,6 @@ impl CommandRules for TrimKey {
         ImpliedAction::on(self.key, lowers.then_some(Action::CancelDeletion))
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("version", self.min_available_version)
-    }
-
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
@@ -74,14 +70,24 @@ impl CommandRules for TrimKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, min_available_version: version, cancels } = self;
-        match cancels {
-            Some(true) => {
-                format!("cancel the trim of {} from version {version} on", words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                min_available_version: record.since(1, "version", min_available_version),
+                cancels: record.fact("cancels", cancels)
+            } = self
+        );
+
+        record.text(&|words| {
+            let version = min_available_version;
+            match cancels {
+                Some(true) => {
+                    format!("cancel the trim of {} from version {version} on", words.key(key))
+                }
+                _ => format!("delete the versions of {} below {version}", words.key(key)),
             }
-            _ => format!("delete the versions of {} below {version}", words.key(key)),
-        }
+        });
     }
 
     fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {

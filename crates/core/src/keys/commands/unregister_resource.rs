@@ -29,9 +29,15 @@ impl CommandRules for UnregisterResource {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, resource } = self;
-        format!("unregister {} from {}", quoted(resource), words.key(key))
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                resource: record.erasable("resource", !resource.is_empty())
+            } = self
+        );
+
+        record.text(&|words| format!("unregister {} from {}", quoted(resource), words.key(key)));
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

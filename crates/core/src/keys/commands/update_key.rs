@@ -26,14 +26,6 @@ impl CommandRules for UpdateKey {
         self.ring.is_some()
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::default().and_some("ring", self.ring)
-    }
-
-    fn facts_since(&self) -> u32 {
-        feature_levels::SETTINGS_AUDITED
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         self.may_move(step, who)?;
         on_key(step, self, |step, key| {
@@ -58,19 +50,30 @@ impl CommandRules for UpdateKey {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, description, set_labels, remove_labels, ring } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                key: record.key(key),
+                description: record.erasable("description", description.is_some()),
+                set_labels: record.erasable("set_labels", !set_labels.is_empty()),
+                remove_labels: record.erasable("remove_labels", !remove_labels.is_empty()),
+                ring: record.since(feature_levels::SETTINGS_AUDITED, "ring", ring)
+            } = self
+        );
 
-        let ring =
-            ring.iter().map(|ring| format!("move it to key ring {}", words.names.ring(*ring)));
-        let description =
-            description.iter().map(|text| format!("set the description to {}", quoted(text)));
-        let set =
-            set_labels.iter().map(|(name, value)| format!("set label {name}={}", quoted(value)));
-        let removed = remove_labels.iter().map(|name| format!("remove label {name}"));
+        record.text(&|words| {
+            let ring =
+                ring.iter().map(|ring| format!("move it to key ring {}", words.names.ring(*ring)));
+            let description =
+                description.iter().map(|text| format!("set the description to {}", quoted(text)));
+            let set = set_labels
+                .iter()
+                .map(|(name, value)| format!("set label {name}={}", quoted(value)));
+            let removed = remove_labels.iter().map(|name| format!("remove label {name}"));
 
-        let changes = list(ring.chain(description).chain(set).chain(removed), "no change");
-        format!("update {}: {changes}", words.key(key))
+            let changes = list(ring.chain(description).chain(set).chain(removed), "no change");
+            format!("update {}: {changes}", words.key(key))
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -90,14 +90,6 @@ impl CommandRules for UpdateObject {
         if self.change == ObjectChange::Hide { feature_levels::DUAL_CONTROL } else { 1 }
     }
 
-    fn facts(&self) -> AuditFacts {
-        match self.change {
-            ObjectChange::Revoke(it, _) => AuditFacts::one("revocation_code", it.code)
-                .and("compromised", it.compromised_at_ms.is_some()),
-            _ => AuditFacts::default(),
-        }
-    }
-
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         if self.change == ObjectChange::Hide {
             return hide::hide_and_request_deletion(step, who, self);
@@ -113,36 +105,38 @@ impl CommandRules for UpdateObject {
         })
     }
 
-    fn describe(&self, words: &CommandDescriber) -> String {
-        let Self { key, change } = self;
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { key: record.key(key), change: change.declare(record) } = self);
 
-        let key = words.key(key);
-        match change {
-            ObjectChange::AddAttribute(attribute) => {
-                format!("add the attribute {} to {key}", format_values::attribute(attribute))
+        record.text(&|words| {
+            let key = words.key(key);
+            match change {
+                ObjectChange::AddAttribute(attribute) => {
+                    format!("add the attribute {} to {key}", format_values::attribute(attribute))
+                }
+                ObjectChange::ModifyAttribute(attribute) => {
+                    format!("set the attribute {} of {key}", format_values::attribute(attribute))
+                }
+                ObjectChange::DeleteAttribute(name, index) => {
+                    format!("remove the attribute {}[{index}] of {key}", quoted(name))
+                }
+                ObjectChange::Activate(None) => format!("activate {key}"),
+                ObjectChange::Activate(Some(at_ms)) => {
+                    format!("activate {key} {}", words.names.time(*at_ms))
+                }
+                ObjectChange::Revoke(revocation, message) => {
+                    let cause =
+                        if revocation.compromised_at_ms.is_some() { " as compromised" } else { "" };
+                    format!(
+                        "revoke {key}{cause}, with reason {} and message {}",
+                        revocation.code,
+                        quoted(message)
+                    )
+                }
+                ObjectChange::Reinstate => format!("undo the revocation of {key}"),
+                ObjectChange::Hide => format!("disable and hide {key}, and request its deletion"),
             }
-            ObjectChange::ModifyAttribute(attribute) => {
-                format!("set the attribute {} of {key}", format_values::attribute(attribute))
-            }
-            ObjectChange::DeleteAttribute(name, index) => {
-                format!("remove the attribute {}[{index}] of {key}", quoted(name))
-            }
-            ObjectChange::Activate(None) => format!("activate {key}"),
-            ObjectChange::Activate(Some(at_ms)) => {
-                format!("activate {key} {}", words.names.time(*at_ms))
-            }
-            ObjectChange::Revoke(revocation, message) => {
-                let cause =
-                    if revocation.compromised_at_ms.is_some() { " as compromised" } else { "" };
-                format!(
-                    "revoke {key}{cause}, with reason {} and message {}",
-                    revocation.code,
-                    quoted(message)
-                )
-            }
-            ObjectChange::Reinstate => format!("undo the revocation of {key}"),
-            ObjectChange::Hide => format!("disable and hide {key}, and request its deletion"),
-        }
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

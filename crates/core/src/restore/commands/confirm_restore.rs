@@ -17,8 +17,12 @@ impl CommandRules for ConfirmRestore {
         Ok(Effect::RestoreConfirmed)
     }
 
-    fn describe(&self, _: &CommandDescriber) -> String {
+    fn declare(&self, record: &mut Declaration) {
+        let Self = self;
+
+        record.text(&|_| {
         "confirm the restore: destroyed keys and closed instances will be purged when their windows expire".to_owned()
+        });
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

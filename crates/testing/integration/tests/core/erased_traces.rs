@@ -4,8 +4,9 @@
 //! node's files. `tests/cluster/erased_traces.rs` checks the files themselves.
 
 use crate::core::restore::{ledger_of, read};
-use crate::core::script::bytes_of;
+use crate::core::script::{ScriptedCluster, bytes_of};
 use crate::core::workload::{Coverage, MARKER, MARKER_DIGITS, Step, Workload, seeds};
+use conclave_core::audit::key_facts;
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::Command;
@@ -48,11 +49,34 @@ fn after_a_receipt_no_record_and_no_ledger_line_holds_erased_material_or_texts()
                 }
             }
         }
+
+        check_key_records(&workload.cluster, seed);
         coverage.add(&workload.coverage);
     }
     assert!(found.is_empty(), "{found:#?}");
     assert!(checked > 1_000, "only {checked} texts and materials were looked for");
     coverage.assert_complete();
+}
+
+/// Checks that a key's records name its instance, and that exactly one of them says that it was purged.
+fn check_key_records(cluster: &ScriptedCluster, seed: u64) {
+    let state = cluster.machine.state();
+    let mut purges: BTreeMap<KeyId, Vec<u64>> = BTreeMap::new();
+
+    for record in cluster.audit().into_iter().filter(|record| record.refused.is_none()) {
+        let Some(key) = record.key else { continue };
+        let facts = record.about.clone().unwrap_or_default();
+        let of_purged = state.tombstone(key.0).map(|tombstone| tombstone.instance);
+        let instance = of_purged.or(state.key(key).map(|key| key.instance));
+
+        assert_eq!(facts.instance(), instance, "seed {seed}: {record:?}");
+        purges.entry(key).or_default().extend(key_facts::is_purge(&facts).then_some(record.index));
+    }
+
+    for (key, recorded) in purges {
+        let purged_at = state.tombstone(key.0).map(|tombstone| tombstone.index);
+        assert_eq!(recorded, Vec::from_iter(purged_at), "seed {seed}: key {key}");
+    }
 }
 
 /// Tracks to which keys each generated text and material belongs.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::core::examples::member;
+use conclave_core::audit::key_facts::Recovery;
 use conclave_core::codec;
 use conclave_core::restore::origin::{ClusterOrigin, OriginRecord, RecoveryKind};
 
@@ -38,6 +39,22 @@ fn an_origin_does_not_outlast_a_recovery_that_records_none() {
     recover(&mut node, 2, None);
     assert_eq!(node.state().origin(), None);
     assert_eq!(node.state().former_members(), []);
+}
+
+#[test]
+fn the_audit_record_of_a_recovery_says_where_the_histories_part() {
+    let mut script = ScriptedCluster::unsealed();
+    recover(&mut script.machine, 1, Some(ClusterOrigin { is_rehearsal: true, ..ORIGIN }));
+
+    let record = script.audit().into_iter().find(|record| record.action == "RecoverQuorum");
+    let expected = Recovery {
+        kind: RecoveryKind::Promotion,
+        predecessor: CLUSTER,
+        log_index: 21,
+        recovered_at_ms: 5,
+        is_rehearsal: true,
+    };
+    assert_eq!(Recovery::parse(&record.unwrap().about.unwrap()), Some(expected));
 }
 
 #[test]
