@@ -145,12 +145,19 @@ fn aliases_and_approvers_are_shown() -> Result<()> {
     let max = tenant(&cluster, "max", "Manager", "default")?;
     admin.ok(&["policy", "set", "instance:default", "--preset", "dual-delete"])?;
     admin.ok(&["key", "create", "letters"])?;
-    let request = waits(&mary.run(&["key", "delete", "letters", "--yes", "-o", "json"])?)?;
+    let reason = r#"CHG-7" force=true"#;
+    let request = waits(
+        &mary.run(&["key", "delete", "letters", "--yes", "--reason", reason, "-o", "json"])?,
+    )?;
     max.ok(&["approval", "approve", request["id"].as_str().unwrap()])?;
 
     let mut missing = Vec::new();
     for (args, words) in [
         (&["audit", "list", "--key", "letters"][..], ["default/letters", "approved by max"]),
+        (
+            &["audit", "tail", "--key", "letters"],
+            [r#"justification="CHG-7\" force=true""#, "requested_by=mary"],
+        ),
         (&["key", "history", "letters"], ["(letters)", "max"]),
     ] {
         let text = admin.ok(args)?.text();

@@ -1,6 +1,7 @@
 //! `conclave audit …`: lists, follows, exports and verifies the audit logs.
 
 mod export;
+mod report;
 mod tail;
 
 use conclave_conventions::audit_json::{record_json, verdict};
@@ -22,6 +23,8 @@ use serde_json::json;
 
 /// Maximum number of audit records that a node returns in one response.
 const PAGE: usize = 1_000;
+/// The longest details that fit into the column `ABOUT`, in characters. Longer ones would widen every row of the table.
+const ABOUT_CHARS: usize = 60;
 
 /// Verbs of `audit`.
 #[derive(Debug, Subcommand)]
@@ -35,6 +38,11 @@ pub enum AuditSubcommand {
     /// The export has one file with the changes to the cluster. Uses of keys are in further files, one for each thread
     /// of each node. Each line is one JSON record. Check the export with `conclave audit verify`.
     Export(export::ExportArgs),
+    /// Write a report for an auditor: exceptions, custodians, policies, approvals, access and the key inventory
+    ///
+    /// The report is one printable page; -o json prints the same data. It covers the whole cluster, unless --instance or
+    /// CONCLAVE_INSTANCE names an instance. Requires the role Auditor or Administrator on the cluster.
+    Report(report::ReportArgs),
     /// Check an export, or a copy of a node's `audit` directory, for modified, missing or truncated records
     ///
     /// Exits with 1 if verification fails, and with 2 if there is nothing to verify. Does not require a cluster.
@@ -46,6 +54,9 @@ pub enum AuditSubcommand {
         /// log cannot be detected
         #[arg(long, value_name = "FILE")]
         anchors: Option<PathBuf>,
+        /// Page or JSON of `audit report`; recomputes its history from the export, and names the first difference
+        #[arg(long, value_name = "FILE")]
+        report: Option<PathBuf>,
     },
 }
 
@@ -146,9 +157,9 @@ pub(crate) async fn run(
     offline: OfflineRunner,
 ) -> CliResult {
     match verb {
-        AuditSubcommand::Verify { folder, anchors } => {
+        AuditSubcommand::Verify { folder, anchors, report } => {
             // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
-            let done = offline(OfflineTask::VerifyAudit { folder, anchors }).await;
+            let done = offline(OfflineTask::VerifyAudit { folder, anchors, report }).await;
             let (json, text) = done.map_err(|error| CliError::usage(error.message, error.next))?;
             let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
             Ok(CommandOutput::new(json, text).with_code(code))
@@ -156,6 +167,7 @@ pub(crate) async fn run(
         AuditSubcommand::List(args) => list(args, globals).await,
         AuditSubcommand::Tail(args) => tail::run(args, globals).await,
         AuditSubcommand::Export(args) => export::run(args, globals).await,
+        AuditSubcommand::Report(args) => report::run(args, globals).await,
     }
 }
 
@@ -249,7 +261,7 @@ fn text(
 }
 
 /// Returns the table cells of an audit record: time, principal, action, object, outcome, node, source, credential and
-/// request ID.
+/// request ID. Long details follow the request ID, at the end of the line.
 fn line(record: &v1::AuditRecord) -> [String; 9] {
     let mut outcome = match record.reason.as_str() {
         "" => verdict(record).to_owned(),
@@ -269,16 +281,21 @@ fn line(record: &v1::AuditRecord) -> [String; 9] {
     };
     let request =
         if record.correlation_id.is_empty() { &record.request_id } else { &record.correlation_id };
+    let (details, last_cell) = match record.about_text.as_str() {
+        long if long.chars().count() > ABOUT_CHARS => ("...", format!("{request:36}  {long}")),
+        short => (short, request.clone()),
+    };
+
     [
         time_or_empty(record.at),
         record.principal.clone(),
         record.action.clone(),
-        [&key[..], &record.about_text].join(" ").trim().to_owned(),
+        [&key[..], details].join(" ").trim().to_owned(),
         outcome,
         if record.node == 0 { String::new() } else { record.node.to_string() },
         record.source.clone(),
         credential,
-        request.clone(),
+        last_cell,
     ]
 }
 
@@ -292,6 +309,19 @@ mod tests {
         let time = Timestamp { seconds: 1_795_255_200, nanos: 0 };
         assert_eq!(parse_since("2026-11-21T10:00:00Z"), Ok(SinceArg::At(time)));
         assert!(parse_since("last week").is_err());
+    }
+
+    #[test]
+    fn long_details_are_shown_in_full_without_widening_other_rows() {
+        let reason = format!("justification={}", "x".repeat(500));
+        let records = ["force=true", &reason].map(|details| v1::AuditRecord {
+            about_text: details.to_owned(),
+            ..Default::default()
+        });
+
+        let text = text(&records, Timestamp::default(), None, &[]);
+        let lines: Vec<_> = text.lines().collect();
+        assert!(lines[1].contains("force=true  ok") && lines[2].ends_with(&reason), "{text}");
     }
 
     #[test]

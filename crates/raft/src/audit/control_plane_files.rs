@@ -32,6 +32,8 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 const PAGE: u64 = 1_000;
 /// Maximum number of fetched audit records written to one file.
 const FILE: usize = 50_000;
+/// A file of fetched records also ends after this many bytes of facts, because it is built and read in memory.
+const FILE_FACT_BYTES: usize = 8 << 20;
 
 /// Keeps this member's control-plane audit files complete, and reads them for peers.
 pub(crate) struct ControlAuditArchiver {
@@ -203,9 +205,15 @@ impl ControlAuditArchiver {
                 return;
             }
             let (mut left, mut pages) = (gap.clone(), Vec::new());
-            while !left.records.is_empty() && pages.len() * (PAGE as usize) < FILE {
+            let mut bytes = 0;
+            while !left.records.is_empty()
+                && pages.len() * (PAGE as usize) < FILE
+                && bytes < FILE_FACT_BYTES
+            {
                 let Some(page) = self.end_of_gap(&left).await else { break };
                 left = left.before(&page[0]);
+                let facts = page.iter().filter_map(|record| record.about.as_ref());
+                bytes += facts.map(|about| about.text_bytes()).sum::<usize>();
                 pages.push(page);
             }
             let records: Vec<_> = pages.into_iter().rev().flatten().collect();

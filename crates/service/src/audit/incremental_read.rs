@@ -6,7 +6,7 @@ use crate::peer::messages::{SealPeerReply, SealPeerRequest};
 use crate::request::call_context::CallContext;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchQuery, WorkerAuditCursors,
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchRecord, WorkerAuditCursors,
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::ports::replica::{Member, Unavailable};
@@ -142,13 +142,18 @@ async fn changes(
         }
     };
     let mut portion = AuditReadPage { is_end: records.is_empty(), ..AuditReadPage::default() };
+    let mut bytes = 0;
     for record in records {
-        if portion.records.len() >= search.limit as usize {
+        if portion.records.len() >= search.limit as usize
+            || bytes >= AuditSearchQuery::PAGE_FACT_BYTES
+        {
             break;
         }
         next = record.seq + 1;
         if search.wants_change(&record) {
-            portion.records.push(record.into());
+            let record = AuditSearchRecord::from(record);
+            bytes += record.page_bytes();
+            portion.records.push(record);
         }
     }
     Ok((portion, next))

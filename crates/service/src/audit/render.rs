@@ -3,6 +3,8 @@
 use crate::access::render::scope_text;
 use crate::keys::render::{approver, name_of};
 use crate::time::timestamp;
+use conclave_core::approvals::description::quoted;
+use conclave_core::approvals::evidence::facts::{LONG_FACTS, REQUESTED_BY};
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
@@ -13,6 +15,7 @@ use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
 use conclave_core::state::view::{EmptyRecordStore, StateView};
 use conclave_formats::access_key::{AccessKeyId, Account};
+use conclave_formats::names::escape_hidden_chars;
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
@@ -27,6 +30,9 @@ const NOT_IN_TEXT: [&str; 7] = [
     RUNS_FACT,
 ];
 
+/// The details that are phrases, in which any text of a user is quoted already.
+const PHRASES: [&str; 3] = ["allows", "context", "transit"];
+
 /// Renders audit records with the current instance name and aliases of their keys. A dropped history is left out even
 /// before an erasure pass has removed it; `keeps_chain` puts placeholders in its place.
 pub fn records(
@@ -39,7 +45,8 @@ pub fn records(
     let named = |one: AuditSearchRecord| {
         let of_key = |id| names.entry(id).or_insert_with(|| key_names(state, view, id)).clone();
         let (key_instance, key_aliases) = one.key.map(of_key).unwrap_or_default();
-        v1::AuditRecord { key_instance, key_aliases, ..record(state, view, &one) }
+        let rendered = record(state, view, &one, !key_aliases.is_empty());
+        v1::AuditRecord { key_instance, key_aliases, ..rendered }
     };
     let visible = |one: AuditSearchRecord| match state.drops_record(&one) {
         true => keeps_chain.then(|| one.emptied()),
@@ -50,10 +57,15 @@ pub fn records(
 
 /// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
 pub(crate) fn for_sink(view: &StateView, one: &AuditSearchRecord) -> v1::AuditRecord {
-    record(&State(&EmptyRecordStore), view, one)
+    record(&State(&EmptyRecordStore), view, one, false)
 }
 
-fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1::AuditRecord {
+fn record(
+    state: &State<'_>,
+    view: &StateView,
+    record: &AuditSearchRecord,
+    has_key_name: bool,
+) -> v1::AuditRecord {
     let facts = record.about.clone().unwrap_or_default();
     let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
     let principal = Some(record.principal).filter(|id| *id != PrincipalId::NOBODY);
@@ -82,7 +94,7 @@ fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1
         bytes: record.bytes,
         principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
         chains: record.journals.iter().flatten().map(chain_end).collect(),
-        about_text: facts_text(state, view, &facts),
+        about_text: facts_text(state, view, &facts, has_key_name),
         source: fact(AuditFacts::SOURCE),
         access_key_id: access_key_id(view, &credential).unwrap_or_default(),
         credential,
@@ -114,23 +126,50 @@ fn key_names(state: &State<'_>, view: &StateView, id: KeyId) -> (String, Vec<Str
 }
 
 /// Formats the record details that have no field of their own, with names instead of ids for existing objects.
-fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String {
+fn facts_text(
+    state: &State<'_>,
+    view: &StateView,
+    facts: &AuditFacts,
+    has_key_name: bool,
+) -> String {
+    let key_name = |id: &str| {
+        let (instance, aliases) = key_names(state, view, KeyId(id.parse().ok()?));
+        Some(format!("{instance}/{}", aliases.first()?))
+    };
     let named = |name: &str, value: &str| match (name, value.split_once(':')) {
-        ("principal", _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
+        ("principal" | REQUESTED_BY, _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
         ("instance", _) => Some(view.instance(InstanceId(value.parse().ok()?))?.name.clone()),
         ("scope", Some(("instance", id))) => {
             Some(scope_text(state, view, Scope::Instance(InstanceId(id.parse().ok()?))))
         }
-        ("scope", Some(("key", id))) => {
-            let (instance, aliases) = key_names(state, view, KeyId(id.parse().ok()?));
-            Some(format!("key:{instance}/{}", aliases.first()?))
-        }
+        ("scope", Some(("key", id))) => Some(format!("key:{}", key_name(id)?)),
+        (AuditFacts::REQUEST_KEY, _) => key_name(value),
         _ => None,
     };
-    let shown = facts.0.iter().filter(|(name, _)| !NOT_IN_TEXT.contains(&name.as_str()));
-    let shown = shown
-        .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
+
+    // The name of a key or a scope includes that of its instance.
+    let is_named = |name: &str| facts.0.get(name).and_then(|value| named(name, value)).is_some();
+    let is_hidden = |name: &str| match name {
+        AuditFacts::INSTANCE => {
+            has_key_name || is_named("scope") || is_named(AuditFacts::REQUEST_KEY)
+        }
+        _ => NOT_IN_TEXT.contains(&name) || LONG_FACTS.contains(&name),
+    };
+
+    let shown = facts.0.iter().filter(|(name, _)| !is_hidden(name));
+    let shown =
+        shown.map(|(name, value)| fact_text(name, named(name, value).as_ref().unwrap_or(value)));
     shown.collect::<Vec<_>>().join(" ")
+}
+
+/// Quotes a value that could otherwise pose as further details, such as the reason `done approved_by=ann`.
+fn fact_text(name: &str, value: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"\"\\".contains(&byte);
+
+    match PHRASES.contains(&name) || value.bytes().all(is_plain) {
+        true => format!("{name}={}", escape_hidden_chars(value)),
+        false => format!("{name}={}", quoted(value)),
+    }
 }
 
 fn chain_end(end: &WorkerAuditLogHead) -> v1::AuditChainEnd {

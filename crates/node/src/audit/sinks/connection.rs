@@ -18,6 +18,8 @@ use conclave_config::{AuditSinkAddress, AuditSinkConfig, ConfigErrors};
 
 /// The timeout for connecting to a server and sending one batch.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest body of a POST. A server that refuses a body for its size would block the sink forever.
+const BODY_BYTES: usize = 512 * 1_024;
 
 /// A connection to an audit sink, opened on the first send.
 pub(super) struct AuditSinkConnection {
@@ -46,7 +48,12 @@ impl AuditSinkConnection {
                     .map_err(|error| format!("{}: {error}", path.display())),
                 AuditSinkAddress::Tcp(address) => self.stream(&address, false, lines).await,
                 AuditSinkAddress::Tls(address) => self.stream(&address, true, lines).await,
-                AuditSinkAddress::Web(url) => self.post(&url, lines).await,
+                AuditSinkAddress::Web(url) => {
+                    for body in bodies(lines) {
+                        self.post(&url, body).await?;
+                    }
+                    Ok(())
+                }
             }
         };
         timeout(SEND_TIMEOUT, sent).await.unwrap_or_else(|_| Err("no response".to_owned()))
@@ -81,13 +88,13 @@ impl AuditSinkConnection {
         stream.send(lines).await
     }
 
-    async fn post(&mut self, url: &str, lines: &[String]) -> Result<(), String> {
+    async fn post(&mut self, url: &str, body: String) -> Result<(), String> {
         let tls = match &mut self.tls {
             Some(tls) => tls.clone(),
             none => none.insert(tls_config(&self.sink)?).clone(),
         };
         let request = Request::post(url).header(CONTENT_TYPE, "application/x-ndjson");
-        let request = request.body(Full::from(lines.join("\n") + "\n"));
+        let request = request.body(Full::from(body));
         let mut request = request.map_err(|error| error.to_string())?;
         request.headers_mut().extend(token_header(&self.sink)?);
         let status = http_client::send(request, tls, Arc::new(http_client::dial)).await;
@@ -104,6 +111,18 @@ impl AuditSinkConnection {
             .then_some(())
             .ok_or_else(|| format!("the server returned HTTP {status}"))
     }
+}
+
+/// Joins whole lines into bodies of at most [`BODY_BYTES`].
+fn bodies(lines: &[String]) -> Vec<String> {
+    let mut bodies: Vec<String> = Vec::new();
+    for line in lines {
+        match bodies.last_mut() {
+            Some(body) if body.len() + line.len() < BODY_BYTES => body.extend([line, "\n"]),
+            _ => bodies.push(format!("{line}\n")),
+        }
+    }
+    bodies
 }
 
 /// Reads the files that a sink names.
@@ -151,4 +170,19 @@ pub(super) fn tls_config(sink: &AuditSinkConfig) -> Result<ClientConfig, String>
     builder
         .with_client_auth_cert(chain, key)
         .map_err(|error| format!("client_cert and client_key: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_of_large_records_is_posted_in_bounded_bodies() {
+        let lines: Vec<_> = (0..20).map(|number| format!("{number:060000}")).collect();
+        let bodies = bodies(&lines);
+
+        assert_eq!(bodies.len(), 3);
+        assert!(bodies.iter().all(|body| body.len() <= BODY_BYTES && body.ends_with('\n')));
+        assert_eq!(bodies.concat(), lines.join("\n") + "\n");
+    }
 }

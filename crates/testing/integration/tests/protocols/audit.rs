@@ -2,10 +2,12 @@
 
 use crate::protocols::aws_client;
 use crate::protocols::fixture::Node;
-use conclave_api::testing::{FakeCluster, TestCaller};
+use conclave_api::testing::{FakeCluster, TestCaller, request_id};
+use conclave_core::audit::journal::search::AuditSearchQuery;
 use conclave_proto::v1;
 use http::Request;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// Takes the records of rejected calls, as `PRINCIPAL ACTION REASON`, followed by `key` if they name one.
 async fn refusals(node: &Node) -> Vec<String> {
@@ -99,5 +101,45 @@ async fn records_have_the_settings_of_a_key_once_all_members_write_them() {
         let found = admin.list_audit(v1::ListAuditRequest { key, ..Default::default() }).await;
         let facts: Vec<_> = found.unwrap().records.into_iter().map(|it| it.about_text).collect();
         assert_eq!(facts, expected, "level {level}");
+    }
+}
+
+#[tokio::test]
+async fn pages_of_large_records_end_at_a_byte_limit_and_leave_none_out() {
+    const VALUE_BYTES: usize = 4_000;
+    const PER_PAGE: usize = AuditSearchQuery::PAGE_FACT_BYTES.div_ceil(VALUE_BYTES);
+    const RECORDS: usize = PER_PAGE + 10;
+
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    for number in 0..RECORDS {
+        let context =
+            vec![v1::ContextPair { name: "tenant".into(), value: "x".repeat(VALUE_BYTES) }];
+        let binding = v1::BindNarrowedRoleRequest {
+            request_id: request_id(),
+            role: "Decrypter".into(),
+            subject: Some(v1::bind_narrowed_role_request::Subject::Group(format!("team-{number}"))),
+            scope: "instance:default".into(),
+            restriction: Some(v1::Restriction { context, ..Default::default() }),
+            ..Default::default()
+        };
+        admin.bind_narrowed_role(binding).await.unwrap();
+        cluster.clock.advance_ms(1_000);
+    }
+
+    let filter =
+        v1::ListAuditRequest { action: "BindRole".into(), limit: 1_000, ..Default::default() };
+    let newer = admin.list_audit(filter.clone()).await.unwrap();
+    let older = v1::ListAuditRequest { before: newer.looked_back_to, ..filter.clone() };
+    let listed = [newer.records, admin.list_audit(older).await.unwrap().records];
+
+    let reading = v1::ReadAuditRequest { filter: Some(filter), ..Default::default() };
+    let first = admin.read_audit(reading.clone()).await.unwrap();
+    let second = v1::ReadAuditRequest { after: first.next, ..reading };
+    let read = [first.records, admin.read_audit(second).await.unwrap().records];
+
+    for pages in [listed, read] {
+        assert!(pages.iter().all(|page| page.len() <= PER_PAGE));
+        let numbers: BTreeSet<_> = pages.iter().flatten().map(|record| record.seq).collect();
+        assert_eq!((numbers.len(), pages.concat().len()), (RECORDS, RECORDS));
     }
 }

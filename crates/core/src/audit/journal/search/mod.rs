@@ -89,6 +89,9 @@ impl AuditSearchResult {
 impl AuditSearchQuery {
     /// The upper bound on the number of records requested at once.
     pub const MOST: u32 = 1_000;
+    /// A page ends once its change records have this many bytes of facts. A response repeats the facts as text, and gRPC
+    /// clients accept 4 MiB by default.
+    pub const PAGE_FACT_BYTES: usize = 512 * 1_024;
 
     /// Whether a change record matches the query.
     pub fn wants_change(&self, record: &AuditRecord) -> bool {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 pub struct NewestRecordCollector {
     limit: usize,
     count: usize,
+    bytes: usize,
     by_time: BTreeMap<u64, Vec<AuditSearchRecord>>,
     /// Records older than this time are discarded.
     back_to_ms: u64,
@@ -23,6 +24,7 @@ impl NewestRecordCollector {
         Self {
             limit,
             count: 0,
+            bytes: 0,
             by_time: BTreeMap::new(),
             back_to_ms: search.from_ms,
             kept_since_ms: 0,
@@ -51,6 +53,7 @@ impl NewestRecordCollector {
         let kept = self.by_time.split_off(&self.back_to_ms);
         self.by_time = kept;
         self.count = self.by_time.values().map(Vec::len).sum();
+        self.bytes = self.by_time.values().flatten().map(AuditSearchRecord::page_bytes).sum();
     }
 
     /// Adds a record, and evicts the oldest ones beyond the limit.
@@ -58,12 +61,18 @@ impl NewestRecordCollector {
         if record.at_ms < self.back_to_ms {
             return;
         }
+
+        self.bytes += record.page_bytes();
         self.by_time.entry(record.at_ms).or_default().push(record);
         self.count += 1;
-        // Drop the oldest millisecond if the remaining records still reach the limit.
-        while let Some(oldest) = self.by_time.first_entry()
-            && self.count - oldest.get().len() >= self.limit
+
+        // Drop the oldest millisecond if the remaining records still reach the limit, or the page is too large.
+        while self.by_time.len() > 1
+            && let Some(oldest) = self.by_time.first_entry()
+            && (self.count - oldest.get().len() >= self.limit
+                || self.bytes > AuditSearchQuery::PAGE_FACT_BYTES)
         {
+            self.bytes -= oldest.get().iter().map(AuditSearchRecord::page_bytes).sum::<usize>();
             self.back_to_ms = oldest.key() + 1;
             self.count -= oldest.remove().len();
         }
