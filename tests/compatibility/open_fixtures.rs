@@ -12,6 +12,7 @@ use super::fixture::{FixtureShutdown, ReleaseFixture, decrypt_shares};
 use super::probe::{VARIES, check_all};
 use super::request;
 use crate::cluster::erasure::files_with;
+use crate::common::contains_all;
 
 /// Two days pass in each second, so the timers of a fixture run within two seconds.
 const FAST_CLOCK: &str = "\n[development]\nenabled = true\nclock_rate = 172800\n";
@@ -145,6 +146,7 @@ fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
         earlier_purges_are_erased(cluster, &nodes, "purge")?;
     }
     cluster.digests_agree(&nodes)?;
+    export_spans_the_upgrade(cluster, &cluster.cli_for(&nodes))?;
     let timers = timers(&cluster.cli_for(&nodes))?;
 
     stop_and_reconfigure(cluster, &nodes, |config| config + FAST_CLOCK)?;
@@ -249,6 +251,24 @@ fn audit_log_is_kept(admin: &CliRunner) -> Result<()> {
     let audited = times(&admin.json(&["audit", "list", "--key", "leaving"])?["records"]);
     let is_kept = !history.is_empty() && history.iter().all(|at| audited.contains(at));
     ensure(is_kept, || format!("the history has {history:?}, the audit log {audited:?}"))
+}
+
+/// Checks that one export has the release's records and complete ones, and agrees with the release's own export, if any.
+fn export_spans_the_upgrade(cluster: &Cluster, admin: &CliRunner) -> Result<()> {
+    const EARLIER: &str = "audit-export/changes.jsonl";
+    const LATER: &str = "later-export/changes.jsonl";
+
+    cluster.wait(TIMERS_WITHIN, "a record of this release", || {
+        let listed = admin.json(&["audit", "list", "--action", "OpeningState"]);
+        let listed = listed.map_err(|failure| failure.to_string())?;
+        listed["records"].get(0).cloned().ok_or_else(|| listed.to_string())
+    })?;
+    admin.ok(&["audit", "export", "--out", "later-export"])?;
+
+    let changes = fs::read_to_string(cluster.dir().join(LATER))?;
+    contains_all("the export", &changes, &["InitializeSeal", "OpeningState"])?;
+    let anchors = if cluster.dir().join(EARLIER).exists() { EARLIER } else { LATER };
+    admin.ok(&["audit", "verify", "later-export", "--anchors", anchors]).map(drop)
 }
 
 /// Returns the keys that have a timer, with its action. They are named by ID, because a fast clock soon purges an alias.

@@ -32,6 +32,8 @@ const PREFIX: &str = "upgrade";
 const KEY: &str = "data";
 /// How often the upgrade pauses to complete approval requests.
 const APPROVAL_STAGES: usize = 3;
+/// The directory into which the earlier release exports its audit log.
+const EARLIER_EXPORT: &str = "export-before";
 const CREATE_SIGNING_KEY: [&str; 5] = ["key", "create", "signer", "--algorithm", "ed25519"];
 
 /// Runs the scenario.
@@ -49,6 +51,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
     cluster.cli().ok(&["key", "create", KEY])?;
     let old_can_sign = cluster.cli().run(&["sign", "--help"])?.done().is_ok();
     let mut approvals = EarlierApprovals::create(cluster, APPROVAL_STAGES)?;
+    cluster.cli().ok(&["audit", "export", "--out", EARLIER_EXPORT])?;
     let access = ClusterConnector::new(cluster, &cluster.ids());
     let sessions = access.with_failover().sessions(TIMEOUT)?;
     let plan = LifecycleWorkloadConfig {
@@ -70,6 +73,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
         calls_per_step: context.scale.pick(50, 500),
     };
     let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes(&mut approvals));
+    let new_cli = upgrade.new_cli(1);
     let history = load.stop()?;
     history.save(&cluster.dir().join("upgrade.jsonl"))?;
     // Report a failed call first: it stalls its client, and explains more than the resulting timeout.
@@ -83,6 +87,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
     let done = round_trips.done()?;
     let decrypted = block_on(round_trips.decrypt_samples(&access.sessions(TIMEOUT)?))?;
     cluster.digests_agree(&cluster.ids())?;
+    audit_log_is_one_chain(&new_cli)?;
 
     let longest = history.events().iter().map(|call| call.returned - call.invoked).max();
     let mut report = ScenarioReport::default();
@@ -93,6 +98,14 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Resul
     report.count("decrypted_again", decrypted);
     report.count("longest_change_ms", longest.unwrap_or_default().as_millis() as u64);
     Ok(report)
+}
+
+/// Checks that the records of the mixed and the upgraded cluster continue those that the earlier release exported.
+fn audit_log_is_one_chain(cli: &CliRunner) -> Result<()> {
+    let anchors = format!("{EARLIER_EXPORT}/changes.jsonl");
+    cli.ok(&["audit", "verify", EARLIER_EXPORT])?;
+    cli.ok(&["audit", "export", "--out", "export-after"])?;
+    cli.ok(&["audit", "verify", "export-after", "--anchors", &anchors]).map(drop)
 }
 
 fn no_call_failed(history: &History) -> Result<()> {
