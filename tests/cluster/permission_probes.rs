@@ -477,6 +477,7 @@ rules! { |client, world|
         client.get_challenge(share.lines().next().unwrap_or_default().to_owned()).await
     };
     Drill => client.drill(v1::DrillRequest::default());
+    ReviewCeremony => client.review_ceremony(v1::ReviewCeremonyRequest::default());
     SubmitProof => {
         let intent = Some(v1::submit_proof_request::Intent::Cancel(uuid::Uuid::max().to_string()));
         client.submit_proof(v1::SubmitProofRequest { proof: Some(Default::default()), intent })
@@ -536,6 +537,7 @@ rules! { |client, world|
     ReadBackup => client.read_backup(v1::ReadBackupRequest::default());
     ListAudit => client.list_audit(v1::ListAuditRequest::default());
     ReadAudit => client.read_audit(v1::ReadAuditRequest::default());
+    ReadReportData => client.read_report_data(v1::ReadReportDataRequest::default());
     AddSubscription => client.add_subscription(subscription("keys"));
     ListSubscriptions => client.list_subscriptions();
     RemoveSubscription => async {

@@ -532,6 +532,25 @@ test("an Auditor downloads a receipt that the command line verifies", async () =
     assert.throws(() => run(["erasure", "verify", pki("forged.json"), "--trust", trust]), (error) => /does not match/.test(error.stdout));
 });
 
+test("an Auditor downloads a report that loads nothing and shows users' text as text", async () => {
+    const reason = `--> ${scripts.join(" ")}`;
+    cli("principal", "create", "reported");
+    cli("role", "bind", "Reader", "--principal", "reported", "--scope", "instance:default", `--reason=${reason}`);
+    const page = await visitor();
+    await signIn(page, audrey);
+    await page.goto(`${here}/console/audit`);
+    await page.getByText("Report for an auditor").click();
+    await page.getByLabel("Covers").selectOption("default");
+    const html = readFileSync(await download(page, "Download report"), "utf8");
+
+    const report = await visitor();
+    await report.setContent(html);
+    assert.match(await report.locator("h2").first().innerText(), /^Exceptions/);
+    await report.locator("#grants").getByText(reason, { exact: true }).waitFor();
+    assert.equal(await report.locator("script, link, [src]").count(), 0);
+    assert.doesNotMatch(html, /finance/);
+});
+
 test("the audit filter takes what the list prints, and users' text stays text in the CSV export", async () => {
     person("@sum", [["Writer", "instance:finance"]]);
     cli("--token-file", tokenFile("@sum"), "--instance", "finance", "key", "create", "bonus");

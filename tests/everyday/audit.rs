@@ -55,6 +55,9 @@ fn who_did_what_is_read_on_any_node() -> Result<()> {
     let is_cut = whole["looked_back_to"].as_str() > Some("2026") && found.len() == 2;
     ensure(is_cut, || format!("{found:?} {whole}"))?;
 
+    admin.ok(&["key", "create", "webhook", "--algorithm", "secret"])?;
+    cluster.cli_at(2).ok(&["key", "export", "webhook", "--out", "webhook.key"])?;
+
     // Saved `audit tail` output serves as anchors, to prove later that no record is missing on a node.
     let kept = cluster.dir().join("kept");
     fs::write(&kept, admin.ok(&["audit", "tail", "--lines", "100", "-o", "json"])?.stdout)?;
@@ -79,5 +82,31 @@ fn who_did_what_is_read_on_any_node() -> Result<()> {
 
     let (found, whole) = list(&admin, &["--key", "orders"])?;
     let is_told = whole["missing_nodes"] == serde_json::json!([1]) && found.len() == 5;
-    ensure(is_told, || format!("{found:?} {whole}"))
+    ensure(is_told, || format!("{found:?} {whole}"))?;
+
+    report_has_the_export_of_node_2_and_names_node_1_as_missing(&cluster)
+}
+
+fn report_has_the_export_of_node_2_and_names_node_1_as_missing(cluster: &Cluster) -> Result<()> {
+    let admin = cluster.cli_at(3);
+    let folder = cluster.dir().join("reports");
+    fs::create_dir(&folder)?;
+    let command = ["audit", "report", "--out", "reports/all.html"];
+
+    cluster.cli_at(3).token(&cluster.dir().join("app.token")).refused(
+        &command,
+        1,
+        "PERMISSION_DENIED",
+    )?;
+    ensure(fs::read_dir(&folder)?.next().is_none(), || "a failed report left a file".to_owned())?;
+
+    let data = admin.json(&command)?;
+    let page = fs::read_to_string(folder.join("all.html"))?;
+    ensure(data["statement"]["export_uses"][0]["node"] == 2, || data.to_string())?;
+    ensure(page.contains("Node 1 did not respond"), || page.clone())?;
+    admin.refused(&command, 2, "INVALID_ARGUMENT")?;
+
+    admin.ok(&["instance", "create", "other"])?;
+    let other = admin.json(&["audit", "report", "--instance", "other"])?;
+    ensure(other["statement"]["export_uses"] == serde_json::json!([]), || other.to_string())
 }

@@ -148,6 +148,11 @@ pub const SECTION: Section = Section {
             In("tests/programs/test_kms_plugin.py"),
         ),
         size(
+            "Console: data of the audit reports that a node is sending",
+            conclave_console::REPORT_BYTES,
+            In("crates/testing/integration/tests/report/collected/mod.rs"),
+        ),
+        size(
             "Console: form",
             conclave_console::FORM_BYTES,
             Size(|node, n| {

@@ -38,4 +38,15 @@ impl Client {
     ) -> Result<v1::ReadAuditAnswer, Error> {
         self.call_as::<rpc::ReadAudit>(RetryKind::LongRead, request).await
     }
+
+    /// Reads one page of the data for an auditor's report. To continue, set `after` to the last response's `next`.
+    ///
+    /// # Errors
+    /// As for [`Client::list_audit`].
+    pub async fn read_report_data(
+        &self,
+        request: v1::ReadReportDataRequest,
+    ) -> Result<v1::ReadReportDataAnswer, Error> {
+        self.call_as::<rpc::ReadReportData>(RetryKind::LongRead, request).await
+    }
 }

@@ -80,8 +80,10 @@ def audit(s: Session) -> None:
     """Reads, exports and verifies audit records."""
     s.ok("audit list --since 1h --key orders")
     s.ok("audit tail --key orders --lines 1000")
+    s.ok("audit report --out report.html --since 1h")
     s.ok("audit export --out records --from 1h")
     s.ok("audit verify records")
+    s.ok("audit verify records --report report.html")
 
 
 def interruption(s: Session) -> None:
@@ -164,6 +166,8 @@ def recovery(s: Session) -> None:
     s.ok(f"operator recover start --admin --token-out recovery.token {share(1, 'new-shares')}")
     s.ok(f"operator recover prove {share(2, 'new-shares')}")
     s.ok("operator recover status")
+    if s.offers("operator recover status --with-share"):
+        s.ok(f"operator recover status {share(3, 'new-shares')}")
     s.ok("status")
     s.ok("operator recover stop --token-file max.token")
 

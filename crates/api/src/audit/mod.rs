@@ -1,5 +1,7 @@
 //! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
 
+mod report_data;
+
 use crate::handler_macro::handlers;
 use crate::middleware::REFLECTION_CALL;
 use conclave_core::access::roles::Action;
@@ -44,6 +46,13 @@ static ACTIONS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     calls.chain(actions::names().chain([REFLECTION_CALL]).map(str::to_owned)).collect()
 });
 
+/// The logs that a search covers.
+#[derive(Clone, Copy)]
+enum Logs {
+    All,
+    Uses,
+}
+
 /// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub struct AuditService {
     pub(crate) ctx: Arc<NodeContext>,
@@ -59,8 +68,25 @@ impl AuditService {
     ) -> Result<v1::ListAuditAnswer, ApiError> {
         let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ReadAudit)?;
-        let search = self.search(call, &point, request)?;
-        let (own, changes) = (uses(&self.ctx, search.clone()), self.changes(search.clone()));
+        self.search_cluster(call, &point, request, Logs::All).await
+    }
+
+    async fn search_cluster(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        request: &v1::ListAuditRequest,
+        logs: Logs,
+    ) -> Result<v1::ListAuditAnswer, ApiError> {
+        let search = self.search(call, point, request)?;
+
+        let own = uses(&self.ctx, search.clone());
+        let changes = async {
+            match logs {
+                Logs::All => self.changes(search.clone()).await,
+                Logs::Uses => Ok(NewestRecordCollector::of(&search).found()),
+            }
+        };
         let others = ask_others(
             &self.ctx,
             call,

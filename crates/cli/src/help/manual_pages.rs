@@ -59,6 +59,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("guide/signing", &["sign", "mac", "verify", "key public-key"]),
     ("operations", &["operator"]),
     ("operations/audit", &["audit"]),
+    ("operations/audit-report", &["audit report"]),
     ("operations/audit-verify", &["audit export", "audit verify"]),
     ("operations/auto-unseal", &["operator auto-unseal"]),
     ("operations/backup", &["operator snapshot", "operator confirm-restore"]),

@@ -29,7 +29,7 @@ use response::{ConsoleResponse, ROOT};
 use std::sync::Arc;
 use tonic::body::Body;
 
-pub use pages::{Form, KeyForm};
+pub use pages::{Form, KeyForm, REPORT_BYTES};
 pub use session::ConsoleTlsMode;
 pub use single_sign_on::{SingleSignOn, SsoError, SsoResponse, SsoStart};
 

@@ -20,7 +20,6 @@ use uuid::Uuid;
 
 /// Number of audit records per page.
 const PAGE: u32 = 50;
-const DAY_S: i64 = 24 * 3_600;
 
 #[derive(Template)]
 #[template(path = "audit.html")]
@@ -39,6 +38,8 @@ struct AuditLogPage<'a> {
     kept_since: Option<HtmlTime>,
     /// The action names offered in the filter form.
     actions: Vec<String>,
+    /// The instances to which a report can be limited.
+    instances: Vec<String>,
 }
 
 struct AuditRow {
@@ -73,11 +74,7 @@ pub(super) async fn filter(
     let given = |name: &str| visit.query(name).trim();
     let now_ms = visit.clock.wall_ms();
     let before = match given("before") {
-        // `until` is inclusive, so the range ends after that day or second.
-        "" => fields::time("Until", given("until"), now_ms)?.map(|at| {
-            let is_day = at.seconds % DAY_S == 0 && !given("until").contains(':');
-            Timestamp { seconds: at.seconds + if is_day { DAY_S } else { 1 }, nanos: 0 }
-        }),
+        "" => fields::end_of_range("Until", given("until"), now_ms)?,
         ms => ms.parse::<i64>().ok().map(|ms| Timestamp {
             seconds: ms.div_euclid(1_000),
             nanos: (ms.rem_euclid(1_000) * 1_000_000) as i32,
@@ -181,6 +178,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         missing: ids(&found.missing_nodes),
         damaged: ids(&found.damaged_nodes),
         kept_since: time(found.kept_since.as_ref()),
+        instances: viewer.instances().map(str::to_owned).collect(),
         actions: actions::names().map(words).collect(),
     }))
 }

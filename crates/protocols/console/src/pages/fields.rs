@@ -39,6 +39,20 @@ pub(super) fn time(label: &str, text: &str, now_ms: u64) -> Result<Option<Timest
     Ok(Some(Timestamp { seconds, nanos }))
 }
 
+/// Parses the last day or second of a range, and returns the first instant after it.
+pub(super) fn end_of_range(
+    label: &str,
+    text: &str,
+    now_ms: u64,
+) -> Result<Option<Timestamp>, PageError> {
+    let day_s = DAY_S.cast_signed();
+
+    Ok(time(label, text, now_ms)?.map(|last| {
+        let is_day = last.seconds % day_s == 0 && !text.contains(':');
+        Timestamp { seconds: last.seconds + if is_day { day_s } else { 1 }, nanos: 0 }
+    }))
+}
+
 /// Parses one `name=value` per line.
 pub(super) fn labels(text: &str) -> Result<BTreeMap<String, String>, PageError> {
     let mut labels = BTreeMap::new();

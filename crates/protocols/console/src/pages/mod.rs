@@ -4,7 +4,9 @@ mod access;
 mod approvals;
 mod audit;
 mod audit_export;
+mod audit_report;
 mod cluster;
+mod custodians;
 mod erasures;
 mod fields;
 mod instances;
@@ -26,7 +28,9 @@ use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::Viewer;
 use askama::Template;
 use audit_export::ExportFormat;
+pub use audit_report::REPORT_BYTES;
 use conclave_front::reason_of_status;
+use conclave_report::output::Format;
 
 #[derive(Template)]
 #[template(path = "refused.html")]
@@ -107,6 +111,8 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         ["audit"] => audit::show(visit).await,
         ["audit", "records.jsonl"] => audit_export::download(visit, ExportFormat::JsonLines).await,
         ["audit", "records.csv"] => audit_export::download(visit, ExportFormat::Csv).await,
+        ["audit", "report.html"] => audit_report::download(visit, Format::Html).await,
+        ["audit", "report.json"] => audit_report::download(visit, Format::Json).await,
         ["erasures"] => erasures::list(visit).await,
         ["erasures", key] => erasures::show(visit, key).await,
         ["erasures", key, "receipts.json"] => erasures::download(visit, key).await,

@@ -50,6 +50,7 @@ async fn a_page_that_the_console_does_not_offer_is_refused_and_audited() {
         ("/access", 403),
         ("/audit?key=orders", 403),
         ("/audit/records.csv", 403),
+        ("/audit/report.html", 403),
         (&format!("/erasures/{key}/receipts.json"), 404),
     ] {
         node.refusals.take();
@@ -228,4 +229,37 @@ async fn a_credential_that_is_newer_than_a_request_is_offered_no_decision() {
     newer.get(&page).await.has("must be older than the request").lacks("name=\"do\"");
     let older = Browser::signed_in(&node, &mary).await;
     older.get(&page).await.has("<h1>Disable key: orders</h1>").has("value=\"approve\"");
+}
+
+#[tokio::test]
+async fn an_auditor_downloads_the_report_and_a_failure_is_no_download() {
+    let node = node().await;
+    node.admin.instance("finance", v1::PolicyChange::default()).await;
+    let payroll = node.admin.in_instance("finance").key("payroll").await;
+    let auditor = colleague(&node, "cluster", "Auditor").await;
+
+    node.refusals.take();
+    auditor.get("/audit").await.has("Download report").has("<option>finance</option>");
+    let page =
+        auditor.get("/audit/report.html").await.is(200).has(">payroll<").has("End of the report");
+    assert_eq!(page.header("content-disposition"), "attachment; filename=\"audit-report.html\"");
+    let data = auditor.get("/audit/report.json?instance=finance").await.is(200).json();
+    assert_eq!(data["statement"]["keys"][0]["id"], payroll);
+    auditor
+        .get("/audit/report.html?instance=default")
+        .await
+        .is(200)
+        .lacks(&payroll)
+        .lacks("finance");
+    assert_eq!(node.refusals.take().len(), 0);
+
+    for (query, status, problem) in [
+        ("from=soon", 400, "First day"),
+        ("from=2020-02-01&until=2020-01-31", 400, "The period is empty"),
+        ("instance=nowhere", 404, "nowhere"),
+    ] {
+        let refused =
+            auditor.get(&format!("/audit/report.html?{query}")).await.is(status).has(problem);
+        assert!(!refused.0.headers().contains_key("content-disposition"));
+    }
 }

@@ -450,7 +450,7 @@ async fn approvals(rpc: Approvals, w: Rc<World>) -> Option<Request> {
 
 async fn audit(rpc: Audit, _: Rc<World>) -> Option<Request> {
     match rpc {
-        Audit::ListAudit | Audit::ReadAudit => None,
+        Audit::ListAudit | Audit::ReadAudit | Audit::ReadReportData => None,
     }
 }
 
@@ -510,6 +510,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
             json!({"schedule": w.maybe(json!({"everyS": DAY_S, "keep": 3, "folder": "/backups"}))})
         }
         GetChallenge
+        | ReviewCeremony
         | Status
         | FindMembers
         | ReadBackup

@@ -260,7 +260,7 @@ fn is_violation(call: Call, reason: &str) -> bool {
         // A node reports in this way that its disk is full or has failed.
         ("INTERNAL", ReadBackup) => false,
         // Sessions and ceremonies expire when the clocks jump.
-        ("NOT_FOUND", SignOut | StopRecovery | EndRenewal) => false,
+        ("NOT_FOUND", SignOut | ReviewCeremony | StopRecovery | EndRenewal) => false,
         // So does the invitation of the node that gets a site.
         ("NOT_FOUND", SetSite) => false,
         // Nodes find a claim only after a while, and forget it when they restart.

@@ -116,7 +116,8 @@ pub(super) fn row(call: Call) -> Row {
             generated!(approvals::new_approver)
         }
 
-        Status | Diagnose | ListDeadlines | Reload | FindMembers | ListAudit | ReadAudit => {
+        Status | Diagnose | ListDeadlines | Reload | FindMembers | ListAudit | ReadAudit
+        | ReadReportData => {
             generated!(operator::inspection)
         }
         InviteMember | RevokeCertificate | SetDeletionFloor | GetDeletionFloor | ConfirmRestore => {
@@ -134,7 +135,7 @@ pub(super) fn row(call: Call) -> Row {
         EndOffsiteBackups => generated!(sites::end_of_uploads),
 
         GetChallenge | VoteAutoUnseal | DisableAutoUnseal => generated!(ceremonies::auto_unseal),
-        Drill | SubmitProof | StopRecovery => generated!(ceremonies::recovery),
+        Drill | ReviewCeremony | SubmitProof | StopRecovery => generated!(ceremonies::recovery),
         RotateWrappingKey | EndRenewal => generated!(ceremonies::cancelled_rotation),
 
         Encrypt | EnableKey | DisableKey | UpdateKey | SetVersionEnabled | CancelDeletion => {

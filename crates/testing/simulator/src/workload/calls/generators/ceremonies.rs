@@ -1,10 +1,11 @@
 //! Generators for the custodians' votes and ceremonies. None reaches the threshold of shares, so the invariants of the
 //! seal are unaffected.
 
-use conclave_core::ids::TokenId;
+use conclave_core::ids::{KeyspaceId, TokenId};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::review_proof::ReviewSubject;
 use conclave_formats::share_text::ShareText;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use super::{bytes, send_with_approval};
 use crate::workload::calls::call::Call::*;
 use crate::workload::calls::client::Actor::{Admin, Anonymous, Manager};
 use crate::workload::calls::client::{CallClient, Interruption, Step};
-use crate::workload::custodians::sign_challenge;
+use crate::workload::custodians::{sign_challenge, sign_review};
 use crate::workload::uuid;
 
 /// The index of the only share that signs.
@@ -42,6 +43,14 @@ pub async fn recovery(client: &mut CallClient) -> Step {
         json!({"proof": proof, "recoverAdmin": {"id": id, "sha256": BASE64.encode(&hash)}});
     client.send_to_same_node(Anonymous, SubmitProof, request).await?;
 
+    let subject = ReviewSubject::Ceremony(goal.id());
+    let proof = prove_with(client, |share, keyspace, challenge| {
+        sign_review(share, keyspace, challenge, subject)
+    })
+    .await?;
+    let request = json!({"proof": proof, "ceremony": goal.id().to_string()});
+    client.send_to_same_node(Anonymous, ReviewCeremony, request).await?;
+
     client.send(Manager, StopRecovery, json!({"id": goal.id().to_string()})).await?;
     Ok(())
 }
@@ -55,8 +64,18 @@ pub async fn cancelled_rotation(client: &mut CallClient) -> Step {
     send_with_approval(client, EndRenewal, json!({"id": started["id"]})).await
 }
 
-/// Fetches a challenge and signs it with a current share.
 async fn prove(client: &mut CallClient, intent: Option<CustodianIntent>) -> Step<Value> {
+    prove_with(client, |share, keyspace, challenge| {
+        sign_challenge(share, keyspace, challenge, intent)
+    })
+    .await
+}
+
+/// Fetches a challenge and signs it with a current share.
+async fn prove_with(
+    client: &mut CallClient,
+    sign: impl FnOnce(&ShareText, KeyspaceId, &[u8]) -> Vec<u8>,
+) -> Step<Value> {
     let newest = client.cluster().newest_seal();
     let (_, seal) = newest.ok_or(Interruption::Skipped("no node is running"))?;
     let share = client.custodians.share(seal.epoch, SHARE);
@@ -65,7 +84,7 @@ async fn prove(client: &mut CallClient, intent: Option<CustodianIntent>) -> Step
 
     let request = json!({"header": share.header().line()});
     let challenge = client.send(Anonymous, GetChallenge, request).await?["challenge"].take();
-    let signature = sign_challenge(&share, seal.keyspace, &bytes(&challenge), intent);
+    let signature = sign(&share, seal.keyspace, &bytes(&challenge));
 
     let signature = BASE64.encode(&signature);
     Ok(json!({"epoch": seal.epoch, "index": SHARE, "challenge": challenge, "signature": signature}))

@@ -19,6 +19,7 @@ pub async fn inspection(client: &mut CallClient) -> Step {
 
     client.send(Admin, ListAudit, first_page()).await?;
     client.send(Admin, ReadAudit, json!({"filter": first_page()})).await?;
+    client.send(Admin, ReadReportData, json!({"part": "REPORT_PART_KEYS"})).await?;
     Ok(())
 }
 

@@ -1,0 +1,97 @@
+//! Reads a saved report back.
+//!
+//! A page carries its data in comments. It is accepted only if that data renders as exactly this page, style included, so a check
+//! of the data is a check of what a reader sees.
+
+use super::entry::Entry;
+use super::error::ReportError;
+use super::json;
+use super::page::{HEADER, parse_comment};
+use super::report::{Format, RELEASE, Report};
+use super::section::Section;
+use super::spool::Spool;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek};
+
+/// A longer line is read in parts. The row of the largest audit record is far shorter.
+const MAX_LINE_BYTES: u64 = 16 << 20;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// Reads a page or the JSON of a report, without holding its rows in memory.
+///
+/// # Errors
+/// The file is no complete report, or the page differs from its data.
+pub fn read_saved(mut file: File) -> Result<Report, ReportError> {
+    // A page is read twice, which a pipe does not allow.
+    if !file.metadata()?.is_file() {
+        let mut copy = tempfile::tempfile()?;
+        io::copy(&mut file, &mut copy)?;
+        file = copy;
+    }
+
+    let mut input = from_start(&file)?;
+    if input.fill_buf()?.trim_ascii_start().starts_with(b"{") {
+        return json::read(input);
+    }
+
+    let report = read_page(input)?;
+    let release = report.header.origin.release.clone();
+    match first_difference(&report, from_start(&file)?)? {
+        None => Ok(report),
+        Some(line) if release == RELEASE => Err(ReportError::Edited { line }),
+        Some(line) => Err(ReportError::OtherRelease { line, release }),
+    }
+}
+
+fn from_start(mut file: &File) -> io::Result<BufReader<&File>> {
+    file.rewind()?;
+
+    let mut input = BufReader::new(file);
+    if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
+        input.consume(BYTE_ORDER_MARK.len());
+    }
+    Ok(input)
+}
+
+/// Skips a damaged row, whose line the comparison then reports.
+fn read_page(mut input: impl BufRead) -> Result<Report, ReportError> {
+    let mut spool = Spool::on_disk();
+    let mut header = None;
+
+    while let Some(line) = next_line(&mut input)? {
+        let Some((name, data)) = parse_comment(&line) else { continue };
+        if name == HEADER {
+            header = Some(serde_json::from_str(data)?);
+        } else if let Some(section) = Section::named(name)
+            && let Ok(entry) = Entry::parse(section, data)
+        {
+            spool.push(section, &entry);
+        }
+    }
+
+    let problem = "it is neither JSON nor a page with the report's data";
+    Report::new(header.ok_or_else(|| ReportError::Malformed(problem.to_owned()))?, spool)
+}
+
+fn first_difference(report: &Report, mut input: impl BufRead) -> Result<Option<u64>, ReportError> {
+    let mut number = 1;
+
+    for chunk in report.render(Format::Html) {
+        for expected in chunk?.lines() {
+            if next_line(&mut input)?.as_deref() != Some(expected) {
+                return Ok(Some(number));
+            }
+            number += 1;
+        }
+    }
+    Ok(next_line(&mut input)?.map(|_| number))
+}
+
+/// Returns the next line without its ending, which a mail program may have changed.
+fn next_line(input: &mut impl BufRead) -> io::Result<Option<String>> {
+    let mut line = Vec::new();
+    let length = input.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line)?;
+
+    Ok((length > 0)
+        .then(|| String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).to_owned()))
+}

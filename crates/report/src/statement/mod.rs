@@ -1,0 +1,11 @@
+//! The node's statement: the part of a report that no hash covers, so that `audit verify` cannot recompute it.
+
+mod access;
+mod bindings;
+mod rows;
+
+pub(crate) use access::AccessTimeline;
+pub(crate) use rows::time;
+pub use rows::{
+    Ability, Access, Binding, ExportUse, GroupMember, Key, Name, Origin, SignedReceipt, Span,
+};
