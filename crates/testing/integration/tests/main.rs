@@ -10,6 +10,7 @@ mod core;
 mod protocols;
 mod raft;
 mod reference;
+mod report;
 mod service;
 mod storage;
 mod tidy;

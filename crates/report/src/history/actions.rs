@@ -1,0 +1,81 @@
+//! Lists deletions, exports, grants, overrides and other approved commands.
+//!
+//! Each row comes from one record alone, because a purge can drop those of the request and its votes.
+
+use super::change::Change;
+use super::classification::Class;
+use super::exception::{Exception, ExceptionKind};
+use super::rows::Row;
+use super::sink::Sink;
+use conclave_core::approvals::evidence::facts::ApprovalStage;
+use conclave_core::approvals::policy_fact;
+use conclave_core::audit::attributes::AuditFacts;
+use conclave_core::machine::command_name::CommandName;
+use conclave_core::seal::recovery_facts::{self, RecoveryStage};
+
+pub(super) fn list(change: &Change, class: Class, sink: &mut Sink) {
+    if !sink.selection.contains(change.at) || !is_shown(change, class, sink) {
+        return;
+    }
+
+    match class {
+        Class::Deletion => sink.row(Row::Deletion(change.action())),
+        Class::Export => sink.row(Row::Export(change.action())),
+        Class::Grant => sink.row(Row::Grant(change.action())),
+        _ if was_approved(change) || sets_key_policy(change, class) => {
+            sink.row(Row::Approved(change.action()))
+        }
+        _ => {}
+    }
+
+    if is_override(change, class) {
+        sink.row(Row::Override(change.action()));
+        sink.exception(Exception {
+            instance: change.instance(),
+            subject: Some(change.record.action.clone()),
+            ..change.exception(ExceptionKind::Override)
+        });
+    }
+}
+
+/// A history of one instance shows a record without an instance only if it is known to affect all instances alike.
+fn is_shown(change: &Change, class: Class, sink: &Sink) -> bool {
+    let Some(selected) = sink.selection.instance else { return true };
+
+    match (class, change.instance()) {
+        (Class::Composite, _) => false,
+        (_, Some(instance)) => instance == selected,
+        (Class::Override | Class::Ceremony(_) | Class::CeremonyStep, None) => true,
+        (_, None) => change.record.key.is_none() && change.has_cluster_scope(),
+    }
+}
+
+/// An approved use of a key is listed once, when it is permitted.
+fn was_approved(change: &Change) -> bool {
+    change.has(AuditFacts::APPROVED_BY) && change.approval_stage() != Some(ApprovalStage::Used)
+}
+
+fn sets_key_policy(change: &Change, class: Class) -> bool {
+    let sets_policy = || {
+        change.command == Some(CommandName::SetApprovalPolicy) || change.has(policy_fact::POLICY)
+    };
+    class == Class::Policy && change.record.key.is_some() && sets_policy()
+}
+
+fn is_override(change: &Change, class: Class) -> bool {
+    match change.command {
+        Some(CommandName::FinishRekey) => true,
+        Some(CommandName::DeleteKey) if change.flag("force") => true,
+        // If the custodians approved a request, its command is the override.
+        Some(CommandName::CompleteRecovery) => {
+            change.recovery_stage() != Some(RecoveryStage::Failed)
+                && !change.has(recovery_facts::OVERRIDES)
+        }
+        _ if change.is_by_custodians() => {
+            let is_consequence =
+                matches!(change.approval_stage(), Some(ApprovalStage::Part | ApprovalStage::Used));
+            !is_consequence && !change.has("part_of")
+        }
+        _ => class == Class::Override,
+    }
+}

@@ -1,0 +1,4 @@
+//! Tests of the auditor's report.
+
+mod collected;
+mod history;
