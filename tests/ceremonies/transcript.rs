@@ -69,11 +69,16 @@ impl Transcript {
         self.0.replace_range(rest, &format!("[{what}]\n"));
     }
 
-    /// Waits for the command to exit, and returns the shares it displayed, each on a screen that was then cleared.
+    /// Confirms if asked, waits for the command to exit, and returns the shares it displayed, each
+    /// on a screen that was then cleared.
     pub fn end(
         &mut self,
-        TerminalSession { terminal, line, mut shares }: TerminalSession,
+        TerminalSession { mut terminal, line, mut shares }: TerminalSession,
     ) -> Result<Vec<String>> {
+        if terminal.prompts_before_exit("Type yes: ")? {
+            terminal.press("yes\n")?;
+        }
+
         let (code, shown) = terminal.end()?;
         let shown = shown.replace('\r', "");
         let (wiped, left) = shown.rsplit_once(WIPE).unwrap_or(("", &shown));

@@ -1,6 +1,7 @@
 //! The service `conclave.v1.Operator`.
 
 mod accept_clock_jump;
+mod ceremony_review;
 mod claims;
 mod confirm_restore;
 pub mod membership;

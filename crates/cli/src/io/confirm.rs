@@ -4,10 +4,12 @@ use super::output::{CliResult, CommandOutput};
 use super::{output, prompt};
 use crate::error::CliError;
 use conclave_client::Error;
-use conclave_formats::text::typed;
+use conclave_formats::text::{InputText, typed};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
+
+const QUESTION: &str = "Continue? Type yes: ";
 
 /// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct ConfirmationPrompt<'a> {
@@ -30,7 +32,25 @@ impl<'a> ConfirmationPrompt<'a> {
             return Ok(());
         }
         output::note(impact);
-        let answer = prompt::line("Continue? Type yes: ").await?;
+        self.check(prompt::line(QUESTION).await?)
+    }
+
+    /// Asks only if a person can answer. If `stdin_has_data`, as after `age -d … |`, the controlling terminal is asked.
+    pub(crate) async fn ask_if_attended(&self, stdin_has_data: bool) -> Result<(), CliError> {
+        if self.yes {
+            return Ok(());
+        }
+        if output::can_prompt() {
+            return self.check(prompt::line(QUESTION).await?);
+        }
+
+        match stdin_has_data.then(prompt::controlling_terminal).flatten() {
+            Some(terminal) => self.check(prompt::line_from(terminal, QUESTION).await?),
+            None => Ok(()),
+        }
+    }
+
+    fn check(&self, answer: Option<InputText>) -> Result<(), CliError> {
         let is_yes = |text: &str| typed(text).eq_ignore_ascii_case("yes").then_some(()).ok_or(());
         if answer.is_some_and(|answer| answer.parse(is_yes).is_ok()) {
             return Ok(());

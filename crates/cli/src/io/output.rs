@@ -153,6 +153,11 @@ pub(crate) fn stdout_is_terminal() -> bool {
     !cfg!(test) && io::stdout().is_terminal()
 }
 
+/// Whether stderr is a terminal. Always false in unit tests.
+pub(crate) fn stderr_is_terminal() -> bool {
+    !cfg!(test) && io::stderr().is_terminal()
+}
+
 /// Whether the user can be prompted: both stdin and stderr are terminals. Always false in unit tests.
 pub(crate) fn can_prompt() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()

@@ -1,7 +1,8 @@
 //! Terminal prompts: the prompt is written to stderr and the reply is read from stdin.
 
 use conclave_formats::text::InputText;
-use std::io::{self, BufRead};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
 
 use conclave_client::{Error, Reason};
 use rustix::termios::{
@@ -15,9 +16,29 @@ use crate::error::CliError;
 
 /// Prints the prompt `question` and reads one line; `None` at the end of input.
 pub(crate) async fn line(question: &str) -> Result<Option<InputText>, CliError> {
+    ask(question, || read_line(io::stdin().lock(), "stdin")).await
+}
+
+/// Opens the controlling terminal, if there is one and the user would see a prompt.
+pub(crate) fn controlling_terminal() -> Option<File> {
+    output::stderr_is_terminal().then(|| File::open("/dev/tty").ok()).flatten()
+}
+
+/// Like [`line()`], but reads from `terminal`.
+pub(crate) async fn line_from(
+    terminal: File,
+    question: &str,
+) -> Result<Option<InputText>, CliError> {
+    ask(question, move || read_line(BufReader::new(terminal), "the terminal")).await
+}
+
+async fn ask(
+    question: &str,
+    read: impl FnOnce() -> Result<Option<InputText>, Error> + Send + 'static,
+) -> Result<Option<InputText>, CliError> {
     output::note_raw(question);
     let open = PromptLineGuard;
-    let line = blocking(read_line).await;
+    let line = blocking(read).await;
     std::mem::forget(open);
     line
 }
@@ -71,11 +92,13 @@ pub(crate) fn discard_pending_input() {
     tcflush(io::stdin(), QueueSelector::IFlush).ok();
 }
 
-fn read_line() -> Result<Option<InputText>, Error> {
+fn read_line(mut input: impl BufRead, name: &str) -> Result<Option<InputText>, Error> {
     let mut line = Zeroizing::new(Vec::with_capacity(4096));
-    match io::stdin().lock().read_until(b'\n', &mut line) {
+    match input.read_until(b'\n', &mut line) {
         Ok(0) => Ok(None),
         Ok(_) => Ok(Some(InputText::decode(&line))),
-        Err(error) => Err(Error::new(Reason::LocalFile, format!("cannot read stdin: {error}"), "")),
+        Err(error) => {
+            Err(Error::new(Reason::LocalFile, format!("cannot read {name}: {error}"), ""))
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Helpers for custodian commands: reading the seal status, and signing with a share that stays on this machine.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,12 +9,14 @@ use crate::globals::GlobalArgs;
 use crate::io::output;
 use crate::offline::{OfflineRunner, OfflineTask};
 use crate::status::auto_unseal::wire_device;
+use conclave_client::v1::review_ceremony_request::Subject;
 use conclave_client::v1::submit_proof_request::Intent as Wire;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::seal::recovery_model::RecoveryGoal;
-use conclave_formats::share_text::ShareText;
+use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
+use conclave_formats::share_text::{ShareHeader, ShareText};
 use data_encoding::BASE64;
 
 /// Maximum attempts to sign a challenge: one address may front several nodes, and each knows only its own.
@@ -21,25 +24,106 @@ const ATTEMPTS: u32 = 5;
 /// Interval between status polls while waiting for a ceremony to progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Builds the message that a share signs from a node's challenge.
+type MessageBuilder<'a> = dyn Fn(KeyspaceId, ShareProofChallenge) -> Vec<u8> + 'a;
+
 /// The client of a custodian (a share holder), who needs no credentials and signs locally with the share.
 pub(super) struct CustodianClient {
     pub(super) client: Client,
     offline: OfflineRunner,
+    /// The last review, with the names that the public status lacks.
+    reviewed: RefCell<v1::ReviewCeremonyAnswer>,
 }
 
 impl CustodianClient {
     pub(super) fn new(globals: &GlobalArgs, offline: OfflineRunner) -> Result<Self, CliError> {
-        Ok(Self { client: globals.client_without_login()?, offline })
+        Ok(Self { client: globals.client_without_login()?, offline, reviewed: RefCell::default() })
     }
 
+    /// Returns the seal status. After a review, it has the custodians' names.
     pub(super) async fn seal(&self) -> Result<v1::SealStatus, CliError> {
-        Ok(seal(&self.client).await?)
+        let mut now = seal(&self.client).await?;
+        if let Some(reviewed) = &self.reviewed.borrow().seal {
+            copy_names(reviewed, &mut now);
+        }
+        Ok(now)
+    }
+
+    /// Proves `share` to read who the custodians are. A failure is left for the use of the share to report.
+    pub(super) async fn seal_for(&self, share: &Rc<ShareText>) -> Option<v1::SealStatus> {
+        self.request_review(share, ReviewSubject::Shares).await.ok()?.seal
+    }
+
+    /// Proves `share` to read what `subject` would do. Warns and returns `None` if this address cannot show it.
+    pub(super) async fn review(
+        &self,
+        share: &Rc<ShareText>,
+        subject: ReviewSubject,
+    ) -> Result<Option<v1::CeremonyReview>, CliError> {
+        let failure = match self.request_review(share, subject).await {
+            Ok(answer) => return Ok(answer.review),
+            Err(failure) => failure,
+        };
+
+        let cause = match &failure.error().reason {
+            Reason::Other(code) if &**code == "UNIMPLEMENTED" => "the node runs an earlier release",
+            Reason::CeremonyExpired => "each call to this address reaches a different node",
+            _ => return Err(failure),
+        };
+        output::warn(&format!(
+            "cannot show the command, its requester or the reason, because {cause}; to see them, pass the address of \
+             one upgraded node with --addr"
+        ));
+        Ok(None)
+    }
+
+    /// Reads who the custodians are with the caller's own credential, and returns whether any has a name.
+    pub(super) async fn learn_names(&self, authenticated: &Client) -> bool {
+        let status = seal(authenticated).await.unwrap_or_default();
+        !self.reviewed.borrow_mut().seal.insert(status).holders.is_empty()
+    }
+
+    /// The names of a rekey's new custodians, as of the last review.
+    pub(super) fn planned_names(&self) -> Vec<String> {
+        let reviewed = self.reviewed.borrow();
+        let renewal = reviewed.seal.as_ref().and_then(|seal| seal.renewal.as_ref());
+        renewal.map(|renewal| renewal.custodians.clone()).unwrap_or_default()
+    }
+
+    /// The result of the last [`Self::review`].
+    pub(super) fn last_review(&self) -> Option<v1::CeremonyReview> {
+        self.reviewed.borrow().review.clone()
+    }
+
+    /// Also warns, once, about people who hold several of the current shares.
+    async fn request_review(
+        &self,
+        share: &Rc<ShareText>,
+        subject: ReviewSubject,
+    ) -> Result<v1::ReviewCeremonyAnswer, CliError> {
+        let ShareHeader { epoch, index, .. } = *share.header();
+        let message = |keyspace, challenge| {
+            ReviewProof { epoch, index, challenge, subject }.message(keyspace)
+        };
+        let submit = async |proof| {
+            let request =
+                v1::ReviewCeremonyRequest { proof: Some(proof), subject: wire_subject(subject) };
+            Ok(self.client.review_ceremony(request).await?)
+        };
+        let answer = self.prove_and(share, &message, submit).await?;
+
+        if self.reviewed.replace(answer.clone()).seal.is_none() {
+            for warning in answer.seal.iter().flat_map(|seal| &seal.holder_warnings) {
+                output::warn(warning);
+            }
+        }
+        Ok(answer)
     }
 
     /// Signs a node's challenge with `share` and submits the proof for `intent`. Without an intent, this is a drill.
     pub(super) async fn sign(
         &self,
-        share: ShareText,
+        share: impl Into<Rc<ShareText>>,
         intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillAnswer, CliError> {
         let submit = async |proof| {
@@ -57,12 +141,27 @@ impl CustodianClient {
     /// Like [`Self::sign`], for a proof that `submit` sends.
     pub(super) async fn sign_and<T>(
         &self,
-        share: ShareText,
+        share: impl Into<Rc<ShareText>>,
         intent: Option<CustodianIntent>,
         submit: impl AsyncFn(v1::DrillRequest) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
-        let share = Rc::new(share);
-        let attempt = async || submit(self.prove(&share, intent.clone()).await?).await;
+        let share: Rc<ShareText> = share.into();
+        let ShareHeader { epoch, index, .. } = *share.header();
+        let message = |keyspace, challenge| {
+            ProveShare { epoch, index, challenge, intent: intent.clone(), signature: [0; 64] }
+                .message(keyspace)
+        };
+
+        self.prove_and(&share, &message, submit).await
+    }
+
+    async fn prove_and<T>(
+        &self,
+        share: &Rc<ShareText>,
+        message: &MessageBuilder<'_>,
+        submit: impl AsyncFn(v1::DrillRequest) -> Result<T, CliError>,
+    ) -> Result<T, CliError> {
+        let attempt = async || submit(self.prove(share, message).await?).await;
         for _ in 1..ATTEMPTS {
             match attempt().await {
                 Err(failure) if failure.error().reason == Reason::CeremonyExpired => {}
@@ -75,22 +174,21 @@ impl CustodianClient {
     async fn prove(
         &self,
         share: &Rc<ShareText>,
-        intent: Option<CustodianIntent>,
+        message: &MessageBuilder<'_>,
     ) -> Result<v1::DrillRequest, CliError> {
         let header = share.header();
         let asked = self.client.get_challenge(header.line()).await?;
         let keyspace = asked.keyspace_id.parse().map_err(|_| not_understood())?;
         let challenge =
             ShareProofChallenge::from_bytes(&asked.challenge).ok_or_else(not_understood)?;
-        let (epoch, index) = (header.epoch, header.index);
-        let unsigned = ProveShare { epoch, index, challenge, intent, signature: [0; 64] };
-        let message = unsigned.message(KeyspaceId(keyspace));
+
+        let message = message(KeyspaceId(keyspace), challenge);
         let (signature, _) =
             (self.offline)(OfflineTask::Sign { share: share.clone(), keyspace, message }).await?;
         let signature = signature.as_str().and_then(|text| BASE64.decode(text.as_bytes()).ok());
         Ok(v1::DrillRequest {
-            epoch,
-            index: index.into(),
+            epoch: header.epoch,
+            index: header.index.into(),
             challenge: asked.challenge,
             signature: signature.unwrap_or_default(),
         })
@@ -145,9 +243,34 @@ fn not_understood() -> CliError {
     Error::new(Reason::FeatureLevel, text, "use the same version as the node").into()
 }
 
+/// Copies the names that still apply from an earlier status to a public one.
+fn copy_names(earlier: &v1::SealStatus, now: &mut v1::SealStatus) {
+    if earlier.epoch == now.epoch {
+        now.holders.clone_from(&earlier.holders);
+    }
+
+    let Some(plan) = &earlier.renewal else { return };
+    if let Some(renewal) = now.renewal.as_mut().filter(|renewal| renewal.id == plan.id) {
+        renewal.custodians.clone_from(&plan.custodians);
+    }
+    if plan.epoch == now.epoch {
+        let holder = |(index, name)| v1::ShareHolder { index, name, self_declared: false };
+        now.holders = (1..).zip(plan.custodians.clone()).map(holder).collect();
+    }
+}
+
+fn wire_subject(subject: ReviewSubject) -> Option<Subject> {
+    match subject {
+        ReviewSubject::Shares => None,
+        ReviewSubject::Ceremony(id) => Some(Subject::Ceremony(id.to_string())),
+        ReviewSubject::Approval(id) => Some(Subject::Approval(id.to_string())),
+    }
+}
+
 fn wire(intent: CustodianIntent) -> Wire {
     match intent {
         CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
+        CustodianIntent::Acknowledge(name) => Wire::Acknowledge(name),
         CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
         CustodianIntent::Appoint(new) => Wire::Appoint(super::appointment::to_message(*new)),
         CustodianIntent::Recover(id)

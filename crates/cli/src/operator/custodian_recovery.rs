@@ -1,8 +1,10 @@
 //! `conclave operator recover …`.
 
 use std::path::PathBuf;
+use std::rc::Rc;
 
 use super::appointment::{self, AppointmentArgs};
+use super::consent::{self, ConsentArgs, Decision};
 use super::custodian::{self, CustodianClient};
 use super::share_input::ShareInputArgs;
 use crate::access::prepared_token;
@@ -17,6 +19,8 @@ use conclave_client::{Error, Reason, v1};
 use conclave_core::ids::{ApprovalId, TokenId};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::recovery_summary::RecoverySummary;
+use conclave_core::seal::review_proof::ReviewSubject;
 use serde_json::json;
 use uuid::Uuid;
 
@@ -29,10 +33,13 @@ pub enum RecoverSubcommand {
     Start(StartArgs),
     /// Agree to a recovery by signing it with your share
     ///
+    /// The command first shows what the recovery will do, who asked for it and why, and what cannot be undone.
     /// The recovery takes effect 24 hours after a threshold of custodians have signed. Your share is not sent.
     Prove(ProveShareArgs),
     /// Show the recoveries in progress
-    Status,
+    ///
+    /// With your share, the command also shows what a recovery will do and why. This does not count as a signature.
+    Status(StatusArgs),
     /// Stop a recovery before it takes effect
     ///
     /// One Manager can stop a recovery. Custodians can stop it too, if a threshold of them run this command with
@@ -61,7 +68,7 @@ pub struct StartArgs {
     #[command(flatten)]
     appointment: AppointmentArgs,
     #[command(flatten)]
-    given: ShareInputArgs,
+    given: ConsentArgs,
 }
 
 /// Arguments of `recover prove`.
@@ -71,7 +78,21 @@ pub struct ProveShareArgs {
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
     #[command(flatten)]
-    given: ShareInputArgs,
+    given: ConsentArgs,
+}
+
+/// Arguments of `recover status`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// Prove your share to see the details of a recovery; --share-file and --id imply this
+    #[arg(long)]
+    with_share: bool,
+    /// ID of the recovery whose details to show [default: the only recovery in progress]
+    #[arg(long, value_name = "ID")]
+    id: Option<Uuid>,
+    /// File with your share, or `-` for stdin
+    #[arg(long, value_name = "FILE")]
+    share_file: Option<PathBuf>,
 }
 
 /// Arguments of `recover stop`.
@@ -90,15 +111,16 @@ pub(super) async fn run(
     offline: OfflineRunner,
 ) -> CliResult {
     let custodian = CustodianClient::new(globals, offline)?;
-    let (json, mut text) = match verb {
-        RecoverSubcommand::Start(args) => start(&custodian, &args).await?,
+    let is_status = matches!(verb, RecoverSubcommand::Status(_));
+    let (mut json, mut text) = match verb {
+        RecoverSubcommand::Start(args) => start(&custodian, &args, globals).await?,
         RecoverSubcommand::Prove(args) => {
-            (json!({"id": sign(&custodian, &args, true).await?}), String::new())
+            (json!({"id": sign(&custodian, &args, Decision::Agree).await?}), String::new())
         }
         RecoverSubcommand::Stop(args)
-            if args.with_share || !args.sign.given.share_files.is_empty() =>
+            if args.with_share || !args.sign.given.shares.share_files.is_empty() =>
         {
-            (json!({"id": sign(&custodian, &args.sign, false).await?}), String::new())
+            (json!({"id": sign(&custodian, &args.sign, Decision::Object).await?}), String::new())
         }
         RecoverSubcommand::Stop(args) => {
             let id = chosen(custodian.seal().await?, args.sign.id)?.id;
@@ -108,8 +130,16 @@ pub(super) async fn run(
                 "recovery stopped\n".to_owned(),
             )
         }
-        RecoverSubcommand::Status => (json!({}), String::new()),
+        RecoverSubcommand::Status(args) => (json!({}), details(&custodian, args).await?),
     };
+    json["review"] = custodian.last_review().as_ref().map(consent::to_json).into();
+
+    if is_status
+        && custodian.last_review().is_none()
+        && let Ok(authenticated) = globals.client()
+    {
+        custodian.learn_names(&authenticated).await;
+    }
     let now = match custodian.seal().await {
         // The action itself succeeded, so a failure to read the seal status afterwards is not an error.
         Err(_) if json.get("id").is_some() => None,
@@ -121,9 +151,22 @@ pub(super) async fn run(
     Ok(seal::answer(now.as_ref(), json, &text))
 }
 
+/// Describes a recovery, if the custodian offers a share.
+async fn details(custodian: &CustodianClient, args: StatusArgs) -> Result<String, CliError> {
+    if !args.with_share && args.id.is_none() && args.share_file.is_none() {
+        return Ok(String::new());
+    }
+
+    let id = custodian::id(&chosen(custodian.seal().await?, args.id)?.id)?;
+    let share = ShareInputArgs { share_files: Vec::from_iter(args.share_file) }.read_one().await?;
+    let review = custodian.review(&Rc::new(share), ReviewSubject::Ceremony(id)).await?;
+    Ok(review.as_ref().map(consent::to_text).unwrap_or_default())
+}
+
 async fn start(
     custodian: &CustodianClient,
     args: &StartArgs,
+    globals: &GlobalArgs,
 ) -> Result<(serde_json::Value, String), CliError> {
     let appointment = args.appointment.read()?;
     let (goal, token) = match (&appointment, args.approval) {
@@ -131,7 +174,12 @@ async fn start(
             output::note(&format!("After this recovery, {}", appointment::to_text(new)));
             (RecoveryGoal::Appointment(new.id()), None)
         }
-        (None, Some(id)) => (RecoveryGoal::Approval(ApprovalId(id)), None),
+        (None, Some(id)) => {
+            output::note(&format!(
+                "After this recovery, approval request {id} will be executed without its missing approvals"
+            ));
+            (RecoveryGoal::Approval(ApprovalId(id)), None)
+        }
         (None, None) => {
             let file = OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?;
             let (token, hash) = prepared_token::generate()?;
@@ -139,7 +187,24 @@ async fn start(
         }
     };
 
-    let share = args.given.read_one().await?;
+    let share = Rc::new(args.given.shares.read_one().await?);
+    let review = if let RecoveryGoal::Approval(id) = goal {
+        custodian.review(&share, ReviewSubject::Approval(id)).await?
+    } else {
+        custodian.seal_for(&share).await;
+        let RecoverySummary { description, irreversible } =
+            RecoverySummary::of(appointment.as_ref());
+        let reason = globals.reason.clone().unwrap_or_default();
+        Some(v1::CeremonyReview {
+            description,
+            requested_by: "you".to_owned(),
+            reason,
+            irreversible,
+            ..Default::default()
+        })
+    };
+    args.given.confirm(Decision::Agree, review.as_ref()).await?;
+
     match appointment {
         Some(new) => {
             let signed = custodian.sign(share, Some(CustodianIntent::Appoint(Box::new(new)))).await;
@@ -167,21 +232,24 @@ async fn start(
 async fn sign(
     custodian: &CustodianClient,
     args: &ProveShareArgs,
-    is_for: bool,
+    decision: Decision,
 ) -> Result<String, CliError> {
-    args.given.check()?;
+    args.given.shares.check()?;
     let now = custodian.seal().await?;
     let (needed, recovery) = (now.threshold as usize, chosen(now, args.id)?);
     let id = custodian::id(&recovery.id)?;
-    if is_for && recovery.appointment.is_some() && appointment::verified(&recovery).is_none() {
+    if decision == Decision::Agree
+        && recovery.appointment.is_some()
+        && appointment::verified(&recovery).is_none()
+    {
         let problem = "the node shows an appointment that does not match the recovery's ID";
         let next = "nothing was signed; tell the operator, and use another node";
         return Err(Error::new(Reason::InvalidArgument, problem, next).into());
     }
 
-    let (intent, word, have) = match is_for {
-        true => (CustodianIntent::Recover(id), "in favor of", recovery.signed.len()),
-        false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
+    let (intent, word, have) = match decision {
+        Decision::Agree => (CustodianIntent::Recover(id), "in favor of", recovery.signed.len()),
+        Decision::Object => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
     };
     output::note(&format!("You are signing {word} {}", seal::goal(&recovery)));
     let mut count = have;
@@ -191,7 +259,7 @@ async fn sign(
         count += 1;
         Ok(count >= needed)
     };
-    args.given.submit_each(submit).await?;
+    args.given.submit_each(custodian, decision, ReviewSubject::Ceremony(id), &[], submit).await?;
     Ok(recovery.id)
 }
 

@@ -1,6 +1,6 @@
 //! `conclave operator rekey …` and `conclave operator rotate-wrapping-key …`.
 
-use super::consent::ConsentArgs;
+use super::consent::{ConsentArgs, Decision};
 use super::custodian::{self, CustodianClient};
 use super::custodian_names;
 use super::repeated_holders::RepeatedHolderArgs;
@@ -299,7 +299,9 @@ impl RenewalCeremonyRunner<'_> {
             proven.push(index);
             Ok(false)
         };
-        given.submit_each(&self.custodian, ReviewSubject::Ceremony(id), &[], submit).await?;
+        given
+            .submit_each(&self.custodian, Decision::Agree, ReviewSubject::Ceremony(id), &[], submit)
+            .await?;
         Ok(self.done(json!({"proven": proven}), "").await)
     }
 
@@ -400,7 +402,7 @@ async fn give(
     };
 
     let subject = ReviewSubject::Ceremony(custodian::id(&renewal.id)?);
-    given.submit_each(custodian, subject, &renewal.excluded, submit).await?;
+    given.submit_each(custodian, Decision::Agree, subject, &renewal.excluded, submit).await?;
     Ok(answer)
 }
 

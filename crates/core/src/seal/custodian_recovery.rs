@@ -2,6 +2,7 @@
 
 use super::appointment::Appointment;
 use super::model::SealRecord;
+use super::recovery_facts::{self, RecoveryStage};
 use super::recovery_model::{Recovery, RecoveryGoal};
 use crate::approvals::{ApprovalRecord, ApprovalState};
 use crate::ids::{ApprovalId, CeremonyId};
@@ -40,6 +41,7 @@ pub(crate) fn start(
             expires_at_ms: now_ms.saturating_add(limits::RECOVERY_SIGNED_MS),
             due_at_ms: None,
             appointment: appointment.cloned(),
+            reason: seal::stated_reason(step),
         });
     }
     seal.recoveries = Some(all);
@@ -57,6 +59,7 @@ pub(crate) fn sign(
     let recovery = find(seal, id, step.time.rights_ms())?;
     let is_enough = seal::count(&mut recovery.signed, index, needed)?;
     if recovery.due_at_ms.is_some() {
+        recovery_facts::record_progress(step, recovery);
         return Ok(());
     }
     let goal = recovery.goal;
@@ -73,9 +76,11 @@ pub(crate) fn sign(
         };
         hold(step, request, held_ms);
     }
-    if is_enough {
-        let due_at_ms = step.now_ms.saturating_add(limits::RECOVERY_DELAY_MS);
-        recovery.due_at_ms = Some(due_at_ms);
+
+    recovery.due_at_ms = is_enough.then(|| step.now_ms.saturating_add(limits::RECOVERY_DELAY_MS));
+    recovery_facts::record_progress(step, recovery);
+
+    if let Some(due_at_ms) = recovery.due_at_ms {
         seal.recoveries = Some(vec![recovery.clone()]);
         step.announce(
             None,
@@ -93,8 +98,14 @@ pub(crate) fn object(
     index: u8,
 ) -> Result<(), Refusal> {
     let needed = seal.threshold;
-    if seal::count(&mut find(seal, id, step.time.rights_ms())?.against, index, needed)? {
-        stop(step, seal, |it| it.goal.id() == id);
+    let recovery = find(seal, id, step.time.rights_ms())?;
+
+    if seal::count(&mut recovery.against, index, needed)? {
+        let stopped = recovery.clone();
+        recovery_facts::record_end(step, seal, &stopped, RecoveryStage::Stopped);
+        stop(step, seal, |recovery| recovery.goal.id() == id);
+    } else {
+        recovery_facts::record_progress(step, recovery);
     }
     Ok(())
 }

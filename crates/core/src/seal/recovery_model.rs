@@ -30,6 +30,9 @@ pub struct Recovery {
     /// What the goal [`RecoveryGoal::Appointment`] stands for.
     #[n(6)]
     pub appointment: Option<Appointment>,
+    /// The reason of the custodian who started the recovery. No signature covers it.
+    #[n(7)]
+    pub reason: Option<String>,
 }
 
 /// The possible effects of a break-glass recovery.

@@ -75,6 +75,16 @@ pub(super) fn irreversible(
     irreversible_effects(&record.command(), state, now_ms, &DisplayNameResolver { state, instance })
 }
 
+/// Describes a command on the cluster that has no approval request, and what it would do that cannot be undone.
+pub(super) fn of_cluster_command(
+    state: &State<'_>,
+    command: &Command,
+    now_ms: u64,
+) -> (String, Option<String>) {
+    let names = DisplayNameResolver { state, instance: None };
+    (describe(command, &names), irreversible_effects(command, state, now_ms, &names))
+}
+
 /// Resolves ids to display names from the state. A deleted object is shown by its id.
 struct DisplayNameResolver<'a> {
     state: &'a State<'a>,

@@ -3,6 +3,7 @@
 pub mod access_context;
 pub mod bulk_runner;
 mod command_description;
+pub mod custodian_review;
 pub mod local_encryption;
 pub(crate) mod lockout;
 pub mod render;

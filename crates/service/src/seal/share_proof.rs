@@ -4,6 +4,7 @@ use super::CeremonyCoordinator;
 use super::share_validation::{check_header, damaged, is_bad_share, wrong};
 use crate::error::ApiError;
 use crate::request::call_context::CallContext;
+use crate::request::read_point::ViewAndTime;
 use crate::request::validate;
 use crate::time::timestamp;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
@@ -13,6 +14,7 @@ use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
 use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
 use conclave_formats::Reason;
 use conclave_formats::share_text::ShareHeader;
 use conclave_proto::v1;
@@ -28,8 +30,8 @@ impl CeremonyCoordinator {
     ) -> Result<v1::GetChallengeAnswer, ApiError> {
         let header = ShareHeader::parse(&request.header).map_err(damaged)?;
         let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
-        let seal = confirmed(point.view.seal())?;
-        check_header(&seal, &header)?;
+        let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
+        check_header(seal, &header)?;
         Ok(v1::GetChallengeAnswer {
             keyspace_id: seal.keyspace.to_string(),
             challenge: self.challenge_at(point.now.unscaled_ms).to_bytes().to_vec(),
@@ -54,17 +56,54 @@ impl CeremonyCoordinator {
     ) -> Result<ProveShare, ApiError> {
         let proof = self.proof_in(request, intent)?;
         let is_signed = |seal: &Arc<SealRecord>| proof.check_signature(seal).is_ok();
+
+        self.limit_invalid(call, is_signed, self.examine_proof(&proof, call.deadline.remaining()))
+            .await?;
+        Ok(proof)
+    }
+
+    /// Verifies the proof of a custodian who wants to read about `subject`, and returns the state against which it is valid.
+    pub async fn verify_review(
+        &self,
+        call: &CallContext,
+        request: &v1::DrillRequest,
+        subject: ReviewSubject,
+    ) -> Result<(ReviewProof, ViewAndTime), ApiError> {
+        let ProveShare { epoch, index, challenge, signature, .. } = self.proof_in(request, None)?;
+        let proof = ReviewProof { epoch, index, challenge, subject };
+        let is_signed = |seal: &Arc<SealRecord>| proof.check(seal, &signature).is_ok();
+
+        let examine = async {
+            let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
+            let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
+            match proof.check(seal, &signature) {
+                Err(Refusal::NotProven) => Err(wrong(index)),
+                Err(refusal) => Err(refusal.into()),
+                Ok(()) if proof.is_fresh(point.now.unscaled_ms) => Ok((proof, point)),
+                Ok(()) => Err(over()),
+            }
+        };
+        self.limit_invalid(call, is_signed, examine).await
+    }
+
+    /// Runs `examine`, within the rate limit for invalid shares unless the proof is valid in this node's local view.
+    async fn limit_invalid<T>(
+        &self,
+        call: &CallContext,
+        is_signed: impl FnOnce(&Arc<SealRecord>) -> bool,
+        examine: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
         let seems_bad = !self.ctx.view.load().seal().is_some_and(is_signed);
         let counted = if seems_bad { Some(self.count_invalid_share(call)?) } else { None };
-        let answer = self.examine_proof(&proof, call.deadline.remaining()).await;
+
+        let answer = examine.await;
         if let Some(counted) = counted
             && !answer.as_ref().err().and_then(ApiError::reason).is_some_and(is_bad_share)
         {
             self.take_back(counted);
         }
-        answer?;
-        call.peer.standing.mark_authenticated();
-        Ok(proof)
+
+        answer.inspect(|_| call.peer.standing.mark_authenticated())
     }
 
     /// Proposes a verified proof.
@@ -174,6 +213,11 @@ fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIn
             Given::EnableAutoUnseal(device) => CustodianIntent::EnableAutoUnseal(
                 super::auto_unseal::parse_device("enable_auto_unseal", device)?,
             ),
+            Given::Acknowledge(name) => {
+                conclave_formats::names::custodian_name(&name)
+                    .map_err(|error| ApiError::field("acknowledge", error))?;
+                CustodianIntent::Acknowledge(name)
+            }
             Given::Appoint(given) => {
                 CustodianIntent::Appoint(Box::new(super::appointment::parse(given)?))
             }

@@ -11,6 +11,7 @@ use crate::keys::history::{CustodianRecoveryStatus, EventKind};
 use crate::limits;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
+use crate::seal::recovery_facts::{self, RecoveryStage};
 use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::{self, custodian_recovery};
 use std::collections::BTreeSet;
@@ -20,42 +21,43 @@ impl CommandRules for CompleteRecovery {
         CommandSpec::of_cluster(CommandName::CompleteRecovery)
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ceremony", self.recovery)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { recovery: record.since(1, seal::facts::CEREMONY, recovery) } = self);
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
-        let goal = match seal.delayed_recovery().filter(|(it, _)| it.goal.id() == self.recovery) {
-            Some((it, due_ms)) if step.now_ms > due_ms || Mutant::RecoversAtOnce.active() => {
-                it.goal
-            }
+        let delayed =
+            seal.delayed_recovery().filter(|(delayed, _)| delayed.goal.id() == self.recovery);
+        let recovery = match delayed {
+            Some((due, due_ms)) if step.now_ms > due_ms || Mutant::RecoversAtOnce.active() => due,
             _ => return Err(Refusal::NotDue),
         };
+
+        let goal = recovery.goal;
         let done = match goal {
             RecoveryGoal::Admin { token, hash } => add_admin(step, token, hash)?,
             RecoveryGoal::Approval(request) => approve_by_recovery(step, request)?,
             RecoveryGoal::Appointment(id) => {
                 step.check_clock_confirmed().map_err(|_| Refusal::NotDue)?;
-                let due = seal.delayed_recovery().and_then(|(due, _)| due.appointment.as_ref());
+                let due = recovery.appointment.as_ref();
                 let is_done =
                     due.is_some_and(|appointment| appointment.complete(step, who).is_ok());
                 is_done.then_some(Effect::Ceremony(id))
             }
         };
-        let news = if done.is_some() {
-            CustodianRecoveryStatus::Done
+
+        let (news, stage) = if done.is_some() {
+            (CustodianRecoveryStatus::Done, RecoveryStage::Completed)
         } else {
-            CustodianRecoveryStatus::Stopped
+            (CustodianRecoveryStatus::Stopped, RecoveryStage::Failed)
         };
+        recovery_facts::record_end(step, &seal, recovery, stage);
         step.announce(None, EventKind::Recovery { goal, news });
+
         seal.recoveries = None;
         step.state.put_seal(&seal);
         Ok(done.unwrap_or(Effect::Ceremony(self.recovery)))
-    }
-
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
@@ -127,6 +129,11 @@ fn add_admin(
         since,
         restriction: None,
     });
+
+    step.record_result("principal", &principal);
+    step.record_result("role", &role.to_string());
+    step.record_result("token", &token);
+    step.record_result("until_ms", &until_ms);
     Ok(Some(Effect::Principal(principal)))
 }
 

@@ -6,6 +6,7 @@ use crate::access::{HeldRoles, Resource};
 use crate::approvals::removal::veto;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
+use crate::seal::recovery_facts::{self, RecoveryStage};
 use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::{self, custodian_recovery};
 
@@ -19,14 +20,14 @@ impl CommandRules for StopRecovery {
         }
     }
 
-    fn facts(&self) -> AuditFacts {
-        AuditFacts::one("ceremony", self.recovery)
+    fn declare(&self, record: &mut Declaration) {
+        decide!(Self { recovery: record.since(1, seal::facts::CEREMONY, recovery) } = self);
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let (state, now_ms) = (step.read(), step.time.rights_ms());
-        let recovery = custodian_recovery::find(&mut seal, self.recovery, now_ms)?;
+        let recovery = custodian_recovery::find(&mut seal, self.recovery, now_ms)?.clone();
         let goal = recovery.goal;
 
         let mut places = vec![Scope::Cluster];
@@ -47,13 +48,11 @@ impl CommandRules for StopRecovery {
         if !roles.any(|it| it.role == Role::Manager && it.is_unrestricted()) {
             return Err(CeremonyProblem::NoManager.into());
         }
+
+        recovery_facts::record_end(step, &seal, &recovery, RecoveryStage::Stopped);
         custodian_recovery::stop(step, &mut seal, |it| it.goal == goal);
         step.state.put_seal(&seal);
         Ok(Effect::Ceremony(self.recovery))
-    }
-
-    fn describe(&self, words: &CommandDescriber) -> String {
-        words.never_needs_approvals(self.about().name)
     }
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {

@@ -1,5 +1,6 @@
 //! The cluster page: nodes, alarms, backups and seal status.
 
+use super::custodians::CustodianSection;
 use crate::display::{HtmlTime, in_words, sentence, span, time};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
@@ -22,7 +23,7 @@ struct ClusterPage {
     preferred_site: String,
     site_drill: Option<HtmlTime>,
     seal: v1::SealStatus,
-    custodians: Vec<(u32, Option<HtmlTime>)>,
+    custodians: CustodianSection,
     /// The backup interval and the time that the newest backup covers; `None` if the user may not see them.
     backups: Option<(Option<String>, Option<HtmlTime>)>,
     time: Option<HtmlTime>,
@@ -137,7 +138,6 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         let every = backups.schedule.map(|schedule| span(schedule.every_s));
         (every, backups.newest.and_then(|newest| time(newest.until.as_ref())))
     });
-    let proven = |it: &v1::Custodian| (it.index, time(it.last_proven_at.as_ref()));
     Ok(ConsoleResponse::page(&ClusterPage {
         frame,
         name: cluster.name,
@@ -147,7 +147,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         health: HealthSummary::of(&status),
         alarms: AlarmRow::all(&status),
         nodes: status.nodes.iter().map(|it| node(it, newest)).collect(),
-        custodians: seal.custodians.iter().map(proven).collect(),
+        custodians: CustodianSection::of(&seal),
         seal,
         backups,
         time: time(cluster.cluster_time.as_ref()),

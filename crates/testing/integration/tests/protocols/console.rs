@@ -4,6 +4,7 @@ use crate::protocols::browser::Browser;
 use crate::protocols::fixture::Node;
 use conclave_api::testing::{DAY, SlowEraser, TestCaller, request_id};
 use conclave_console::{Console, ConsoleTlsMode};
+use conclave_core::machine::command::CustodianIntent;
 use conclave_proto::v1::{self, KeyState};
 use http::Request;
 use std::sync::atomic::Ordering;
@@ -382,6 +383,37 @@ async fn a_reader_is_offered_and_permitted_no_change() {
     browser.get("/audit/records.jsonl").await.is(403);
     browser.submit("/keys/orders/disable", &[("name", "orders")]).await.is(403);
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
+}
+
+#[tokio::test]
+async fn the_cluster_page_shows_who_holds_the_shares_and_who_is_still_needed() {
+    let (node, shares) = Node::with_shares().await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    node.cluster.sign(&shares[..1], CustodianIntent::Acknowledge("Olga".into())).await.unwrap();
+    let custodians = ["Ann", "<i>Bob", "ann"].map(str::to_owned).into();
+    let plan = v1::RekeyRequest {
+        shares: 3,
+        threshold: 2,
+        custodians,
+        excluded: vec![5],
+        ..Default::default()
+    };
+    assert_eq!(node.admin.rekey(plan).await.unwrap().holder_warnings.len(), 1);
+    let id = node.cluster.seal().renewal.unwrap().id;
+
+    node.admin.give(id, &shares[..1]).await.unwrap();
+    let page = browser.get("/cluster").await.lacks("<i>");
+    page.has("Have acted: Olga (share 1, self-declared)</li>")
+        .has("Still needed: any 2 of share 2, share 3, share 4</li>")
+        .has("One person would hold the new shares 1, 3");
+
+    let new = node.admin.give(id, &shares[1..3]).await.unwrap();
+    node.cluster.sign(&new[1..], CustodianIntent::NewShare(id)).await.unwrap();
+    browser.get("/cluster").await.lacks("<i>").has("Still needed: Ann (share 1)</li>");
+
+    node.cluster.sign(&new[..1], CustodianIntent::NewShare(id)).await.unwrap();
+    let page = browser.get("/cluster").await.lacks("<i>").lacks("Still needed");
+    page.has("Share 1: <bdi>Ann</bdi>").has("One person holds shares 1, 3");
 }
 
 #[tokio::test]
