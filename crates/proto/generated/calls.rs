@@ -1602,6 +1602,15 @@ type Answer = crate::v1::SitesAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/EndOffsiteBackups";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Operator/ReviewCeremony`.
+#[derive(Clone, Copy, Debug)]
+pub struct ReviewCeremony;
+impl Rpc for ReviewCeremony {
+type Request = crate::v1::ReviewCeremonyRequest;
+type Answer = crate::v1::ReviewCeremonyAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/ReviewCeremony";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! operator_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1638,6 +1647,7 @@ prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
 record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
 end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
+review_ceremony(ReviewCeremonyRequest) -> ReviewCeremonyAnswer: ReviewCeremony;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
 #[derive(Clone, Copy, Debug)]
@@ -1801,11 +1811,21 @@ type Answer = crate::v1::ReadAuditAnswer;
 const PATH: &'static str = "/conclave.v1.Audit/ReadAudit";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Audit/ReadReportData`.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadReportData;
+impl Rpc for ReadReportData {
+type Request = crate::v1::ReadReportDataRequest;
+type Answer = crate::v1::ReadReportDataAnswer;
+const PATH: &'static str = "/conclave.v1.Audit/ReadReportData";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! audit_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 list_audit(ListAuditRequest) -> ListAuditAnswer: ListAudit;
 read_audit(ReadAuditRequest) -> ReadAuditAnswer: ReadAudit;
+read_report_data(ReadReportDataRequest) -> ReadReportDataAnswer: ReadReportData;
 } }; }
 /// `conclave.v1.Events/AddSubscription`.
 #[derive(Clone, Copy, Debug)]
@@ -2274,6 +2294,7 @@ prefer_site(PreferSiteRequest) -> SitesAnswer: PreferSite;
 record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
 end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
+review_ceremony(ReviewCeremonyRequest) -> ReviewCeremonyAnswer: ReviewCeremony;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;
@@ -2290,6 +2311,7 @@ reject_approval(DecideRequest) -> ApprovalAnswer: RejectApproval;
 withdraw_approval(DecideRequest) -> ApprovalAnswer: WithdrawApproval;
 list_audit(ListAuditRequest) -> ListAuditAnswer: ListAudit;
 read_audit(ReadAuditRequest) -> ReadAuditAnswer: ReadAudit;
+read_report_data(ReadReportDataRequest) -> ReadReportDataAnswer: ReadReportData;
 add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer: AddSubscription;
 list_subscriptions(ListSubscriptionsRequest) -> ListSubscriptionsAnswer: ListSubscriptions;
 remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer: RemoveSubscription;

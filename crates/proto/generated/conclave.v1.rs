@@ -14897,6 +14897,10 @@ pub struct InitRequest {
     /// Allows a threshold of 1.
     #[prost(bool, tag = "6")]
     pub allow_single_share: bool,
+    /// One custodian's name per share, or none. Names require feature level 15. Check `InitAnswer.custodians`, because a
+    /// node of an earlier release ignores this field.
+    #[prost(string, repeated, tag = "7")]
+    pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InitAnswer {
@@ -14924,6 +14928,12 @@ pub struct InitAnswer {
     /// Log index of the change, or of the state that was read.
     #[prost(uint64, tag = "8")]
     pub log_index: u64,
+    /// The custodians' names that the cluster has stored, in the order of the shares.
+    #[prost(string, repeated, tag = "9")]
+    pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A warning about each person who gets several shares, judging by recipients and names.
+    #[prost(string, repeated, tag = "10")]
+    pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DealtShare {
@@ -15019,13 +15029,76 @@ pub struct DrillAnswer {
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReviewCeremonyRequest {
+    /// A share's signature of a review of the subject. See `conclave manual reference/formats-keys`.
+    #[prost(message, optional, tag = "1")]
+    pub proof: ::core::option::Option<DrillRequest>,
+    #[prost(oneof = "review_ceremony_request::Subject", tags = "2, 3")]
+    pub subject: ::core::option::Option<review_ceremony_request::Subject>,
+}
+/// Nested message and enum types in `ReviewCeremonyRequest`.
+pub mod review_ceremony_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Subject {
+        /// ID of a recovery, rekey or wrapping key rotation in progress.
+        #[prost(string, tag = "2")]
+        Ceremony(::prost::alloc::string::String),
+        /// ID of an open approval request, for a custodian who is about to start a recovery that overrides it.
+        #[prost(string, tag = "3")]
+        Approval(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReviewCeremonyAnswer {
+    /// What the custodian would agree to. Unset if the request has no subject.
+    #[prost(message, optional, tag = "1")]
+    pub review: ::core::option::Option<CeremonyReview>,
+    /// The seal's status with the custodians' names. A share that a rekey excludes gets only the short form.
+    #[prost(message, optional, tag = "2")]
+    pub seal: ::core::option::Option<SealStatus>,
+}
+/// What custodians agree to in a ceremony. For a recovery that overrides an approval request, it describes that request.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CeremonyReview {
+    /// A human-readable description of the command.
+    #[prost(string, tag = "1")]
+    pub description: ::prost::alloc::string::String,
+    /// The name of the principal who made the request, or a description of the custodian who started the recovery.
+    #[prost(string, tag = "2")]
+    pub requested_by: ::prost::alloc::string::String,
+    /// The requester's reason. Untrusted text, which signatures do not cover.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// What cannot be undone, in whole sentences. Show it to the custodian, and ask for confirmation.
+    #[prost(string, tag = "4")]
+    pub irreversible: ::prost::alloc::string::String,
+    /// Whom the command affects, in whole sentences.
+    #[prost(string, repeated, tag = "5")]
+    pub context: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// ID of the open approval request that would be overridden, if any.
+    #[prost(string, tag = "6")]
+    pub approval: ::prost::alloc::string::String,
+    /// Names of the principals who have approved that request.
+    #[prost(string, repeated, tag = "7")]
+    pub approved_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If that request is for many keys: an alias or the ID of each.
+    #[prost(string, repeated, tag = "8")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The custodian who started the recovery that overrides the request.
+    #[prost(string, tag = "9")]
+    pub override_started_by: ::prost::alloc::string::String,
+    /// That custodian's reason. Untrusted text.
+    #[prost(string, tag = "10")]
+    pub override_reason: ::prost::alloc::string::String,
+}
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitProofRequest {
     /// The same proof as in a drill, except that the signature also covers the intent.
     #[prost(message, optional, tag = "1")]
     pub proof: ::core::option::Option<DrillRequest>,
-    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub intent: ::core::option::Option<submit_proof_request::Intent>,
 }
 /// Nested message and enum types in `SubmitProofRequest`.
@@ -15057,6 +15130,10 @@ pub mod submit_proof_request {
         /// Starts a recovery that will appoint these approvers. It requires feature level 15.
         #[prost(message, tag = "9")]
         Appoint(super::Appointment),
+        /// States that the custodian with this name holds the share. It cannot change a name that `Init` or `Rekey` assigned.
+        /// It requires feature level 15.
+        #[prost(string, tag = "10")]
+        Acknowledge(::prost::alloc::string::String),
     }
 }
 /// The hardware under which each node stores the wrapping keys. Set either `tpm_pcrs` or both labels.
@@ -15202,6 +15279,10 @@ pub struct RekeyRequest {
     /// Indexes of lost or stolen old shares. These shares cannot be submitted for this rekey or used to cancel it.
     #[prost(uint32, repeated, tag = "6")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
+    /// One custodian's name per new share, or none. Names require feature level 15. Check `ClusterStatus.feature_level`
+    /// first, because a node of an earlier release ignores this field.
+    #[prost(string, repeated, tag = "7")]
+    pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RotateWrappingKeyRequest {
@@ -15245,6 +15326,9 @@ pub struct CeremonyAnswer {
     /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
+    /// For `Rekey`: a warning about each person who would hold several shares, judging by recipients and names.
+    #[prost(string, repeated, tag = "4")]
+    pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberSeal {
@@ -15832,6 +15916,25 @@ pub struct SealStatus {
     /// The votes for devices that have not reached the threshold.
     #[prost(message, repeated, tag = "12")]
     pub auto_unseal_votes: ::prost::alloc::vec::Vec<AutoUnsealVote>,
+    /// The custodian of each current share. Empty if none has a name, or if the caller has no role on the whole cluster.
+    #[prost(message, repeated, tag = "13")]
+    pub holders: ::prost::alloc::vec::Vec<ShareHolder>,
+    /// A warning about each person who holds several shares, judging by recipients and names. Empty in the short form.
+    #[prost(string, repeated, tag = "14")]
+    pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The custodian of a share.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShareHolder {
+    /// Index of the share.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    /// The custodian's name. Empty if the share has none.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// True if the name is only the holder's own claim, and was not assigned by `Init` or `Rekey`.
+    #[prost(bool, tag = "3")]
+    pub self_declared: bool,
 }
 /// A custodian's vote to enable auto-unseal.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -15879,6 +15982,9 @@ pub struct Renewal {
     /// Indexes of the old shares that are excluded from the rekey.
     #[prost(uint32, repeated, tag = "10")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
+    /// For a rekey: the names of the new custodians, in the order of the shares. Hidden like `SealStatus.holders`.
+    #[prost(string, repeated, tag = "11")]
+    pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How many key versions have been rewrapped under the new wrapping key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16358,8 +16464,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "SubmitShare"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no
-        /// authentication.
+        /// Returns a challenge to sign with a share, for `Drill`, `ReviewCeremony`, `SubmitProof` or `VoteAutoUnseal`.
+        /// Requires no authentication.
         pub async fn get_challenge(
             &mut self,
             request: impl tonic::IntoRequest<super::GetChallengeRequest>,
@@ -17109,6 +17215,32 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "EndOffsiteBackups"));
             self.inner.unary(req, path, codec).await
         }
+        /// Shows a custodian who holds the shares, and what a ceremony would do, before the custodian agrees to it. The share's
+        /// signature counts neither as a vote nor as a drill. Requires no authentication.
+        pub async fn review_ceremony(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReviewCeremonyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReviewCeremonyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/ReviewCeremony",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "ReviewCeremony"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -17139,8 +17271,8 @@ pub mod operator_server {
             tonic::Response<super::SubmitShareAnswer>,
             tonic::Status,
         >;
-        /// Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no
-        /// authentication.
+        /// Returns a challenge to sign with a share, for `Drill`, `ReviewCeremony`, `SubmitProof` or `VoteAutoUnseal`.
+        /// Requires no authentication.
         async fn get_challenge(
             &self,
             request: tonic::Request<super::GetChallengeRequest>,
@@ -17359,6 +17491,15 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::EndOffsiteBackupsRequest>,
         ) -> std::result::Result<tonic::Response<super::SitesAnswer>, tonic::Status>;
+        /// Shows a custodian who holds the shares, and what a ceremony would do, before the custodian agrees to it. The share's
+        /// signature counts neither as a vote nor as a drill. Requires no authentication.
+        async fn review_ceremony(
+            &self,
+            request: tonic::Request<super::ReviewCeremonyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReviewCeremonyAnswer>,
+            tonic::Status,
+        >;
     }
     /// Calls for operators and custodians, and the cluster's status.
     #[derive(Debug)]
@@ -18892,6 +19033,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EndOffsiteBackupsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/ReviewCeremony" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReviewCeremonySvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ReviewCeremonyRequest>
+                    for ReviewCeremonySvc<T> {
+                        type Response = super::ReviewCeremonyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReviewCeremonyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::review_ceremony(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReviewCeremonySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -20803,6 +20989,7 @@ pub struct ListAuditRequest {
     #[prost(string, tag = "5")]
     pub action: ::prost::alloc::string::String,
     /// Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages.
+    /// A page of large records is shorter.
     #[prost(uint32, tag = "6")]
     pub limit: u32,
     /// Include anchors ("AnchorAudit"): the checkpoints in which the cluster records the head of each chain of use
@@ -20994,6 +21181,140 @@ pub struct AuditChainEnd {
     #[prost(bytes = "vec", tag = "5")]
     pub hash: ::prost::alloc::vec::Vec<u8>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadReportDataRequest {
+    /// The part to read.
+    #[prost(enumeration = "ReportPart", tag = "1")]
+    pub part: i32,
+    /// The `next` cursor from the previous response for this part, from any node. Empty in the first request.
+    #[prost(bytes = "vec", tag = "2")]
+    pub after: ::prost::alloc::vec::Vec<u8>,
+    /// For exports: the start of the time range. Default: the beginning of the audit log.
+    #[prost(message, optional, tag = "3")]
+    pub from: ::core::option::Option<::prost_types::Timestamp>,
+    /// For exports: the end of the time range, exclusive. Default: now.
+    #[prost(message, optional, tag = "4")]
+    pub before: ::core::option::Option<::prost_types::Timestamp>,
+    /// For receipts and names: at most 250 IDs. Unknown IDs are ignored.
+    #[prost(string, repeated, tag = "5")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadReportDataAnswer {
+    /// The cursor for the next request. Empty on the last page. An earlier page can have no items.
+    #[prost(bytes = "vec", tag = "1")]
+    pub next: ::prost::alloc::vec::Vec<u8>,
+    /// The cluster's time. No change record before `next_change` is later.
+    #[prost(message, optional, tag = "2")]
+    pub now: ::core::option::Option<::prost_types::Timestamp>,
+    /// The `seq` that the next change record will get.
+    #[prost(uint64, tag = "3")]
+    pub next_change: u64,
+    /// ID of the keyspace, which identifies the cluster and survives a restore.
+    #[prost(string, tag = "4")]
+    pub keyspace: ::prost::alloc::string::String,
+    /// ID of the instance that the call names. Empty if it names none.
+    #[prost(string, tag = "5")]
+    pub instance_id: ::prost::alloc::string::String,
+    /// Change records in their stored encoding, from which their hashes can be computed.
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    pub changes: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The exports, and the nodes whose use records are incomplete.
+    #[prost(message, optional, tag = "7")]
+    pub exports: ::core::option::Option<ListAuditAnswer>,
+    /// The keys, in order of their IDs.
+    #[prost(message, repeated, tag = "8")]
+    pub keys: ::prost::alloc::vec::Vec<ReportKey>,
+    /// The role bindings. Some may have expired.
+    #[prost(message, repeated, tag = "9")]
+    pub bindings: ::prost::alloc::vec::Vec<ReportBinding>,
+    /// The members of groups.
+    #[prost(message, repeated, tag = "10")]
+    pub group_members: ::prost::alloc::vec::Vec<ReportGroupMember>,
+    /// The receipts, each once.
+    #[prost(message, repeated, tag = "11")]
+    pub receipts: ::prost::alloc::vec::Vec<ErasureReceipt>,
+    /// The names.
+    #[prost(message, repeated, tag = "12")]
+    pub names: ::prost::alloc::vec::Vec<ReportName>,
+}
+/// A key in the inventory of a report.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportKey {
+    /// ID of the key.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// ID of its instance.
+    #[prost(string, tag = "2")]
+    pub instance_id: ::prost::alloc::string::String,
+    /// Its first alias. Empty if it has none.
+    #[prost(string, tag = "3")]
+    pub alias: ::prost::alloc::string::String,
+    /// The name of its algorithm.
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
+    /// The name of its state, such as "Enabled".
+    #[prost(string, tag = "5")]
+    pub state: ::prost::alloc::string::String,
+    /// When it was created.
+    #[prost(message, optional, tag = "6")]
+    pub created_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// When it was last rotated, if ever.
+    #[prost(message, optional, tag = "7")]
+    pub rotated_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// The period of its rotation schedule in seconds. 0 if it has none.
+    #[prost(uint64, tag = "8")]
+    pub rotation_period_s: u64,
+    /// When its next rotation is or was due. Unset if it has no schedule, or its state pauses the schedule.
+    #[prost(message, optional, tag = "9")]
+    pub rotation_due_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether its material was imported.
+    #[prost(bool, tag = "10")]
+    pub imported: bool,
+    /// Whether its material can be exported.
+    #[prost(bool, tag = "11")]
+    pub exportable: bool,
+    /// Its own approval policy, as audit records write one. Empty if it has none.
+    #[prost(string, tag = "12")]
+    pub approval_policy: ::prost::alloc::string::String,
+}
+/// A role binding, in the terms of audit records.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportBinding {
+    /// What `AuditRecord.about` would say of the binding: "role", "scope", "principal" or "group", and where they apply
+    /// "instance", "only", "context", "until_ms" and "binding_source".
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub about: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// A principal's membership of a group that the cluster manages.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportGroupMember {
+    /// Name of the group.
+    #[prost(string, tag = "1")]
+    pub group: ::prost::alloc::string::String,
+    /// ID of the principal.
+    #[prost(string, tag = "2")]
+    pub principal_id: ::prost::alloc::string::String,
+}
+/// The present name of an object.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportName {
+    /// ID of the object.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// "principal", "instance", "ring" or "key".
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// Its name, or a key's first alias.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// "disabled" or "suspended" for such a principal. Otherwise empty.
+    #[prost(string, tag = "4")]
+    pub status: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum AuditVerdict {
@@ -21026,6 +21347,59 @@ impl AuditVerdict {
             "AUDIT_VERDICT_OK" => Some(Self::Ok),
             "AUDIT_VERDICT_REFUSED" => Some(Self::Refused),
             "AUDIT_VERDICT_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
+}
+/// The parts of the data for an auditor's report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ReportPart {
+    /// Only the fields that every response has.
+    Unspecified = 0,
+    /// All change records that the node keeps, oldest first. They are never limited to an instance.
+    Changes = 1,
+    /// The use records of successful key exports on all nodes, newest first.
+    Exports = 2,
+    /// The present keys.
+    Keys = 3,
+    /// The present role bindings, including those on the whole cluster.
+    Bindings = 4,
+    /// The present members of all groups.
+    Groups = 5,
+    /// The erasure receipts of the keys in `ids`.
+    Receipts = 6,
+    /// The names of the objects in `ids`.
+    Names = 7,
+}
+impl ReportPart {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REPORT_PART_UNSPECIFIED",
+            Self::Changes => "REPORT_PART_CHANGES",
+            Self::Exports => "REPORT_PART_EXPORTS",
+            Self::Keys => "REPORT_PART_KEYS",
+            Self::Bindings => "REPORT_PART_BINDINGS",
+            Self::Groups => "REPORT_PART_GROUPS",
+            Self::Receipts => "REPORT_PART_RECEIPTS",
+            Self::Names => "REPORT_PART_NAMES",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REPORT_PART_UNSPECIFIED" => Some(Self::Unspecified),
+            "REPORT_PART_CHANGES" => Some(Self::Changes),
+            "REPORT_PART_EXPORTS" => Some(Self::Exports),
+            "REPORT_PART_KEYS" => Some(Self::Keys),
+            "REPORT_PART_BINDINGS" => Some(Self::Bindings),
+            "REPORT_PART_GROUPS" => Some(Self::Groups),
+            "REPORT_PART_RECEIPTS" => Some(Self::Receipts),
+            "REPORT_PART_NAMES" => Some(Self::Names),
             _ => None,
         }
     }
@@ -21173,6 +21547,32 @@ pub mod audit_client {
                 .insert(GrpcMethod::new("conclave.v1.Audit", "ReadAudit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads one page of the data from which `conclave audit report` builds its report. The caller needs the action
+        /// `ReadAudit` on the cluster. If the call names an instance, the keys, exports and bindings of the others are omitted.
+        pub async fn read_report_data(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadReportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadReportDataAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Audit/ReadReportData",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Audit", "ReadReportData"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -21198,6 +21598,15 @@ pub mod audit_server {
             &self,
             request: tonic::Request<super::ReadAuditRequest>,
         ) -> std::result::Result<tonic::Response<super::ReadAuditAnswer>, tonic::Status>;
+        /// Reads one page of the data from which `conclave audit report` builds its report. The caller needs the action
+        /// `ReadAudit` on the cluster. If the call names an instance, the keys, exports and bindings of the others are omitted.
+        async fn read_report_data(
+            &self,
+            request: tonic::Request<super::ReadReportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadReportDataAnswer>,
+            tonic::Status,
+        >;
     }
     /// Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
     /// records cover the data-plane calls on each node.
@@ -21348,6 +21757,51 @@ pub mod audit_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadAuditSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Audit/ReadReportData" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadReportDataSvc<T: Audit>(pub Arc<T>);
+                    impl<
+                        T: Audit,
+                    > tonic::server::UnaryService<super::ReadReportDataRequest>
+                    for ReadReportDataSvc<T> {
+                        type Response = super::ReadReportDataAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadReportDataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Audit>::read_report_data(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadReportDataSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -186,6 +186,7 @@ class Operator:
         self.record_site_drill = threads.wrap(service.record_site_drill)
         self.clear_claim = threads.wrap(service.clear_claim)
         self.end_offsite_backups = threads.wrap(service.end_offsite_backups)
+        self.review_ceremony = threads.wrap(service.review_ceremony)
 
 
 class Approvals:
@@ -210,6 +211,7 @@ class Audit:
     def __init__(self, service: services.Audit, threads: CallThreads) -> None:
         self.list_audit = threads.wrap(service.list_audit)
         self.read_audit = threads.wrap(service.read_audit)
+        self.read_report_data = threads.wrap(service.read_report_data)
 
 
 class Events:

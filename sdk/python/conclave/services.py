@@ -544,29 +544,29 @@ class Crypto(Service):
 class Operator(Service):
     """Calls for operators and custodians, and the cluster's status."""
 
-    def init(self, *, shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, admin_ttl_s: int = 0, admin_never_expires: bool = False, allow_single_share: bool = False) -> v1.InitAnswer:
+    def init(self, *, shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, admin_ttl_s: int = 0, admin_never_expires: bool = False, allow_single_share: bool = False, custodians: list[str] | None = None) -> v1.InitAnswer:
         """Initializes the cluster: generates the root key and splits it into shares. Requires an operator certificate that the node's configuration accepts. The first unseal confirms the initialization; until then, `Init` can be run again."""
-        return self._call("Operator/Init", Effect.ONCE, v1.InitRequest(shares=shares, threshold=threshold, recipients=recipients or [], admin_ttl_s=admin_ttl_s, admin_never_expires=admin_never_expires, allow_single_share=allow_single_share), v1.InitAnswer)
+        return self._call("Operator/Init", Effect.ONCE, v1.InitRequest(shares=shares, threshold=threshold, recipients=recipients or [], admin_ttl_s=admin_ttl_s, admin_never_expires=admin_never_expires, allow_single_share=allow_single_share, custodians=custodians or []), v1.InitAnswer)
 
     def submit_share(self, *, share: str = "", renewal: str = "") -> v1.SubmitShareAnswer:
         """Submits one share to the ceremony in progress. Requires no authentication."""
         return self._call("Operator/SubmitShare", Effect.ONCE, v1.SubmitShareRequest(share=share, renewal=renewal), v1.SubmitShareAnswer)
 
     def get_challenge(self, *, header: str = "") -> v1.GetChallengeAnswer:
-        """Returns a challenge to sign with a share, for `Drill`, `SubmitProof` or `VoteAutoUnseal`. Requires no authentication."""
+        """Returns a challenge to sign with a share, for `Drill`, `ReviewCeremony`, `SubmitProof` or `VoteAutoUnseal`. Requires no authentication."""
         return self._call("Operator/GetChallenge", Effect.NONE, v1.GetChallengeRequest(header=header), v1.GetChallengeAnswer)
 
     def drill(self, *, epoch: int = 0, index: int = 0, challenge: builtins.bytes = b"", signature: builtins.bytes = b"") -> v1.DrillAnswer:
         """Verifies a signed challenge, which proves that a custodian still has a share without sending the share. Requires no authentication."""
         return self._call("Operator/Drill", Effect.ONCE, v1.DrillRequest(epoch=epoch, index=index, challenge=challenge, signature=signature), v1.DrillAnswer)
 
-    def submit_proof(self, *, proof: v1.DrillRequest | None = None, cancel: str | None = None, new_share: str | None = None, recover_admin: v1.RecoveryToken | None = None, recover_approval: str | None = None, sign_recovery: str | None = None, stop_recovery: str | None = None, enable_auto_unseal: v1.UnsealDevice | None = None, appoint: v1.Appointment | None = None) -> v1.DrillAnswer:
+    def submit_proof(self, *, proof: v1.DrillRequest | None = None, cancel: str | None = None, new_share: str | None = None, recover_admin: v1.RecoveryToken | None = None, recover_approval: str | None = None, sign_recovery: str | None = None, stop_recovery: str | None = None, enable_auto_unseal: v1.UnsealDevice | None = None, appoint: v1.Appointment | None = None, acknowledge: str | None = None) -> v1.DrillAnswer:
         """Submits a custodian's decision, signed with a share. The share itself is not sent. Requires no authentication."""
-        return self._call("Operator/SubmitProof", Effect.ONCE, v1.SubmitProofRequest(proof=proof, cancel=cancel, new_share=new_share, recover_admin=recover_admin, recover_approval=recover_approval, sign_recovery=sign_recovery, stop_recovery=stop_recovery, enable_auto_unseal=enable_auto_unseal, appoint=appoint), v1.DrillAnswer)
+        return self._call("Operator/SubmitProof", Effect.ONCE, v1.SubmitProofRequest(proof=proof, cancel=cancel, new_share=new_share, recover_admin=recover_admin, recover_approval=recover_approval, sign_recovery=sign_recovery, stop_recovery=stop_recovery, enable_auto_unseal=enable_auto_unseal, appoint=appoint, acknowledge=acknowledge), v1.DrillAnswer)
 
-    def rekey(self, *, request_id: str = "", shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, allow_single_share: bool = False, excluded: list[int] | None = None) -> v1.CeremonyAnswer:
+    def rekey(self, *, request_id: str = "", shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, allow_single_share: bool = False, excluded: list[int] | None = None, custodians: list[str] | None = None) -> v1.CeremonyAnswer:
         """Starts a rekey, which creates a new root key, new shares and a new wrapping key. The current custodians then submit their shares with `SubmitShare`, and the new custodians verify theirs with `SubmitProof`."""
-        return self._call("Operator/Rekey", Effect.CHANGE, v1.RekeyRequest(request_id=request_id, shares=shares, threshold=threshold, recipients=recipients or [], allow_single_share=allow_single_share, excluded=excluded or []), v1.CeremonyAnswer)
+        return self._call("Operator/Rekey", Effect.CHANGE, v1.RekeyRequest(request_id=request_id, shares=shares, threshold=threshold, recipients=recipients or [], allow_single_share=allow_single_share, excluded=excluded or [], custodians=custodians or []), v1.CeremonyAnswer)
 
     def rotate_wrapping_key(self, *, request_id: str = "") -> v1.CeremonyAnswer:
         """Starts a rotation of the wrapping key. Custodians then submit their shares with `SubmitShare`."""
@@ -676,6 +676,10 @@ class Operator(Service):
         """Records that the off-site backups have ended on purpose, which clears the alarm `offsite_uploader_missing`. It fails while a running node has a bucket in its configuration, and deletes no backup."""
         return self._call("Operator/EndOffsiteBackups", Effect.CHANGE, v1.EndOffsiteBackupsRequest(request_id=request_id), v1.SitesAnswer)
 
+    def review_ceremony(self, *, proof: v1.DrillRequest | None = None, ceremony: str | None = None, approval: str | None = None) -> v1.ReviewCeremonyAnswer:
+        """Shows a custodian who holds the shares, and what a ceremony would do, before the custodian agrees to it. The share's signature counts neither as a vote nor as a drill. Requires no authentication."""
+        return self._call("Operator/ReviewCeremony", Effect.NONE, v1.ReviewCeremonyRequest(proof=proof, ceremony=ceremony, approval=approval), v1.ReviewCeremonyAnswer)
+
 
 class Approvals(Service):
     """Manages approval policies and approval requests. A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. If the call is a change, the last required approval executes it. If it uses a key, as `Decrypt` and `Sign` do, the requester must repeat the call after the last approval. The metadata `x-conclave-reason` of the original call is shown to approvers: one line of at most 500 bytes, as percent-encoded UTF-8. A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name."""
@@ -747,6 +751,10 @@ class Audit(Service):
     def read_audit(self, *, filter: v1.ListAuditRequest | None = None, after: builtins.bytes = b"", only_new: bool = False) -> v1.ReadAuditAnswer:
         """Reads records in batches, in the order in which they were written. Use it to follow or export the audit log."""
         return self._call("Audit/ReadAudit", Effect.NONE, v1.ReadAuditRequest(filter=filter, after=after, only_new=only_new), v1.ReadAuditAnswer)
+
+    def read_report_data(self, *, part: v1.ReportPart = v1.ReportPart.default(), after: builtins.bytes = b"", from_: datetime.datetime | None = None, before: datetime.datetime | None = None, ids: list[str] | None = None) -> v1.ReadReportDataAnswer:
+        """Reads one page of the data from which `conclave audit report` builds its report. The caller needs the action `ReadAudit` on the cluster. If the call names an instance, the keys, exports and bindings of the others are omitted."""
+        return self._call("Audit/ReadReportData", Effect.NONE, v1.ReadReportDataRequest(part=part, after=after, from_=from_, before=before, ids=ids or []), v1.ReadReportDataAnswer)
 
 
 class Events(Service):

@@ -167,6 +167,27 @@ class AuditVerdict(OpenEnum):
     """The node could not complete the request."""
 
 
+class ReportPart(OpenEnum):
+    """The parts of the data for an auditor's report."""
+
+    UNSPECIFIED = "REPORT_PART_UNSPECIFIED"
+    """Only the fields that every response has."""
+    CHANGES = "REPORT_PART_CHANGES"
+    """All change records that the node keeps, oldest first. They are never limited to an instance."""
+    EXPORTS = "REPORT_PART_EXPORTS"
+    """The use records of successful key exports on all nodes, newest first."""
+    KEYS = "REPORT_PART_KEYS"
+    """The present keys."""
+    BINDINGS = "REPORT_PART_BINDINGS"
+    """The present role bindings, including those on the whole cluster."""
+    GROUPS = "REPORT_PART_GROUPS"
+    """The present members of all groups."""
+    RECEIPTS = "REPORT_PART_RECEIPTS"
+    """The erasure receipts of the keys in `ids`."""
+    NAMES = "REPORT_PART_NAMES"
+    """The names of the objects in `ids`."""
+
+
 @dataclasses.dataclass(kw_only=True)
 class Principal:
     id: str = ""
@@ -3209,6 +3230,8 @@ class InitRequest:
     """If true, the initial admin token does not expire. Requires a node with `development.enabled`."""
     allow_single_share: bool = False
     """Allows a threshold of 1."""
+    custodians: list[str] = dataclasses.field(default_factory=list)
+    """One custodian's name per share, or none. Names require feature level 15. Check `InitAnswer.custodians`, because a node of an earlier release ignores this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3229,6 +3252,10 @@ class InitAnswer:
     """When `admin_token` expires. Unset if it does not expire."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
+    custodians: list[str] = dataclasses.field(default_factory=list)
+    """The custodians' names that the cluster has stored, in the order of the shares."""
+    holder_warnings: list[str] = dataclasses.field(default_factory=list)
+    """A warning about each person who gets several shares, judging by recipients and names."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3308,6 +3335,50 @@ class DrillAnswer:
 
 
 @dataclasses.dataclass(kw_only=True)
+class ReviewCeremonyRequest:
+    proof: DrillRequest | None = None
+    """A share's signature of a review of the subject. See `conclave manual reference/formats-keys`."""
+    ceremony: str | None = None
+    """ID of a recovery, rekey or wrapping key rotation in progress."""
+    approval: str | None = None
+    """ID of an open approval request, for a custodian who is about to start a recovery that overrides it."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReviewCeremonyAnswer:
+    review: CeremonyReview | None = None
+    """What the custodian would agree to. Unset if the request has no subject."""
+    seal: SealStatus | None = None
+    """The seal's status with the custodians' names. A share that a rekey excludes gets only the short form."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CeremonyReview:
+    """What custodians agree to in a ceremony. For a recovery that overrides an approval request, it describes that request."""
+
+    description: str = ""
+    """A human-readable description of the command."""
+    requested_by: str = ""
+    """The name of the principal who made the request, or a description of the custodian who started the recovery."""
+    reason: str = ""
+    """The requester's reason. Untrusted text, which signatures do not cover."""
+    irreversible: str = ""
+    """What cannot be undone, in whole sentences. Show it to the custodian, and ask for confirmation."""
+    context: list[str] = dataclasses.field(default_factory=list)
+    """Whom the command affects, in whole sentences."""
+    approval: str = ""
+    """ID of the open approval request that would be overridden, if any."""
+    approved_by: list[str] = dataclasses.field(default_factory=list)
+    """Names of the principals who have approved that request."""
+    keys: list[str] = dataclasses.field(default_factory=list)
+    """If that request is for many keys: an alias or the ID of each."""
+    override_started_by: str = ""
+    """The custodian who started the recovery that overrides the request."""
+    override_reason: str = ""
+    """That custodian's reason. Untrusted text."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class SubmitProofRequest:
     proof: DrillRequest | None = None
     """The same proof as in a drill, except that the signature also covers the intent."""
@@ -3327,6 +3398,8 @@ class SubmitProofRequest:
     """Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result."""
     appoint: Appointment | None = None
     """Starts a recovery that will appoint these approvers. It requires feature level 15."""
+    acknowledge: str | None = None
+    """States that the custodian with this name holds the share. It cannot change a name that `Init` or `Rekey` assigned. It requires feature level 15."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3451,6 +3524,8 @@ class RekeyRequest:
     """Allows a threshold of 1."""
     excluded: list[int] = dataclasses.field(default_factory=list)
     """Indexes of lost or stolen old shares. These shares cannot be submitted for this rekey or used to cancel it."""
+    custodians: list[str] = dataclasses.field(default_factory=list)
+    """One custodian's name per new share, or none. Names require feature level 15. Check `ClusterStatus.feature_level` first, because a node of an earlier release ignores this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3485,6 +3560,8 @@ class CeremonyAnswer:
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
+    holder_warnings: list[str] = dataclasses.field(default_factory=list)
+    """For `Rekey`: a warning about each person who would hold several shares, judging by recipients and names."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3957,6 +4034,22 @@ class SealStatus:
     """The device with which nodes unseal themselves. Unset if auto-unseal is disabled."""
     auto_unseal_votes: list[AutoUnsealVote] = dataclasses.field(default_factory=list)
     """The votes for devices that have not reached the threshold."""
+    holders: list[ShareHolder] = dataclasses.field(default_factory=list)
+    """The custodian of each current share. Empty if none has a name, or if the caller has no role on the whole cluster."""
+    holder_warnings: list[str] = dataclasses.field(default_factory=list)
+    """A warning about each person who holds several shares, judging by recipients and names. Empty in the short form."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ShareHolder:
+    """The custodian of a share."""
+
+    index: int = 0
+    """Index of the share."""
+    name: str = ""
+    """The custodian's name. Empty if the share has none."""
+    self_declared: bool = False
+    """True if the name is only the holder's own claim, and was not assigned by `Init` or `Rekey`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3995,6 +4088,8 @@ class Renewal:
     """While new shares are being verified: the indexes of those verified so far."""
     excluded: list[int] = dataclasses.field(default_factory=list)
     """Indexes of the old shares that are excluded from the rekey."""
+    custodians: list[str] = dataclasses.field(default_factory=list)
+    """For a rekey: the names of the new custodians, in the order of the shares. Hidden like `SealStatus.holders`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4569,7 +4664,7 @@ class ListAuditRequest:
     action: str = ""
     """Return only records of this command or operation, such as \"DisableKey\" or \"Decrypt\". A name with a protocol, such as \"aws-kms:TagResource\", selects the records that have it in `about[\"client_operation\"]`."""
     limit: int = 0
-    """Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages."""
+    """Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages. A page of large records is shorter."""
     anchors: bool = False
     """Include anchors (\"AnchorAudit\"): the checkpoints in which the cluster records the head of each chain of use records every few seconds."""
     credential: str = ""
@@ -4698,6 +4793,110 @@ class AuditChainEnd:
     """The number of records in the chain."""
     hash: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The first half of the last record's hash."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReadReportDataRequest:
+    part: ReportPart = ReportPart.default()
+    """The part to read."""
+    after: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The `next` cursor from the previous response for this part, from any node. Empty in the first request."""
+    from_: datetime.datetime | None = None
+    """For exports: the start of the time range. Default: the beginning of the audit log."""
+    before: datetime.datetime | None = None
+    """For exports: the end of the time range, exclusive. Default: now."""
+    ids: list[str] = dataclasses.field(default_factory=list)
+    """For receipts and names: at most 250 IDs. Unknown IDs are ignored."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReadReportDataAnswer:
+    next: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The cursor for the next request. Empty on the last page. An earlier page can have no items."""
+    now: datetime.datetime | None = None
+    """The cluster's time. No change record before `next_change` is later."""
+    next_change: int = 0
+    """The `seq` that the next change record will get."""
+    keyspace: str = ""
+    """ID of the keyspace, which identifies the cluster and survives a restore."""
+    instance_id: str = ""
+    """ID of the instance that the call names. Empty if it names none."""
+    changes: list[builtins.bytes] = dataclasses.field(default_factory=list, repr=False)
+    """Change records in their stored encoding, from which their hashes can be computed."""
+    exports: ListAuditAnswer | None = None
+    """The exports, and the nodes whose use records are incomplete."""
+    keys: list[ReportKey] = dataclasses.field(default_factory=list)
+    """The keys, in order of their IDs."""
+    bindings: list[ReportBinding] = dataclasses.field(default_factory=list)
+    """The role bindings. Some may have expired."""
+    group_members: list[ReportGroupMember] = dataclasses.field(default_factory=list)
+    """The members of groups."""
+    receipts: list[ErasureReceipt] = dataclasses.field(default_factory=list)
+    """The receipts, each once."""
+    names: list[ReportName] = dataclasses.field(default_factory=list)
+    """The names."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReportKey:
+    """A key in the inventory of a report."""
+
+    id: str = ""
+    """ID of the key."""
+    instance_id: str = ""
+    """ID of its instance."""
+    alias: str = ""
+    """Its first alias. Empty if it has none."""
+    algorithm: str = ""
+    """The name of its algorithm."""
+    state: str = ""
+    """The name of its state, such as \"Enabled\"."""
+    created_at: datetime.datetime | None = None
+    """When it was created."""
+    rotated_at: datetime.datetime | None = None
+    """When it was last rotated, if ever."""
+    rotation_period_s: int = 0
+    """The period of its rotation schedule in seconds. 0 if it has none."""
+    rotation_due_at: datetime.datetime | None = None
+    """When its next rotation is or was due. Unset if it has no schedule, or its state pauses the schedule."""
+    imported: bool = False
+    """Whether its material was imported."""
+    exportable: bool = False
+    """Whether its material can be exported."""
+    approval_policy: str = ""
+    """Its own approval policy, as audit records write one. Empty if it has none."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReportBinding:
+    """A role binding, in the terms of audit records."""
+
+    about: dict[str, str] = dataclasses.field(default_factory=dict)
+    """What `AuditRecord.about` would say of the binding: \"role\", \"scope\", \"principal\" or \"group\", and where they apply \"instance\", \"only\", \"context\", \"until_ms\" and \"binding_source\"."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReportGroupMember:
+    """A principal's membership of a group that the cluster manages."""
+
+    group: str = ""
+    """Name of the group."""
+    principal_id: str = ""
+    """ID of the principal."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReportName:
+    """The present name of an object."""
+
+    id: str = ""
+    """ID of the object."""
+    kind: str = ""
+    """\"principal\", \"instance\", \"ring\" or \"key\"."""
+    name: str = ""
+    """Its name, or a key's first alias."""
+    status: str = ""
+    """\"disabled\" or \"suspended\" for such a principal. Otherwise empty."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -55,8 +55,10 @@ fn on_overlay<T>(
         machine: &mut machine,
         key: step.key.clone(),
         approved_by: vec![PrincipalId::NOBODY],
+        reason: None,
         held_event: None,
         held_history: None,
+        result_facts: Default::default(),
         ..*step
     };
 
