@@ -228,7 +228,7 @@ impl Site {
             self.vote(requester, id).await?;
         }
 
-        let approval = self.vote(approver, id).await?;
+        let (approval, signed) = self.vote(approver, id).await?;
         if approval.state != "executed" {
             return Err(format!(
                 "the request is {} after its approval {}",
@@ -243,12 +243,13 @@ impl Site {
             requester: requester.name.to_owned(),
             approvers: vec![approver.name.to_owned()],
             reason: self.ticket(),
-            signed: approval.signed,
+            signed,
         });
         Ok(approval)
     }
 
-    async fn vote(&mut self, voter: &Person, id: &str) -> Result<v1::Approval, String> {
+    /// Returns the request after the vote, and whether the voter has signed.
+    async fn vote(&mut self, voter: &Person, id: &str) -> Result<(v1::Approval, bool), String> {
         let request = v1::GetApprovalRequest { id: id.to_owned() };
         let shown =
             answer(voter.client.get_approval(self.node(), request).await)?.approval.unwrap();
@@ -264,7 +265,8 @@ impl Site {
         });
 
         let request = v1::ApproveRequest { request_id: self.request_id(), id: shown.id, signature };
-        Ok(answer(voter.client.approve(self.node(), request).await)?.approval.unwrap())
+        let approval = answer(voter.client.approve(self.node(), request).await)?.approval.unwrap();
+        Ok((approval, shown.signed))
     }
 }
 
