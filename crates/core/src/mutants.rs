@@ -34,6 +34,8 @@ crate::named_enum::named_enum! {
     IgnoreDisabled => "ignore_disabled",
     /// An audit record's hash does not cover the previous record.
     UnchainedAudit => "unchained_audit",
+    /// The opening state in the audit log omits an instance.
+    OpeningSkipsInstance => "opening_skips_instance",
     /// The applied index is published before the caches are invalidated.
     PublishBeforeEvict => "publish_before_evict",
     /// A value that was read before a cache eviction is inserted after it.

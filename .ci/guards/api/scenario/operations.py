@@ -111,6 +111,7 @@ def sealing(s: Session, nodes: list[Node]) -> None:
     s.ok(f"operator upcoming --within 400d {OPERATOR}")
     s.ok(f"operator reload {OPERATOR}")
     s.ok(f"operator drill {share(4)}")
+    s.ok(f"operator drill {share(4)} --custodian Dana")
     s.ok(f"operator revoke-certificate dev/pki/app.pem --yes {OPERATOR}")
     s.ok("operator seal --yes")
     s.fails("SEALED", "encrypt orders plain")

@@ -38,6 +38,7 @@ macro_rules! command_names {
 command_names! {
     AcceptApprovers
     AcceptTime
+    AcknowledgeShare
     AddAlias
     AddCredential
     AddIssuer
@@ -91,6 +92,7 @@ command_names! {
     NoteDeliveries
     OnboardPrincipal
     ObjectToRecovery
+    OpeningState
     PromoteMember
     ProveNewShare
     ProveShare

@@ -74,7 +74,7 @@ fn restore(node: &mut Node, ledgers: &LedgerSet, unknown: LedgerGapPolicy) -> Re
 }
 
 /// Restores `backup` with the revocation log of the cluster `lost`, or without one.
-fn restored(
+pub fn restored(
     backup: &ScriptedCluster,
     lost: Option<&ScriptedCluster>,
 ) -> (ScriptedCluster, RestoreReport) {
@@ -295,7 +295,8 @@ fn states_after_changes() -> ([Option<KeyState>; 4], RestoreReport) {
         LedgerGapPolicy::Unchanged,
     );
     assert_eq!(backup.history("off").pop().unwrap().action, "RestoreBackup");
-    assert_eq!(backup.audit().pop().unwrap().action, "RestoreBackup");
+    let last = backup.audit().into_iter().rfind(|record| record.action != "OpeningState");
+    assert_eq!(last.unwrap().action, "RestoreBackup");
     (aliases.map(|alias| backup.state_of(alias)), report)
 }
 
