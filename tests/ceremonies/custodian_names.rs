@@ -51,6 +51,15 @@ fn commands_show_who_holds_a_share_and_who_is_still_needed() -> Result<()> {
     let give = "operator rekey share --shares-dir new --share-file";
     prints(&admin, &format!("{give} old/share-1.txt"), "still needed: Zoë_R (share 3)\n")?;
 
+    // The excluded share can object to a recovery, but does not learn who has started it.
+    printed(
+        &nobody,
+        "operator recover start --admin --token-out new.token --share-file old/share-1.txt",
+    )?;
+    let objection = printed(&nobody, "operator recover stop --share-file old/share-2.txt")?;
+    let is_hidden = objection.contains("cannot show") && !objection.contains("Ann_L");
+    ensure(is_hidden && objection.contains("signed with share 2"), || objection.clone())?;
+
     let public = printed(&nobody, "operator rekey status")? + &cluster.probe(1, "/metrics")?.1;
     ensure(!public.contains("Ann_L") && !public.contains("Fay_N"), || public.clone())?;
 

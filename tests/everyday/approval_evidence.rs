@@ -40,6 +40,8 @@ pub fn outlasts_its_request(
     contains_all("a read", &mary.ok(&words("key list --reason why"))?.stderr, &[WARNING])?;
     let rejected = request("key delete deeds --yes")?;
     records_reason(&admin, &format!("approval reject {rejected} --reason too-early"))?;
+    let withdrawn = request("key delete deeds --yes")?;
+    mary.ok(&["approval", "withdraw", &withdrawn])?;
     let deletion = request("key delete deeds --yes --reason CHG-7777")?;
     sign(&deletion)?;
 
@@ -66,9 +68,12 @@ pub fn outlasts_its_request(
         ensure(is_signed && json!(found) == expected, || result.to_string())?;
     }
     let text = offline.ok(&verify("export", &alias))?.text();
-    contains_all("the result", &text, &["only the digest", "--trust"])?;
+    contains_all("the result", &text, &["signatures are valid", "only the digest", "--trust"])?;
 
-    offline.refused(&verify("export", &rejected), 1, "APPROVAL_DENIED")?;
+    for (id, advice) in [(&rejected, "was rejected"), (&withdrawn, "was withdrawn")] {
+        offline.refused(&verify("export", id), 1, "APPROVAL_DENIED")?;
+        contains_all("the error", &offline.run(&verify("export", id))?.stderr, &[advice])?;
+    }
     offline.refused(&verify("export", "0198c0de-7b1d-7c3f-9a64-2e8d1b7c4a50"), 1, "NOT_FOUND")?;
     offline.refused(&words("approval verify export --trust trust"), 2, "INVALID_ARGUMENT")?;
 

@@ -142,6 +142,9 @@ def approvals(s: Session) -> None:
     s.ok("approval approve {id} --sign-key mary.key --token-file mary.token", id=signed)
     s.ok("approval show {id} --bundle bundle.json", id=signed)
     s.ok("approval verify bundle.json --trust trusted")
+    if s.offers("approval verify --approval"):
+        s.ok("audit export --out approved --from 1h")
+        s.ok("approval verify approved --approval {id} --trust trusted", id=signed)
     if "conclave --reason" in s.commands.items:
         s.ok("key create receipts")
         s.ok("key policy receipts --dual-auth --yes")

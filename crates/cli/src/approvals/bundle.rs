@@ -157,6 +157,7 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         + &table::fields(&[
             ("command", command.clone()),
             ("signed by", names.join(", ")),
+            ("result", signers::VALID.to_owned()),
             ("keyspace", statement.keyspace.to_string()),
             ("trust", signers::TRUST.to_owned()),
         ]);

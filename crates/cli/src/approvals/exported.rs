@@ -60,6 +60,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         ("command", command.clone().unwrap_or_else(|| evidence.command_name.clone())),
         ("keys", missing_list.unwrap_or_default().to_owned()),
         ("signed by", names.join(", ")),
+        ("result", signers::VALID.to_owned()),
         ("keyspace", keyspace.clone().unwrap_or_default()),
         ("digest", digest.clone()),
         ("requester", evidence.requested_by.to_string()),
@@ -220,6 +221,10 @@ fn check_quorum(record: &DecisiveRecord, signers: usize) -> Result<(), CliError>
         "custodians replaced the missing approvals; see their recovery in `conclave audit report`"
     } else if record.evidence.stage.is_execution() {
         "check whether its policy required signatures, and whether two keys have one name in the --trust file"
+    } else if record.evidence.stage == ApprovalStage::Rejected {
+        "the request was rejected and never ran, so there is no approval to verify"
+    } else if record.evidence.stage == ApprovalStage::Withdrawn {
+        "the request was withdrawn and never ran, so there is no approval to verify"
     } else {
         "the export has no execution of this request; if it was approved later, export the audit log again"
     };

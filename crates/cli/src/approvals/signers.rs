@@ -37,6 +37,9 @@ pub(super) fn verify(
     Ok(names.into_iter().collect())
 }
 
+/// The result of a successful verification.
+pub(super) const VALID: &str = "the signatures are valid";
+
 /// Says on what the result of [`verify`] rests.
 pub(super) const TRUST: &str = "only the file given with --trust says whose the public keys are; get them from the approvers, not from the cluster";
 

@@ -54,7 +54,7 @@ impl CustodianClient {
         self.request_review(share, ReviewSubject::Shares).await.ok()?.seal
     }
 
-    /// Proves `share` to read what `subject` would do. Warns and returns `None` if this address cannot show it.
+    /// Proves `share` to read what `subject` would do. Warns and returns `None` if this address or share cannot show it.
     pub(super) async fn review(
         &self,
         share: &Rc<ShareText>,
@@ -68,6 +68,14 @@ impl CustodianClient {
         let cause = match &failure.error().reason {
             Reason::Other(code) if &**code == "UNIMPLEMENTED" => "the node runs an earlier release",
             Reason::CeremonyExpired => "each call to this address reaches a different node",
+            // An excluded share keeps its vote in a recovery, or an Administrator could silence objectors with a rekey.
+            Reason::PermissionDenied => {
+                output::warn(&format!(
+                    "cannot show the command, its requester or the reason: {}; ask another custodian to read them",
+                    failure.error().message
+                ));
+                return Ok(None);
+            }
             _ => return Err(failure),
         };
         output::warn(&format!(

@@ -56,6 +56,7 @@ fn on_overlay<T>(
         key: step.key.clone(),
         approved_by: vec![PrincipalId::NOBODY],
         reason: None,
+        salt: None,
         held_event: None,
         held_history: None,
         result_facts: Default::default(),

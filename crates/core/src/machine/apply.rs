@@ -71,6 +71,7 @@ pub fn apply(
         approved_by: Vec::new(),
         approval: None,
         reason: entry.proposal.reason.as_deref(),
+        salt: entry.proposal.proof.as_ref().map(|proof| &proof.signature[..]),
         held_event: None,
         held_history: None,
         result_facts: Default::default(),
@@ -125,6 +126,7 @@ pub(crate) fn in_dry_run(
         approved_by: Vec::new(),
         approval: None,
         reason: None,
+        salt: None,
         held_event: None,
         held_history: None,
         result_facts: Default::default(),
@@ -213,7 +215,7 @@ fn answer(step: &mut ApplyContext, entry: &Entry, who: Result<Authenticated, Ref
         if let Some(reason) = &proposal.reason {
             justification::record(step, approval, reason);
         }
-        evidence::record_request(step, approval, proposal);
+        evidence::record_request(step, approval, &proposal.command);
     }
     if let Outcome::Refused(refusal) = &outcome
         && !refusal.is_remembered()

@@ -31,6 +31,8 @@ pub(crate) struct ApplyContext<'s, 'r> {
     pub(crate) approval: Option<ApprovalId>,
     /// The reason that the caller gave.
     pub(crate) reason: Option<&'s str>,
+    /// The node's signature of the proposal. No record or response holds it, so it can salt a hash of guessable text.
+    pub(crate) salt: Option<&'s [u8]>,
     /// The newest event, which is held back to share a record with the command's audit record.
     pub(crate) held_event: Option<HeldEvent>,
     /// A history entry that is held back likewise.

@@ -4,6 +4,7 @@ use super::command::Command;
 use super::command_name::CommandName;
 use super::context::ApplyContext;
 use crate::approvals::evidence;
+use crate::approvals::evidence::facts::ApprovalStage;
 use crate::audit::{self, AuditRecordDraft};
 use conclave_formats::Reason;
 
@@ -24,7 +25,10 @@ pub(crate) fn audit(
         request: step.request,
     };
     let mut facts = super::apply::facts(step, part, refused.is_some());
-    facts.0.extend(evidence::of_part(step).0);
+    // A part that opens a request names that one, not the request of the whole.
+    if ApprovalStage::of(&facts).is_none() {
+        facts.0.extend(evidence::of_part(step).0);
+    }
     let facts = facts.and("part_of", whole.as_str()).with_approvers(&step.approved_by);
 
     let held = step.take_held_parts();

@@ -109,6 +109,7 @@ impl ForceNewClusterParams {
             approved_by: Vec::new(),
             approval: None,
             reason: None,
+            salt: None,
             held_event: None,
             held_history: None,
             result_facts: Default::default(),

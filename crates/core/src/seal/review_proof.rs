@@ -51,7 +51,7 @@ impl ReviewProof {
     /// Verifies the signature, and that the share may read the subject.
     ///
     /// # Errors
-    /// The share is of another epoch, has not made the signature, or is excluded by a rekey that it asks about. A new share
+    /// The share is of another epoch, has not made the signature, or is excluded and asks about a ceremony or request. A new share
     /// of a pending rekey asks about another ceremony.
     pub fn check(&self, seal: &SealRecord, signature: &[u8; 64]) -> Result<(), Refusal> {
         let renewal = seal.renewal.as_ref();
@@ -74,7 +74,7 @@ impl ReviewProof {
             Some(signature),
         )?;
 
-        if is_about_renewal && self.is_excluded(seal) {
+        if self.subject != ReviewSubject::Shares && self.is_excluded(seal) {
             return Err(CeremonyProblem::Excluded.into());
         }
         Ok(())

@@ -169,9 +169,24 @@ pub(crate) fn issuer(issuer: &IssuerRecord) -> String {
 }
 
 pub(crate) fn rekey(plan: &RekeyParams) -> String {
-    let RekeyParams { shares, threshold, recipients, excluded } = plan;
+    let RekeyParams { shares, threshold, recipients, excluded, custodians } = plan;
     let shares = counted((*shares).into(), "new share");
-    let recipients = list(recipients.iter().cloned(), "the requester");
+    let addressed = list(recipients.iter().cloned(), "the requester");
+    let recipients = match custodians {
+        None => addressed,
+        Some(names) if names.len() == recipients.len() => {
+            let holders =
+                names.iter().zip(recipients).enumerate().map(|(position, (name, recipient))| {
+                    format!("{} (share {}, {recipient})", quoted(name), position + 1)
+                });
+            list(holders, "the requester")
+        }
+        Some(names) => {
+            let names = list(names.iter().map(|name| quoted(name)), "none");
+            format!("{addressed}; custodians, in the order of the shares: {names}")
+        }
+    };
+
     let excluded = list(excluded.iter().map(u8::to_string), "none");
     format!(
         "start a rekey: {shares}, threshold {threshold}, for {recipients}; excluded old shares: {excluded}"

@@ -6,10 +6,11 @@ pub mod facts;
 
 use super::ApprovalRecord;
 use crate::audit::attributes::AuditFacts;
+use crate::audit::fact_value::join_list;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::ApprovalId;
+use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
-use crate::machine::entry::Proposal;
 use facts::{ApprovalEvidence, ApprovalStage};
 
 /// The largest encoded command that a record keeps. A whole record must stay below 64 KiB.
@@ -24,15 +25,15 @@ pub(crate) fn record_reason(step: &mut ApplyContext) {
     }
 }
 
-/// Adds the request for which `proposal` waits to its record.
-pub(crate) fn record_request(step: &mut ApplyContext, id: ApprovalId, proposal: &Proposal) {
+/// Adds the request for which `command` waits to its record.
+pub(crate) fn record_request(step: &mut ApplyContext, id: ApprovalId, command: &Command) {
     if !step.has_complete_records() {
         return;
     }
     let Some(mut request) = step.read().approval(id) else { return };
 
     if request.requested_index == step.index {
-        salt(step, &mut request, proposal);
+        salt(step, &mut request, command);
         record(step, &request, ApprovalStage::Requested);
     } else {
         record(step, &request, ApprovalStage::Repeated);
@@ -77,9 +78,13 @@ pub(super) fn of_request(
         && request.command.len() <= COMMAND_BYTES
         && request.command().may_be_recorded();
 
-    // A request can have thousands of parts, whose digest leads to the record with the signatures.
-    let votes = request.approvals.iter().filter(|_| stage != ApprovalStage::Part);
-    let signatures = votes.filter_map(|vote| Some((vote.principal, vote.signature?)));
+    let signed =
+        request.approvals.iter().filter_map(|vote| Some((vote.principal, vote.signature?)));
+    let mut signatures: Vec<_> = signed.take(SIGNATURES).collect();
+
+    // A request can have thousands of parts. They name only the signers, and their digest leads to the signatures.
+    let signers = (stage == ApprovalStage::Part && !signatures.is_empty())
+        .then(|| join_list(signatures.drain(..).map(|(signer, _)| signer)));
 
     let evidence = ApprovalEvidence {
         approval: request.id,
@@ -90,24 +95,22 @@ pub(super) fn of_request(
         quorum: request.quorum,
         expires_at_ms: request.expires_at_ms,
         reason: request.reason.clone(),
-        signatures: signatures.take(SIGNATURES).collect(),
+        signatures,
         statement: keeps_command.then_some(statement),
     };
     let approvers = if stage.is_execution() { request.approvers() } else { Vec::new() };
-    evidence.to_facts().with_approvers(&approvers)
+    evidence.to_facts().and_some(facts::SIGNED_BY, signers).with_approvers(&approvers)
 }
 
 /// Makes the statement of a new request unpredictable, if its command stays out of the audit log. A reader could otherwise
-/// test guesses of a purged key's labels against the digest. The salt is the node's signature of the proposal, which no
-/// record holds.
-fn salt(step: &mut ApplyContext, request: &mut ApprovalRecord, proposal: &Proposal) {
-    let Some(proof) = proposal.proof.as_ref().filter(|_| !proposal.command.may_be_recorded())
-    else {
+/// test guesses of a purged key's labels against the digest.
+fn salt(step: &mut ApplyContext, request: &mut ApprovalRecord, command: &Command) {
+    let Some(salt) = step.salt.filter(|_| !command.may_be_recorded()) else {
         return;
     };
 
     let mut hasher = CanonicalHasher::new("conclave salted approval basis v1");
-    hasher.bytes(request.id.bytes()).bytes(&request.basis).bytes(&proof.signature);
+    hasher.bytes(request.id.bytes()).bytes(&request.basis).bytes(salt);
     request.salted_basis = Some(hasher.finish());
     step.state.put_approval(request);
 }

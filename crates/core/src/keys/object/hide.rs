@@ -2,7 +2,7 @@
 //!
 //! A hidden object is a disabled key. It stays so, with its bytes, unless people approve its deletion or enable it.
 
-use crate::approvals::{self, dual_control};
+use crate::approvals::{self, dual_control, evidence};
 use crate::keys::lifecycle::{KeyAction, KeyState, TransitionTarget};
 use crate::keys::{decide, on_key};
 use crate::machine::command::{Command, DeleteKey, UpdateObject};
@@ -39,10 +39,14 @@ pub(crate) fn hide_and_request_deletion(
     // The request comes second, because a change of the key's state would void it. The client may have too many open requests,
     // which must not fail its Destroy: a person can request the deletion later.
     let deletion = Command::DeleteKey(deletion);
-    let reason = match apply::execute(step, who, &deletion) {
-        Ok(_) => Reason::ApprovalRequired,
-        Err(refusal) => refusal.reason(),
-    };
+    let facts_of_hiding = std::mem::take(&mut step.result_facts);
+    let requested = apply::execute(step, who, &deletion);
+    if let Ok(Effect::Waits { approval }) = requested {
+        evidence::record_request(step, approval, &deletion);
+    }
+
+    let reason = requested.err().map_or(Reason::ApprovalRequired, |refusal| refusal.reason());
     parts::audit(step, CommandName::HideObject, &deletion, Some(reason));
+    step.result_facts = facts_of_hiding;
     Ok(hidden)
 }

@@ -11,6 +11,12 @@ use crate::seal::renewal_model::{RekeyParams, Renewal, RenewalPhase};
 use crate::seal::{facts, holders};
 use crate::{codec, feature_levels, limits, seal};
 
+impl StartRenewal {
+    fn has_names(&self) -> bool {
+        self.shares.as_ref().is_some_and(|plan| plan.custodians.is_some())
+    }
+}
+
 impl CommandRules for StartRenewal {
     fn about(&self) -> CommandSpec {
         let name =
@@ -19,8 +25,7 @@ impl CommandRules for StartRenewal {
     }
 
     fn since(&self) -> u32 {
-        let has_names = self.shares.as_ref().is_some_and(|plan| plan.custodians.is_some());
-        if has_names { feature_levels::COMPLETE_RECORDS } else { 1 }
+        if self.has_names() { feature_levels::COMPLETE_RECORDS } else { 1 }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -42,6 +47,10 @@ impl CommandRules for StartRenewal {
             (step.time.unscaled_ms, step.access_expiry_ms(limits::RENEWAL_MS)?);
         let mut form = CanonicalHasher::new("conclave renewal id v1");
         form.bytes(seal.keyspace.bytes()).number(step.index).number(moved_ms);
+        // The ID and the rest of the plan are public, so anybody could otherwise test guesses of the names.
+        if self.has_names() {
+            form.optional(step.salt).bytes(step.request.bytes());
+        }
         let id = CeremonyId(form.optional(self.shares.as_ref().map(codec::encode).as_deref()).id());
         let (by, shares, stage) = (step.principal, self.shares.clone(), RenewalPhase::Collecting);
         let reason = seal::stated_reason(step);

@@ -7,6 +7,7 @@ use crate::core::script::*;
 use conclave_core::access::credentials::{Credential, pin_id};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::ApprovalState;
+use conclave_core::approvals::evidence::facts::{ApprovalEvidence, ApprovalStage};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::ids::ApprovalId;
 use conclave_core::keys::lifecycle::KeyState;
@@ -149,6 +150,20 @@ fn destroy_hides_an_object_and_only_an_approval_starts_its_deletion() {
     let enabling = waits(script.by("mary").enable("disk"));
     script.by("max").send(approve(enabling)).unwrap();
     assert!(!script.key("disk").object_status().unwrap().is_hidden);
+}
+
+#[test]
+fn destroy_records_the_request_that_it_opens() {
+    let mut script = with_client(ApprovalPreset::DualControl);
+    destroy(&mut script, "disk").unwrap();
+    let request = script.machine.state().approval(requests(&script)[0]).unwrap();
+    let statement = request.statement(script.seal().keyspace);
+
+    let record = script.audit().into_iter().rfind(|record| record.action == "DeleteKey").unwrap();
+    let evidence = ApprovalEvidence::parse(&record.about.unwrap()).unwrap();
+    assert_eq!((evidence.approval, evidence.stage), (request.id, ApprovalStage::Requested));
+    assert_eq!(evidence.digest, statement.digest());
+    assert_eq!(evidence.statement, Some(statement));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::core::random_ceremonies::plan;
 use crate::core::script::*;
 use conclave_core::access::roles::Role;
+use conclave_core::codec::{self, canonical_hash::CanonicalHasher};
 use conclave_core::feature_levels::{PROOFS, SUPPORTED};
 use conclave_core::ids::{KeyspaceId, MemberId};
 use conclave_core::limits;
@@ -129,6 +130,26 @@ fn new_shares_need_one_valid_name_each() {
         let rekey =
             StartRenewal { shares: Some(RekeyParams { custodians: Some(names), ..plan() }) };
         assert_eq!(ScriptedCluster::unsealed().admin().send(Command::StartRenewal(rekey)), refused);
+    }
+}
+
+#[test]
+fn the_public_id_of_a_rekey_confirms_no_guess_of_its_names() {
+    let names = (0..plan().shares).map(|index| format!("Custodian {index}")).collect();
+    for custodians in [None, Some(names)] {
+        let mut script = ScriptedCluster::unsealed();
+        let plan = RekeyParams { custodians, ..plan() };
+        script
+            .admin()
+            .send(Command::StartRenewal(StartRenewal { shares: Some(plan.clone()) }))
+            .unwrap();
+        let renewal = script.seal().renewal.unwrap();
+        let index = script.audit().last().unwrap().index;
+
+        let mut guess = CanonicalHasher::new("conclave renewal id v1");
+        guess.bytes(script.seal().keyspace.bytes()).number(index).number(renewal.moved_ms);
+        guess.optional(Some(&codec::encode(&plan)[..]));
+        assert_eq!(guess.id() == renewal.id.0, plan.custodians.is_none());
     }
 }
 

@@ -6,7 +6,9 @@ use conclave_core::feature_levels::COMPLETE_RECORDS;
 use conclave_core::ids::CeremonyId;
 use conclave_core::limits::DAY_MS;
 use conclave_core::machine::command::CustodianIntent;
+use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::facts::parse_by_share;
+use conclave_core::seal::review_proof::ReviewSubject;
 use conclave_core::state::State;
 use conclave_formats::limits::MAX_CUSTODIAN_NAME;
 use conclave_proto::v1;
@@ -132,6 +134,38 @@ async fn names_change_only_when_the_shares_do() {
     let last_shares = admin.give(unnamed, &new_shares[..2]).await.unwrap();
     cluster.sign(&last_shares, CustodianIntent::NewShare(unnamed)).await.unwrap();
     assert_eq!(names_seen_by(&admin).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn votes_for_auto_unseal_record_their_custodians() {
+    let (cluster, _, shares) = named_cluster().await;
+    let device = UnsealDevice::Tpm { pcrs: [7].into() };
+    cluster.sign(&shares[..3], CustodianIntent::EnableAutoUnseal(device)).await.unwrap();
+
+    let used = format!("1={}; 2={}; 3={}", NAMES[0], NAMES[1], NAMES[2]);
+    assert_recorded(&cluster, "SignAutoUnseal", &[("share", "3"), ("custodian", NAMES[2])]);
+    assert_recorded(
+        &cluster,
+        "EnableAutoUnseal",
+        &[("shares_used", "1,2,3"), ("custodians", &used)],
+    );
+}
+
+#[tokio::test]
+async fn the_review_of_a_rekey_shows_each_name_beside_its_recipient() {
+    let (_cluster, admin, shares) = named_cluster().await;
+    let plan = v1::RekeyRequest {
+        shares: 3,
+        threshold: 2,
+        custodians: owned(&NEW_NAMES),
+        recipients: owned(&[RECIPIENT; 3]),
+        ..Default::default()
+    };
+    let id = CeremonyId(admin.rekey(plan).await.unwrap().id.parse().unwrap());
+
+    let request = admin.signed_review(&shares[0], ReviewSubject::Ceremony(id)).await.unwrap();
+    let shown = admin.review_ceremony(request).await.unwrap().review.unwrap().description;
+    assert!(shown.contains(&format!("\"Gus New\" (share 2, {RECIPIENT})")), "{shown}");
 }
 
 #[tokio::test]

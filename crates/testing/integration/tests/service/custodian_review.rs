@@ -1,7 +1,9 @@
 //! What custodians can read before they agree, who cannot read it, and what the audit log keeps of a recovery.
 
 use conclave_api::testing::{DAY, FakeCluster, HOUR, TestCaller, fact, reason};
-use conclave_core::ids::{ApprovalId, CeremonyId, TokenId};
+use conclave_core::approvals::evidence::facts::{ApprovalEvidence, ApprovalStage};
+use conclave_core::audit::attributes::AuditFacts;
+use conclave_core::ids::{ApprovalId, CeremonyId, PrincipalId, TokenId};
 use conclave_core::limits::CHALLENGE_MS;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::appointment::{Appointee, Appointment};
@@ -82,6 +84,13 @@ async fn custodians_see_an_overridden_request_as_approvers_do_and_the_log_names_
         assert!(facts.contains_key("instance"), "{facts:?}");
     }
     assert_eq!(last_facts(&cluster, "CompleteRecovery")["shares_used"], "1,2,3");
+
+    let executed = AuditFacts(last_facts(&cluster, "DeleteKey"));
+    let evidence = ApprovalEvidence::parse(&executed).unwrap();
+    assert_eq!((evidence.approval, evidence.stage), (id, ApprovalStage::Executed));
+    assert_eq!(evidence.reason.as_deref(), Some("CHG-7"));
+    assert_eq!(evidence.statement.unwrap().digest(), evidence.digest);
+    assert_eq!(Vec::from_iter(executed.approvers()), [PrincipalId::NOBODY]);
 
     for (subject, expected) in
         [(Approval(id), "APPROVAL_DENIED"), (Ceremony(goal.id()), "NOT_FOUND")]
@@ -225,6 +234,21 @@ async fn an_approved_rekey_shows_its_requester_and_repeated_holder_to_all_but_ex
     );
     assert!(!format!("{:?}", ask(&cluster, &shares[4], Shares).await.unwrap()).contains("Bob"));
     assert!(format!("{:?}", ask(&cluster, &shares[3], Shares).await.unwrap()).contains("Bob"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_excluded_share_reviews_no_recovery_or_request_but_can_still_object() {
+    let (cluster, admin, shares) = FakeCluster::unsealed(1).await;
+    admin.rekey(v1::RekeyRequest { excluded: vec![5], ..Default::default() }).await.unwrap();
+    let id = request_deletion(&admin).await;
+    cluster.recover(&shares, ADMIN_GOAL).await;
+
+    for subject in [Approval(id), Ceremony(ADMIN_GOAL.id())] {
+        ask(&cluster, &shares[3], subject).await.unwrap();
+        let refused = ask(&cluster, &shares[4], subject).await.unwrap_err();
+        assert_eq!(reason(&refused), "PERMISSION_DENIED");
+    }
+    cluster.sign(&shares[4..], CustodianIntent::StopRecovery(ADMIN_GOAL.id())).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

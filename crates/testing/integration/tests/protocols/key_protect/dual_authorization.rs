@@ -1,6 +1,8 @@
 //! The deletion in two steps, under each kind of approval policy.
 
 use super::*;
+use conclave_core::approvals::evidence::facts::{ApprovalEvidence, ApprovalStage};
+use conclave_core::state::State;
 use conclave_testkit::signing;
 use data_encoding::HEXLOWER;
 
@@ -74,6 +76,25 @@ async fn two_steps_delete_a_key_under_every_policy() {
         api.send_as(&bob, &delete, Value::Null).await.is(204);
         assert_eq!(api.key(&id).await["state"], 5);
         assert_eq!(open_requests(&ann).await, []);
+        assert_both_steps_recorded(&api, &request);
+    }
+}
+
+fn assert_both_steps_recorded(api: &Api, request: &v1::Approval) {
+    let records = State(&api.0.cluster.newest().0).audit(0, usize::MAX);
+    let mut steps = Vec::new();
+
+    for facts in records.into_iter().filter_map(|record| record.about) {
+        if let Some(evidence) = ApprovalEvidence::parse(&facts)
+            && evidence.approval.to_string() == request.id
+        {
+            assert_eq!(HEXLOWER.encode(&evidence.digest), request.digest);
+            steps.push((evidence.stage, facts.approvers().count()));
+        }
+    }
+
+    for step in [(ApprovalStage::Requested, 0), (ApprovalStage::Executed, 1)] {
+        assert!(steps.contains(&step), "{steps:?}");
     }
 }
 
