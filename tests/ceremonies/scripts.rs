@@ -125,9 +125,8 @@ impl CeremonyScenario {
         self.give(1, "rekey share", 1)?;
         sleep_for(FUMBLE_INTERVAL);
         self.seen.fumble(&self.admin, "rekey share", &self.shares[0], &self.old)?;
-        let mut last = TerminalSession::start(&self.cluster.cli_at(2), "rekey share")?
+        let last = TerminalSession::start(&self.cluster.cli_at(2), "rekey share")?
             .types(&self.shares[1])?;
-        last.answer("Type yes: ", "yes")?;
         self.old = std::mem::replace(&mut self.shares, self.seen.end(last.reads(4)?)?).remove(0);
         self.seen.note("a custodian comes late");
         self.seen.run(&self.admin, "rekey share")?;

@@ -69,16 +69,11 @@ impl Transcript {
         self.0.replace_range(rest, &format!("[{what}]\n"));
     }
 
-    /// Confirms if asked, waits for the command to exit, and returns the shares it displayed, each
-    /// on a screen that was then cleared.
+    /// Waits for the command to exit, and returns the shares it displayed, each on a screen that was then cleared.
     pub fn end(
         &mut self,
-        TerminalSession { mut terminal, line, mut shares }: TerminalSession,
+        TerminalSession { terminal, line, mut shares }: TerminalSession,
     ) -> Result<Vec<String>> {
-        if terminal.prompts_before_exit("Type yes: ")? {
-            terminal.press("yes\n")?;
-        }
-
         let (code, shown) = terminal.end()?;
         let shown = shown.replace('\r', "");
         let (wiped, left) = shown.rsplit_once(WIPE).unwrap_or(("", &shown));

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub struct ConsentArgs {
     #[command(flatten)]
     pub(super) shares: ShareInputArgs,
-    /// Do not ask for confirmation (implied without a terminal)
+    /// Do not ask to confirm an override or a rekey's custodians (implied without a terminal)
     #[arg(long)]
     yes: bool,
 }
@@ -32,7 +32,7 @@ pub(super) enum Decision {
 }
 
 impl ConsentArgs {
-    /// Like [`ShareInputArgs::submit_each`], but first reviews `subject` with the first share, and asks for confirmation.
+    /// Like [`ShareInputArgs::submit_each`], but first reviews `subject` with the first share.
     /// A share that is `excluded` may review nothing, and is submitted so that the audit log records its refusal.
     pub(super) async fn submit_each(
         &self,
@@ -49,7 +49,8 @@ impl ConsentArgs {
                 let is_excluded = excluded.contains(&share.header().index.into());
                 let review =
                     if is_excluded { None } else { custodian.review(&share, subject).await? };
-                self.confirm(decision, review.as_ref()).await?;
+                self.confirm(decision, review.as_ref(), custodian.shows_new_holders(subject))
+                    .await?;
                 has_agreed = true;
             }
             submit(share).await
@@ -58,15 +59,23 @@ impl ConsentArgs {
         self.shares.submit_each(agree_and_submit).await
     }
 
-    /// Shows a review, also to scripts, and asks for confirmation at a terminal.
+    /// Shows a review, also to scripts. Asks for confirmation at a terminal only if the custodian could not judge the
+    /// ceremony before entering the share, because scripts for earlier releases expect no question.
     pub(super) async fn confirm(
         &self,
         decision: Decision,
         review: Option<&v1::CeremonyReview>,
+        shows_holders: bool,
     ) -> Result<(), CliError> {
         output::note_raw(&review.map(to_text).unwrap_or_default());
         if decision == Decision::Object {
             output::note("Your signature will count towards stopping this.");
+            return Ok(());
+        }
+
+        let overrides_request = review.is_some_and(|review| !review.approval.is_empty());
+        if !overrides_request && !shows_holders {
+            return Ok(());
         }
 
         let question = ConfirmationPrompt { yes: self.yes, command: "the use of your share" };

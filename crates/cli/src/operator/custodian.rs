@@ -15,6 +15,7 @@ use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
 use conclave_formats::share_text::{ShareHeader, ShareText};
 use data_encoding::BASE64;
@@ -96,6 +97,16 @@ impl CustodianClient {
         let reviewed = self.reviewed.borrow();
         let renewal = reviewed.seal.as_ref().and_then(|seal| seal.renewal.as_ref());
         renewal.map(|renewal| renewal.custodians.clone()).unwrap_or_default()
+    }
+
+    /// Whether `subject` is a rekey that names its custodians or repeats a recipient, as of the last review.
+    pub(super) fn shows_new_holders(&self, subject: ReviewSubject) -> bool {
+        let reviewed = self.reviewed.borrow();
+        let renewal = reviewed.seal.as_ref().and_then(|seal| seal.renewal.as_ref());
+        let (Some(plan), ReviewSubject::Ceremony(id)) = (renewal, subject) else { return false };
+
+        let repeated = RepeatedHolders::of_plan(&plan.recipients, &plan.custodians);
+        plan.id == id.to_string() && !(plan.custodians.is_empty() && repeated.is_empty())
     }
 
     /// The result of the last [`Self::review`].

@@ -203,7 +203,7 @@ async fn start(
             ..Default::default()
         })
     };
-    args.given.confirm(Decision::Agree, review.as_ref()).await?;
+    args.given.confirm(Decision::Agree, review.as_ref(), false).await?;
 
     match appointment {
         Some(new) => {
