@@ -8,6 +8,7 @@
 //! * The report names every key that is less usable than it was ([`affected`]).
 
 pub mod affected;
+mod audit_records;
 pub mod command_rules;
 pub(crate) mod commands;
 mod context;

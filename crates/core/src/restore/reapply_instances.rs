@@ -73,6 +73,9 @@ pub(super) fn instance(
     }
     let closing = closing.map(|closing| InstanceClosure { held: Some(true), ..closing });
     merge.report.held_instances += u64::from(closing.is_some());
+    if closing.is_some() != instance.closing.is_some() {
+        super::audit_records::instance(step, merge.action, instance.id, closing.is_some());
+    }
     if closing != instance.closing {
         instances::set_closing(step, &instance, closing);
     }

@@ -68,6 +68,8 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
     for problem in restored.problems(&step.read(), merge) {
         merge.name(problem, reported_name(step, &key), Some(key.id.0));
     }
+
+    super::audit_records::key(step, merge.action, &before, &key);
     if is_changed {
         keys::changed(step, &before, key, merge.action);
     } else if key != before {

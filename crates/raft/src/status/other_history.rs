@@ -90,7 +90,7 @@ fn summarize(state: &State<'_>) -> HistorySummary {
 
 /// A recovery, an unseal and housekeeping do not count, or an unused copy would look newer than the cluster in use.
 fn is_change(record: &AuditRecord) -> bool {
-    // A recovery has a part for each purge that it repeats.
+    // A recovery has a part for each deletion that it repeats or takes back.
     let is_part = record.about.as_ref().is_some_and(|about| about.0.contains_key("part_of"));
 
     record.refused.is_none()

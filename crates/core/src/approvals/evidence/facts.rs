@@ -16,8 +16,8 @@ pub const APPROVAL: &str = "approval";
 /// The other requests whose grants a key use has consumed.
 pub const FURTHER_APPROVALS: &str = "further_approvals";
 /// The facts that serve verification, and are of no use in a table.
-pub const LONG_FACTS: [&str; 7] =
-    [DIGEST, QUORUM, EXPIRY, SIGNATURES, KEYSPACE, BASIS, ENCODED_COMMAND];
+pub const LONG_FACTS: [&str; 8] =
+    [DIGEST, QUORUM, EXPIRY, SIGNATURES, SIGNED_BY, KEYSPACE, BASIS, ENCODED_COMMAND];
 
 /// The [`ApprovalStage`].
 pub const STAGE: &str = "approval_stage";
@@ -27,6 +27,8 @@ pub const REQUESTED_BY: &str = "requested_by";
 pub const COMMAND_NAME: &str = "requested_command";
 /// The requester's reason, in the record of a later call.
 pub const REQUEST_JUSTIFICATION: &str = "request_justification";
+/// The principals who signed the request, in the record of a part.
+pub(super) const SIGNED_BY: &str = "signed_by";
 const DIGEST: &str = "statement_digest";
 const QUORUM: &str = "statement_quorum";
 const EXPIRY: &str = "statement_expires_at_ms";
@@ -193,6 +195,14 @@ impl ApprovalStage {
             }
         }
     }
+}
+
+/// Returns the principals who have signed the request of a record. The requester can be among them.
+pub fn signers(facts: &AuditFacts) -> Vec<PrincipalId> {
+    let list = facts.0.get(SIGNATURES).or_else(|| facts.0.get(SIGNED_BY));
+    let items = list.into_iter().flat_map(|list| list.split(','));
+
+    items.filter_map(|item| item.split(':').next()?.parse().ok().map(PrincipalId)).collect()
 }
 
 /// Bounds a reason, whose length only the proposing node has checked.
