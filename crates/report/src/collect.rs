@@ -2,18 +2,18 @@
 
 use crate::history::{Coverage, Fold, Row, Selection, Time};
 use crate::output::{Entry, Header, RELEASE, Report, ReportError, Section, Spool};
-use crate::statement::{AccessTimeline, ExportUse, Key, Name, Origin, SignedReceipt, time};
+use crate::statement::{
+    AccessTimeline, ExportUse, Key, Name, Origin, SignedReceipt, time, uses_lost_at,
+};
 use conclave_core::audit::AuditRecord;
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::codec;
+use conclave_formats::limits::MAX_REPORT_OBJECTS;
 use conclave_proto::v1::{ReadReportDataAnswer as Page, ReadReportDataRequest, ReportPart};
 use prost_types::Timestamp;
 use std::collections::BTreeSet;
 use std::mem;
 use uuid::Uuid;
-
-/// The most IDs that a node looks up in one call.
-const IDS_PER_CALL: usize = 250;
 
 /// A cluster, as one caller reaches it. If its calls name an instance, the report is limited to that instance.
 pub trait Source: Sync {
@@ -114,6 +114,10 @@ impl<S: Source> Collector<'_, S> {
                 done += 1;
                 fold.push(&record, &mut |row| self.add_history(row));
                 access.push(&record);
+
+                // A loss after the period takes the period's use records too.
+                let lost_at = uses_lost_at(&record).filter(|at| *at >= self.selection.since);
+                self.origin.uses_lost_at = self.origin.uses_lost_at.max(lost_at);
             }
             self.add_access(access);
             self.spool.check()?;
@@ -197,7 +201,7 @@ impl<S: Source> Collector<'_, S> {
     async fn receipts(&mut self) -> Result<(), S::Error> {
         let mut listed = BTreeSet::new();
 
-        for keys in mem::take(&mut self.purged).chunks(IDS_PER_CALL) {
+        for keys in mem::take(&mut self.purged).chunks(MAX_REPORT_OBJECTS) {
             let page = self.source.read(look_up(ReportPart::Receipts, keys)).await?;
             for receipt in page.receipts {
                 if listed.insert((receipt.node, receipt.log_index)) {
@@ -215,7 +219,7 @@ impl<S: Source> Collector<'_, S> {
     async fn names(&mut self) -> Result<(), S::Error> {
         let mentioned = Vec::from_iter(mem::take(&mut self.mentioned));
 
-        for ids in mentioned.chunks(IDS_PER_CALL) {
+        for ids in mentioned.chunks(MAX_REPORT_OBJECTS) {
             let page = self.source.read(look_up(ReportPart::Names, ids)).await?;
             for name in page.names {
                 self.add(Section::Names, &Entry::Name(readable(Name::new(name))?));

@@ -22,6 +22,7 @@ pub(super) fn list(change: &Change, class: Class, sink: &mut Sink) {
         Class::Deletion => sink.row(Row::Deletion(change.action())),
         Class::Export => sink.row(Row::Export(change.action())),
         Class::Grant => sink.row(Row::Grant(change.action())),
+        _ if recovers_administrator(change) => sink.row(Row::Grant(change.action())),
         _ if was_approved(change) || sets_key_policy(change, class) => {
             sink.row(Row::Approved(change.action()))
         }
@@ -45,6 +46,7 @@ fn is_shown(change: &Change, class: Class, sink: &Sink) -> bool {
     match (class, change.instance()) {
         (Class::Composite, _) => false,
         (_, Some(instance)) => instance == selected,
+        (Class::CeremonyStep, None) if change.has(recovery_facts::OVERRIDES) => false,
         (Class::Override | Class::Ceremony(_) | Class::CeremonyStep, None) => true,
         (_, None) => change.record.key.is_none() && change.has_cluster_scope(),
     }
@@ -53,6 +55,10 @@ fn is_shown(change: &Change, class: Class, sink: &Sink) -> bool {
 /// An approved use of a key is listed once, when it is permitted.
 fn was_approved(change: &Change) -> bool {
     change.has(AuditFacts::APPROVED_BY) && change.approval_stage() != Some(ApprovalStage::Used)
+}
+
+fn recovers_administrator(change: &Change) -> bool {
+    change.command == Some(CommandName::CompleteRecovery) && change.has("role")
 }
 
 fn sets_key_policy(change: &Change, class: Class) -> bool {

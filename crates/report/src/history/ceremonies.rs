@@ -7,7 +7,6 @@ use super::change::Change;
 use super::period::Time;
 use super::rows::{Ceremony, CeremonyKind, Custodian, Outcome, Row};
 use super::sink::Sink;
-use conclave_core::approvals::evidence::facts::JUSTIFICATION;
 use conclave_core::audit::opening::DEVICE;
 use conclave_core::limits;
 use conclave_core::machine::command_name::CommandName;
@@ -21,7 +20,7 @@ use uuid::Uuid;
 const MAX_RUNNING: usize = 2 * (u8::MAX as usize + 1);
 
 /// The facts that a row keeps, each from the first record that has it.
-const DETAILS: [&str; 17] = [
+const DETAILS: [&str; 16] = [
     seal::SHARES,
     seal::THRESHOLD,
     seal::RECIPIENTS,
@@ -34,7 +33,6 @@ const DETAILS: [&str; 17] = [
     recovery_facts::GOAL,
     recovery_facts::OVERRIDES,
     recovery_facts::APPOINTS,
-    JUSTIFICATION,
     "principal",
     "node",
     "site",
@@ -143,6 +141,8 @@ impl Running {
             outcome: Outcome::Unfinished,
             started_by: (first.principal().is_some() && !ends).then(|| Box::new(first.action())),
             ended_by: None,
+            reason: None,
+            end_reason: None,
             epoch: None,
             custodians: Vec::new(),
             objectors: Vec::new(),
@@ -222,6 +222,12 @@ impl Running {
             }
         }
 
+        if change.cuts_ceremony_short() {
+            row.end_reason = change.reason().or(row.end_reason.take());
+        } else if change.record.seq == row.record {
+            row.reason = change.reason();
+        }
+
         match change.command {
             Some(InitializeSeal | SwitchShares) => row.new_custodians = change.all_custodians(),
             Some(ProveNewShare) => join(&mut row.new_custodians, change.custodian()),
@@ -266,7 +272,22 @@ impl Running {
         }
     }
 
-    fn list(self, outcome: Outcome, sink: &mut Sink) {
+    /// A request of the cluster, such as an onboarding, can be about any instance. If its command affects the selected one,
+    /// that command has a row of its own.
+    fn withhold_overridden_request(&mut self) {
+        if self.row.details.remove(recovery_facts::OVERRIDES).is_some() {
+            // The ID follows from that of the request.
+            self.row.id = None;
+            self.row.reason = None;
+            self.row.end_reason = None;
+        }
+    }
+
+    fn list(mut self, outcome: Outcome, sink: &mut Sink) {
+        if sink.selection.instance.is_some() && self.instance.is_none() {
+            self.withhold_overridden_request();
+        }
+
         if sink.selection.contains(self.row.ended) && sink.selection.shows(self.instance) {
             sink.rests_on(self.row.record);
             sink.row(Row::Ceremony(Ceremony { outcome, ..self.row }));

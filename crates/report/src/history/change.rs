@@ -3,9 +3,7 @@
 use super::exception::{Exception, ExceptionKind};
 use super::period::Time;
 use super::rows::{Action, Custodian};
-use conclave_core::approvals::evidence::facts::{
-    self as evidence, ApprovalEvidence, ApprovalStage,
-};
+use conclave_core::approvals::evidence::facts::{self as evidence, ApprovalStage};
 use conclave_core::audit::AuditRecord;
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::ids::PrincipalId;
@@ -118,7 +116,24 @@ impl<'a> Change<'a> {
 
     /// Whether custodians stood in for the approvers.
     pub fn is_by_custodians(&self) -> bool {
-        self.facts.approvers().any(|approver| approver == PrincipalId::NOBODY)
+        self.command == Some(CommandName::CompleteRecovery)
+            || self.text("part_of") == Some(CommandName::CompleteRecovery.as_str())
+            || self.facts.approvers().any(|approver| approver == PrincipalId::NOBODY)
+    }
+
+    /// Whether the command objects to a ceremony, cancels it or forces its end.
+    pub fn cuts_ceremony_short(&self) -> bool {
+        use CommandName::*;
+        matches!(
+            self.command,
+            Some(CancelCeremony | CancelRenewal | FinishRekey | ObjectToRecovery | StopRecovery)
+        )
+    }
+
+    /// Why the command was sent. The record that stops a recovery also has the reason for that recovery.
+    pub fn reason(&self) -> Option<String> {
+        let is_own = |name: &&str| *name != recovery_facts::REASON || !self.cuts_ceremony_short();
+        REASONS.into_iter().filter(is_own).find_map(|name| self.text(name)).map(str::to_owned)
     }
 
     /// The one custodian who acted.
@@ -155,6 +170,7 @@ impl<'a> Change<'a> {
         let is_detail =
             |name: &str| !NO_DETAILS.contains(&name) && !evidence::LONG_FACTS.contains(&name);
         let details = self.facts.0.iter().filter(|(name, _)| is_detail(name));
+        let signers = evidence::signers(self.facts);
 
         Action {
             record: self.record.seq,
@@ -166,9 +182,9 @@ impl<'a> Change<'a> {
             approvers: approvers.map(|approver| approver.0).collect(),
             by_custodians: self.is_by_custodians(),
             approval: self.value(evidence::APPROVAL),
-            signed: ApprovalEvidence::parse(self.facts)
-                .is_some_and(|approval| !approval.signatures.is_empty()),
-            reason: REASONS.into_iter().find_map(|name| self.text(name)).map(str::to_owned),
+            signed: !signers.is_empty(),
+            requester_signed: signers.contains(&self.record.principal),
+            reason: self.reason(),
             details: details.map(|(name, value)| (name.clone(), value.clone())).collect(),
         }
     }

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct CustodyTimeline {
     current: Option<OpenCustody>,
+    /// The exceptions for the current shares. One lasts through the changes of names that do not affect it.
+    findings: Vec<Exception>,
     /// The exception for the device that can unseal the nodes now.
     auto_unseal: Option<Exception>,
 }
@@ -75,6 +77,7 @@ impl CustodyTimeline {
 
     /// Lists what was current until `at`, and forgets it.
     pub fn end(&mut self, at: Time, sink: &mut Sink) {
+        self.end_findings(at, |_| true, sink);
         self.end_shares(at, sink);
         self.end_auto_unseal(at, sink);
     }
@@ -105,23 +108,33 @@ impl CustodyTimeline {
     }
 
     fn set_shares(&mut self, shares: Option<ShareSet>, change: &Change, sink: &mut Sink) {
-        if self.shares() != shares.as_ref() {
-            self.end_shares(change.at, sink);
-            self.current = shares.map(|shares| OpenCustody {
-                record: change.record.seq,
-                from: change.at,
-                shares,
-            });
+        if self.shares() == shares.as_ref() {
+            return;
+        }
+
+        let is_same_set =
+            self.shares().zip(shares.as_ref()).is_some_and(|(old, new)| old.epoch == new.epoch);
+        let mut found: Vec<_> =
+            shares.iter().flat_map(|shares| shares.exceptions(change)).collect();
+        self.end_findings(change.at, |open| !is_same_set || !is_among(open, &found), sink);
+        found.retain(|finding| !is_among(finding, &self.findings));
+        self.findings.extend(found);
+
+        self.end_shares(change.at, sink);
+        self.current =
+            shares.map(|shares| OpenCustody { record: change.record.seq, from: change.at, shares });
+    }
+
+    fn end_findings(&mut self, at: Time, is_over: impl Fn(&Exception) -> bool, sink: &mut Sink) {
+        for finding in self.findings.extract_if(.., |finding| is_over(finding)) {
+            sink.exception_until(finding, at);
         }
     }
 
     fn end_shares(&mut self, at: Time, sink: &mut Sink) {
         let Some(OpenCustody { record, from, shares }) = self.current.take() else { return };
-        let Some((from, until)) = sink.overlap(from, at) else { return };
+        let Some((from, _)) = sink.overlap(from, at) else { return };
 
-        for exception in shares.exceptions(from) {
-            sink.exception_until(Exception { record: Some(record), ..exception }, until);
-        }
         let ShareSet { epoch, threshold, custodians, recipients: _ } = shares;
         sink.row(Row::Custody(Custody { record, from, epoch, threshold, custodians }));
     }
@@ -152,12 +165,12 @@ impl ShareSet {
             .filter_map(|custodian| Some((custodian.share, custodian.name.as_ref()?)))
     }
 
-    fn exceptions(&self, from: Time) -> Vec<Exception> {
+    fn exceptions(&self, change: &Change) -> Vec<Exception> {
         let mut exceptions = Vec::new();
         let repeated = RepeatedHolders::default().with(self.recipients.clone()).with(self.names());
 
         if self.threshold == 1 || repeated.reaches(self.threshold) {
-            exceptions.push(Exception::new(ExceptionKind::SoleControl, from));
+            exceptions.push(change.exception(ExceptionKind::SoleControl));
         }
 
         for group in repeated.groups() {
@@ -165,16 +178,24 @@ impl ShareSet {
             exceptions.push(Exception {
                 shares: group.iter().copied().collect(),
                 subject: holder.map(|(_, name)| name.clone()),
-                ..Exception::new(ExceptionKind::SeveralShares, from)
+                ..change.exception(ExceptionKind::SeveralShares)
             });
         }
 
         let unnamed = self.custodians.iter().filter(|custodian| custodian.name.is_none());
         let shares: Vec<u8> = unnamed.map(|custodian| custodian.share).collect();
         if !shares.is_empty() {
-            exceptions
-                .push(Exception { shares, ..Exception::new(ExceptionKind::UnnamedShares, from) });
+            exceptions.push(Exception { shares, ..change.exception(ExceptionKind::UnnamedShares) });
         }
         exceptions
     }
+}
+
+/// Whether one of `others` says the same as `finding`, whenever it began.
+fn is_among(finding: &Exception, others: &[Exception]) -> bool {
+    others.iter().any(|other| {
+        other.kind == finding.kind
+            && other.shares == finding.shares
+            && other.subject == finding.subject
+    })
 }

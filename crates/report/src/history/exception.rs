@@ -125,14 +125,20 @@ pub fn limits(selection: &Selection) -> Vec<&'static str> {
         "An export that needed no approval leaves only a use record. Use records expire earlier than change records, and are \
          lost with their node.",
         "The timeline has the policies of the cluster and of instances. A key can also have its own, which cannot be weakened.",
+        "Only commands that took effect are listed. Refused commands, and requests that were rejected, withdrawn or never \
+         approved, are in the audit log but not in this report.",
         "A receipt covers a node's own files, but not backups or other copies.",
     ];
 
     if selection.instance.is_some() {
-        limits.push(
+        limits.extend([
             "This report covers one instance, and the cluster's custodians, policy and role bindings. It omits the changes of \
              credentials, groups and issuers, which all instances share, and older records that name no instance.",
-        );
+            "Joining a group is not listed as a grant, even if the group has a role in this instance. The node's statement \
+             lists the members of such groups. The report on the whole cluster shows who added them.",
+            "If custodians overrode a request that belongs to no single instance, their ceremony is listed without that \
+             request and without reasons, which could concern another instance.",
+        ]);
     }
     limits
 }

@@ -53,8 +53,10 @@ pub struct Action {
     pub by_custodians: bool,
     /// The ID of its approval request.
     pub approval: Option<Uuid>,
-    /// Whether the record has the approvers' signatures.
+    /// Whether the approvals were signed.
     pub signed: bool,
+    /// Whether the requester signed too.
+    pub requester_signed: bool,
     /// The requester's reason. This is a user's text.
     pub reason: Option<String>,
     /// The record's other facts, such as `role` and `principal`. They can contain users' text.
@@ -106,6 +108,10 @@ pub struct Ceremony {
     pub started_by: Option<Box<Action>>,
     /// The principal who cancelled it or forced its end.
     pub ended_by: Option<Uuid>,
+    /// Why it was started. This is a user's text.
+    pub reason: Option<String>,
+    /// The last reason that was given for objecting to it, cancelling it or forcing its end. This is a user's text.
+    pub end_reason: Option<String>,
     /// The epoch of the shares that took part.
     pub epoch: Option<u32>,
     /// The custodians who took part, in the order in which they acted.
@@ -140,7 +146,7 @@ pub enum CeremonyKind {
     DisableAutoUnseal,
     /// A node unsealed itself with the device.
     AutoUnseal,
-    /// A custodian put a name to a share.
+    /// A share drill in which the custodian also put a name to the share.
     Acknowledgement,
     /// A custodian proved possession of a share.
     ShareDrill,

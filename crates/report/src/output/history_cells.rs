@@ -9,7 +9,7 @@ use crate::history::{
 
 pub(super) fn of(row: &Row, names: &Names, selection: &Selection) -> Vec<Cell> {
     match row {
-        Row::Exception(row) => exception(row, names),
+        Row::Exception(row) => exception(row, names, selection),
         Row::Custody(row) => custody(row),
         Row::Ceremony(row) => ceremony(row, names),
         Row::Policy(row) => policy(row, names, selection),
@@ -21,10 +21,15 @@ pub(super) fn of(row: &Row, names: &Names, selection: &Selection) -> Vec<Cell> {
     }
 }
 
-fn exception(row: &Exception, names: &Names) -> Vec<Cell> {
+fn exception(row: &Exception, names: &Names, period: &Selection) -> Vec<Cell> {
+    use ExceptionKind::*;
+
     let shares: Vec<_> = row.shares.iter().map(u8::to_string).collect();
     let subject = row.subject.as_ref().map(|subject| match row.kind {
-        ExceptionKind::Override => format!("Command: {}", action_name(subject)),
+        Override => format!("Command: {}", action_name(subject)),
+        Restore => format!("Method: {}", words(&subject.replace("restore", "restore of a backup"))),
+        SeveralShares => format!("Holder: {subject}"),
+        AutoUnseal => format!("Device: {subject}"),
         _ => format!("Concerns: {subject}"),
     });
 
@@ -33,9 +38,24 @@ fn exception(row: &Exception, names: &Names) -> Vec<Cell> {
         .notes(subject)
         .notes((!shares.is_empty()).then(|| format!("Shares: {}", shares.join(", "))))
         .notes(row.count.map(|count| format!("Number: {count}")));
-    let when = stretch(row.from, row.until.unwrap_or(row.from)).notes(row.record.map(record));
 
-    vec![finding, Cell::of(names.place(row.instance)), when]
+    // A placeholder names no instance.
+    let place = match (row.kind, period.instance) {
+        (DroppedRecords, Some(_)) => {
+            Cell::absent("Unknown; they may all belong to other instances")
+        }
+        (DroppedRecords, None) => Cell::absent("Unknown; see the purges"),
+        _ => Cell::of(names.place(row.instance)),
+    };
+
+    let until = row.until.unwrap_or(row.from);
+    let when = match row.kind {
+        NoPolicy | SeveralShares | SoleControl | UnnamedShares | AutoUnseal | EarlierRelease
+        | NoOpeningState => lasting(row.from, until, period),
+        MissingReceipts => lasting(row.from, period.until, period),
+        _ => stretch(row.from, until),
+    };
+    vec![finding, place, when.notes(row.record.map(record))]
 }
 
 fn custody(row: &Custody) -> Vec<Cell> {
@@ -52,12 +72,14 @@ fn ceremony(row: &Ceremony, names: &Names) -> Vec<Cell> {
     let kind = match row.kind {
         CeremonyKind::Init => "Create the root key".to_owned(),
         CeremonyKind::Rekey => "Replace the shares (rekey)".to_owned(),
-        CeremonyKind::Acknowledgement => "Put a name to a share".to_owned(),
+        CeremonyKind::Acknowledgement => "Share drill, naming the holder".to_owned(),
         kind => words(&format!("{kind:?}")),
     };
     let what = Cell::strong(kind)
         .notes(row.epoch.map(share_set))
-        .notes(names.details(&row.details, &["shares_used"]));
+        .notes(names.details(&row.details, &["shares_used"]))
+        .notes(row.reason.as_deref().map(reason))
+        .notes(row.end_reason.as_ref().map(|text| format!("Reason to end it: {text}")));
 
     let mut who = Cell::default();
     for (heading, custodians) in [
@@ -108,13 +130,19 @@ fn policy(row: &PolicySpan, names: &Names, period: &Selection) -> Vec<Cell> {
     let before = position(row.from);
     let bar = Some(Bar { class, before, length: position(row.until).saturating_sub(before) });
 
-    let set_by = row.set_by.as_ref().map_or_else(Cell::default, |action| {
-        requester(action, names).notes(consent(action, names)).notes([record(action.record)])
-    });
+    let set_by = row.set_by.as_ref().map_or_else(
+        || Cell::absent("No command in this period"),
+        |action| {
+            requester(action, names)
+                .notes(consent(action, names))
+                .notes(action.reason.as_deref().map(reason))
+                .notes([record(action.record)])
+        },
+    );
     vec![
         Cell::strong(names.place(row.instance)),
         policy,
-        Cell { bar, ..stretch(row.from, row.until) },
+        Cell { bar, ..lasting(row.from, row.until, period) },
         set_by,
     ]
 }
@@ -129,7 +157,9 @@ fn headline(row: &Action, names: &Names) -> Headline {
 
     let sentence = || -> Option<Headline> {
         let text = match row.action.as_str() {
-            "BindRole" => format!("Give the role {} to {}", detail("role")?, principal.or(group)?),
+            "BindRole" | "CompleteRecovery" => {
+                format!("Give the role {} to {}", detail("role")?, principal.or(group)?)
+            }
             "UnbindRole" => {
                 format!("Take the role {} from {}", detail("role")?, principal.or(group)?)
             }
@@ -152,8 +182,18 @@ fn action(row: &Action, (headline, shown): Headline, names: &Names) -> Vec<Cell>
         (None, Some(scope)) => Some(names.scope(scope, row.instance)),
         (None, None) => row.instance.map(|instance| names.place(Some(instance))),
     };
-    let what = Cell::strong(headline).texts(target).notes(names.details(&row.details, shown));
+    let what = Cell::strong(headline)
+        .texts(target)
+        .notes(names.details(&row.details, shown))
+        .notes(request(row));
 
+    let mut cells = vec![when(row.at, row.record), what];
+    cells.extend(attribution_to_restore(row).unwrap_or_else(|| attribution(row, names)));
+    cells
+}
+
+/// The requester, the approvers and the reason.
+fn attribution(row: &Action, names: &Names) -> [Cell; 3] {
     let approvers = approvers(row, names);
     let approved = match approvers.is_empty() {
         true => Cell::absent("Nobody"),
@@ -161,7 +201,26 @@ fn action(row: &Action, (headline, shown): Headline, names: &Names) -> Vec<Cell>
     };
     let reason = row.reason.as_ref().map_or_else(|| Cell::absent("None recorded"), Cell::of);
 
-    vec![when(row.at, row.record), what, requester(row, names), approved, reason]
+    [requester(row, names), approved, reason]
+}
+
+/// Replaces [`attribution`] for a part of a restore, which would otherwise look like a command that nobody approved.
+fn attribution_to_restore(row: &Action) -> Option<[Cell; 3]> {
+    if !matches!(row.details.get("part_of")?.as_str(), "RestoreBackup" | "RecoverQuorum") {
+        return None;
+    }
+
+    let texts = match row.action.as_str() {
+        "CancelDeletion" | "CancelTrim" => {
+            ["The restore", "Not required", "A restore cancels every pending deletion."]
+        }
+        _ => [
+            "Unknown",
+            "Unknown",
+            "The restore repeated this change, whose original record is lost.",
+        ],
+    };
+    Some(texts.map(Cell::absent))
 }
 
 fn purge(row: &Purge, names: &Names) -> Vec<Cell> {
@@ -174,10 +233,15 @@ fn purge(row: &Purge, names: &Names) -> Vec<Cell> {
         .iter()
         .map(|node| format!("Node {node}: no receipt by the end of the period"));
 
+    let mut receipts = Cell::default().texts(given).alerts(missing);
+    if receipts.lines.is_empty() {
+        receipts = Cell::alert("No receipt by the end of the period");
+    }
+
     vec![
         when(row.at, row.record),
         Cell::of(names.key(row.key, row.instance)).notes(dropped),
-        Cell::default().texts(given).alerts(missing),
+        receipts,
     ]
 }
 
@@ -206,15 +270,28 @@ fn requester(action: &Action, names: &Names) -> Cell {
 
 fn approvers(action: &Action, names: &Names) -> Vec<String> {
     let custodians = action.by_custodians.then(|| "The custodians".to_owned());
-    action.approvers.iter().map(|id| names.name(*id)).chain(custodians).collect()
+    let signer = action.requester.filter(|_| action.requester_signed);
+    let requester = signer.map(|id| format!("{} (requester)", names.name(id)));
+    let others = action.approvers.iter().map(|id| names.name(*id));
+
+    requester.into_iter().chain(others).chain(custodians).collect()
 }
 
-/// The approvers and the reason, for a row without columns for them.
+/// The approvers and their request, for a row without columns for them.
 fn consent(action: &Action, names: &Names) -> impl Iterator<Item = String> {
     let approvers = approvers(action, names);
-    let approved = (!approvers.is_empty()).then(|| format!("Approved by {}", approvers.join(", ")));
+    let verb = if action.signed { "Signed" } else { "Approved" };
+    let approved = (!approvers.is_empty()).then(|| format!("{verb} by {}", approvers.join(", ")));
 
-    approved.into_iter().chain(action.reason.as_ref().map(|reason| format!("Reason: {reason}")))
+    approved.into_iter().chain(request(action))
+}
+
+fn request(action: &Action) -> Option<String> {
+    action.approval.map(|id| format!("Request: {id}"))
+}
+
+fn reason(text: &str) -> String {
+    format!("Reason: {text}")
 }
 
 fn custodian(Custodian { share, name, self_declared }: &Custodian) -> String {
@@ -235,6 +312,14 @@ fn record(number: u64) -> String {
 
 fn when(at: Time, number: u64) -> Cell {
     Cell::of(moment(at)).notes([record(number)])
+}
+
+/// The time of a condition, which the end of the period does not end.
+fn lasting(from: Time, until: Time, period: &Selection) -> Cell {
+    if until < period.until {
+        return stretch(from, until);
+    }
+    Cell::of(moment(from)).texts(["Still applies at the end of the period"])
 }
 
 fn stretch(from: Time, until: Time) -> Cell {

@@ -1,4 +1,4 @@
-//! Writes a report as one HTML page. Every piece ends with a line, and each row follows a comment with its data.
+//! Writes a report as one HTML page. Every piece ends with a line, and a comment holds the data of each row.
 
 use super::cell::Cell;
 use super::entry::Entry;
@@ -77,12 +77,9 @@ pub(super) fn write(report: &Report) -> Result<Pieces, ReportError> {
         let count = report.count(section);
         let has_gaps = matches!(section, Section::Exceptions | Section::ExportUses);
         let gaps = if has_gaps { report.gaps() } else { Vec::new() };
-        let names = names.clone();
 
         parts.push(rendered(&SectionStart { section, count, gaps })?);
-        parts.push(Box::new(
-            report.lines(section).map(move |line| row(section, &line?, &names, &selection)),
-        ));
+        parts.push(rows(report, section, names.clone())?);
         parts.push(piece(if count > 0 { "</tbody></table></section>\n" } else { "</section>\n" }));
     }
 
@@ -92,6 +89,23 @@ pub(super) fn write(report: &Report) -> Result<Pieces, ReportError> {
 
 fn rendered(template: &impl Template) -> Result<Pieces, ReportError> {
     Ok(piece(template.render()? + "\n"))
+}
+
+/// The history lists a span when it ends. The data keeps that order for the check, while the reader gets that of the starts.
+fn rows(report: &Report, section: Section, names: Arc<Names>) -> Result<Pieces, ReportError> {
+    let selection = report.header.selection;
+    let shown = move |json: &str| row(section, json, &names, &selection);
+
+    if matches!(section, Section::Exceptions | Section::Ceremonies | Section::Policies) {
+        let data = report.lines(section).map(move |line| Ok(comment(section.name(), &line?)));
+        let sorted = report.lines_by_start(section)?.map(move |line| shown(&line?));
+        return Ok(Box::new(data.chain(sorted)));
+    }
+
+    Ok(Box::new(report.lines(section).map(move |line| {
+        let json = line?;
+        Ok(comment(section.name(), &json) + &shown(&json)?)
+    })))
 }
 
 fn row(
@@ -111,9 +125,7 @@ fn row(
     };
     debug_assert_eq!(cells.len(), section.columns().len());
 
-    let mut text = comment(section.name(), json);
-    TableRow { cells }.render_into(&mut text)?;
-    Ok(text + "\n")
+    Ok(TableRow { cells }.render()? + "\n")
 }
 
 /// JSON has angle brackets only in strings. Without them, users' text cannot end the comment.

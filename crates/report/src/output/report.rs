@@ -5,7 +5,7 @@ use super::error::ReportError;
 use super::section::Section;
 use super::spool::Spool;
 use super::{json, page};
-use crate::history::{self, Coverage, Row, Selection};
+use crate::history::{self, Coverage, Row, Selection, Time};
 use crate::statement::Origin;
 use serde::{Deserialize, Serialize};
 use std::iter;
@@ -101,16 +101,22 @@ impl Report {
 
     /// Says why the list of all exports may be incomplete, in whole sentences.
     pub fn gaps(&self) -> Vec<String> {
-        let Origin { missing_nodes, damaged_nodes, uses_kept_since, .. } = &self.header.origin;
+        let Origin { missing_nodes, damaged_nodes, uses_kept_since, uses_lost_at, .. } =
+            &self.header.origin;
 
         let missing = missing_nodes.iter().map(|node| format!("Node {node} did not respond"));
         let damaged =
             damaged_nodes.iter().map(|node| format!("Node {node} has damaged use records"));
         let expired = uses_kept_since
             .map(|time| format!("Some use records before {time} were deleted to free space"));
+        let lost = uses_lost_at.map(|time| {
+            format!("The cluster was restored, or a node was removed or replaced, at {time}. Use records stay on the former disks")
+        });
+
         missing
             .chain(damaged)
             .chain(expired)
+            .chain(lost)
             .map(|cause| format!("{cause}, so exports that needed no approval may be missing."))
             .collect()
     }
@@ -127,7 +133,31 @@ impl Report {
 
     /// Reads the rows of a section as JSON.
     pub(super) fn lines(&self, section: Section) -> Pieces {
-        Box::new(self.spool.clone().lines(section).map(|line| Ok(line?)))
+        Box::new(self.spool.clone().lines(section, 0).map(|line| Ok(line?)))
+    }
+
+    /// Reads rows that span a time in the order of their starts. Memory holds only 16 bytes for each.
+    pub(super) fn lines_by_start(&self, section: Section) -> Result<Pieces, ReportError> {
+        #[derive(Deserialize)]
+        struct Start {
+            #[serde(alias = "started")]
+            from: Time,
+        }
+
+        let mut index = Vec::new();
+        let mut position = 0;
+        for line in self.lines(section) {
+            let line = line?;
+            index.push((serde_json::from_str::<Start>(&line)?.from, position));
+            position += line.len() as u64 + 1;
+        }
+        index.sort_unstable();
+
+        let spool = self.spool.clone();
+        let lines = index
+            .into_iter()
+            .filter_map(move |(_, position)| spool.clone().lines(section, position).next());
+        Ok(Box::new(lines.map(|line| Ok(line?))))
     }
 }
 

@@ -66,7 +66,7 @@ sections! {
     Grants "grants" "Grants of access" ACTION,
         "These commands gave a role, a group membership or a credential to a person or an application.";
     Approved "approved" "Other approvals" ACTION,
-        "These are the remaining commands that were approved, and those that set the approval policy of a single key.";
+        "These are the remaining commands that were approved, and those that set the approval policy of a single key. A permitted export took place in this period only if its request is also listed under “Exports under a policy”.";
     Access "access" "Who could use or manage keys" [("Who", 20), ("Could", 31), ("Where", 27), ("When", 22)],
         "These roles were held at some time in the period. Their holders still needed a valid credential, and any approvals that a policy required.";
     GroupMembers "group_members" "Members of groups" [("Group", 39), ("Member", 39), ("When", 22)],

@@ -75,11 +75,13 @@ impl Spool {
         self.sections[section as usize].count
     }
 
+    /// Reads the rows of a section, from the one that starts at the byte `position`.
     pub(super) fn lines(
         self: Arc<Self>,
         section: Section,
+        position: u64,
     ) -> impl Iterator<Item = io::Result<String>> + Send {
-        BufReader::new(Reader { spool: self, section, position: 0 }).lines()
+        BufReader::new(Reader { spool: self, section, position }).lines()
     }
 
     fn append(&mut self, section: Section, entry: &Entry) -> Result<(), ReportError> {

@@ -9,13 +9,16 @@ use crate::statement::Name;
 use conclave_core::approvals::policy::CoveredActions;
 use conclave_core::approvals::policy_fact;
 use conclave_core::audit::attributes::AuditFacts;
+use conclave_core::seal::{facts as seal, recovery_facts};
 use conclave_formats::values::counted;
 use conclave_formats::values::time::UtcTime;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The details that mean nothing to a reader. They remain in the page's data and in the JSON.
-const TECHNICAL_DETAILS: [&str; 12] = [
+const TECHNICAL_DETAILS: &[&str] = &[
+    seal::CEREMONY,
+    recovery_facts::STAGE,
     "binding",
     "digest",
     "due_at_ms",
@@ -94,6 +97,8 @@ impl Names {
     fn detail(&self, name: &str, value: &str) -> String {
         let (label, value) = match (name.rsplit_once('_'), value.parse::<u64>()) {
             (Some(("ttl", "s")), Ok(seconds)) => ("valid for", duration(seconds)),
+            (Some(("token_ttl", "s")), Ok(seconds)) => ("token valid for", duration(seconds)),
+            (Some(("max_ttl", "s")), Ok(seconds)) => ("renewable for", duration(seconds)),
             (Some((label, "s")), Ok(seconds)) => (label, duration(seconds)),
             (Some((label, "ms")), Ok(ms)) if label == "until" || label.ends_with("_at") => {
                 (label, moment(Time(ms)))
@@ -102,12 +107,14 @@ impl Names {
             _ if name == "part_of" => (name, words(value)),
             _ if name == "only" => (name, action_list(value)),
             _ if name == "key_state" => ("state afterwards", words(value)),
+            _ if name == recovery_facts::GOAL => ("purpose", recovery_goal(value).to_owned()),
+            _ if name == seal::CUSTODIANS => (name, holders(value)),
             _ if NAMED_DETAILS.contains(&name) => (
                 name,
                 ids_in(value)
                     .fold(value.to_owned(), |text, (word, id)| text.replace(word, &self.name(id))),
             ),
-            _ => (name, value.to_owned()),
+            _ => (label_of(name), value.to_owned()),
         };
 
         format!("{}: {value}", words(label))
@@ -116,6 +123,35 @@ impl Names {
     fn within(&self, instance: Option<Uuid>) -> String {
         instance.map(|id| format!(" in instance “{}”", self.name(id))).unwrap_or_default()
     }
+}
+
+/// Rewords the names of facts for which the page has another term.
+fn label_of(fact: &str) -> &str {
+    match fact {
+        seal::EPOCH => "share set",
+        seal::NEW_EPOCH => "new share set",
+        seal::THRESHOLD => "shares needed",
+        seal::EXCLUDED => "excluded shares",
+        seal::PREVIOUS_CUSTODIAN => "previous name",
+        recovery_facts::OVERRIDES => "request",
+        other => other,
+    }
+}
+
+fn recovery_goal(goal: &str) -> &str {
+    match goal {
+        "admin" => "create a temporary Administrator",
+        "approval" => "approve a request in place of its approvers",
+        "appointment" => "appoint new approvers",
+        other => other,
+    }
+}
+
+fn holders(fact: &str) -> String {
+    let named = seal::parse_by_share(fact)
+        .into_iter()
+        .map(|(share, name)| format!("{name} (share {share})"));
+    named.collect::<Vec<_>>().join(", ")
 }
 
 /// Turns `DeleteKey` or `delete_key` into `Delete key`.

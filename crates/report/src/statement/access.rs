@@ -123,6 +123,7 @@ impl AccessTimeline {
 
         match CommandName::parse(&record.action)? {
             BindRole => self.start(Binding::parse(facts)?, at),
+            CompleteRecovery => self.start(Binding::of_recovery(facts)?, at),
             UnbindRole => {
                 let removed = Binding::parse(facts)?;
                 match self.open.remove(&identity(&removed)) {

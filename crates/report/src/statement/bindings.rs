@@ -30,6 +30,14 @@ impl Binding {
         })
     }
 
+    /// Reads the role that a custodian recovery has given. The record's expiry is that of the principal, not of the binding.
+    pub(super) fn of_recovery(facts: &AuditFacts) -> Option<Self> {
+        let mut facts = facts.clone();
+        facts.0.insert("scope".to_owned(), "cluster".to_owned());
+
+        Some(Self { expires: None, ..Self::parse(&facts)? })
+    }
+
     /// Reads the allowances of an AWS grant or key policy: `PRINCIPAL: ACTIONS if CONDITION`, separated by semicolons.
     pub(super) fn of_document(scope: &str, facts: &AuditFacts) -> Vec<Self> {
         let parse = |text: &str| {

@@ -2,9 +2,11 @@
 
 mod access;
 mod bindings;
+mod lost_uses;
 mod rows;
 
 pub(crate) use access::AccessTimeline;
+pub(crate) use lost_uses::uses_lost_at;
 pub(crate) use rows::time;
 pub use rows::{
     Ability, Access, Binding, ExportUse, GroupMember, Key, Name, Origin, SignedReceipt, Span,

@@ -27,6 +27,8 @@ pub struct Origin {
     pub damaged_nodes: BTreeSet<u32>,
     /// Set if use records of the period were deleted, up to this time.
     pub uses_kept_since: Option<Time>,
+    /// The last time, since the start of the period, at which the cluster was rebuilt or a node was removed or replaced.
+    pub uses_lost_at: Option<Time>,
 }
 
 /// A key that exists when the report is made.

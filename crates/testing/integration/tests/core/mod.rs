@@ -61,7 +61,7 @@ mod random_dual_control;
 mod random_log;
 mod replaced_keys;
 mod replay;
-mod restore;
+pub mod restore;
 mod rights;
 pub mod script;
 mod seal;

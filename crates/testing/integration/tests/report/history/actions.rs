@@ -55,6 +55,10 @@ fn an_approved_export_is_listed_once_the_material_leaves() {
     assert_eq!(names(&history.exports), ["UseKey"]);
     assert_eq!(names(&history.approved), ["UseKey"]);
     assert_approved(&history.exports[0], id, Some("escrow"));
+
+    let page = page::Page::of(&script);
+    page.assert_row("exports", &["Export key", &id.to_string()]);
+    page.assert_row("approved", &["Permit one use", &id.to_string()]);
 }
 
 #[test]
@@ -74,6 +78,7 @@ fn each_grant_of_an_onboarding_is_listed_with_the_approval() {
     );
     for grant in &history.grants {
         assert_approved(grant, id, Some("new hire"));
+        assert!(grant.signed && grant.requester_signed);
     }
 
     let whole = history.approved.last().unwrap();
@@ -91,6 +96,7 @@ fn each_key_of_a_bulk_request_is_listed_with_the_approval() {
     assert_eq!(names(&approved), ["ChangeKeys", "DisableKey", "DisableKey"]);
     for row in &approved {
         assert_approved(row, id, None);
+        assert!(!row.signed && !row.requester_signed);
     }
     assert_eq!(History::of_instance(&script, home()).approved, approved[1..]);
 }

@@ -125,6 +125,9 @@ fn a_rekey_shows_both_sets_of_custodians_and_flags_a_repeated_holder() {
             summaries(&history),
             ["Rekey Cancelled: ", "Rekey Completed: 5 Eve, 1 Ann, 2 Bob"]
         );
+        assert_eq!(history.ceremonies[0].reason, None);
+        assert_eq!(history.ceremonies[0].end_reason.as_deref(), Some("a custodian is away"));
+
         let rekey = &history.ceremonies[1];
         assert_eq!(rekey.id, Some(renewal.0));
         assert_eq!(rekey.started_by.as_ref().unwrap().requester, Some(principal_id("admin").0));
@@ -140,7 +143,9 @@ fn a_rekey_shows_both_sets_of_custodians_and_flags_a_repeated_holder() {
 #[test]
 fn a_share_is_unnamed_until_its_holder_acknowledges_it() {
     let mut script = ScriptedCluster::unsealed();
-    prove(&mut script, 2, Some(CustodianIntent::Acknowledge("Bob".to_owned())));
+    for name in ["Bbo", "Bob"] {
+        prove(&mut script, 2, Some(CustodianIntent::Acknowledge(name.to_owned())));
+    }
     script.wait_ms(31 * DAY);
     script.tick();
 

@@ -3,6 +3,7 @@
 mod actions;
 mod ceremonies;
 mod incomplete_logs;
+mod page;
 mod policies;
 mod purges;
 mod random_logs;
@@ -131,12 +132,20 @@ fn names(actions: &[Action]) -> Vec<&str> {
     actions.iter().map(|row| row.action.as_str()).collect()
 }
 
+fn send_with_reason(
+    script: &mut ScriptedCluster,
+    proposal: Proposal,
+    reason: &str,
+) -> outcome::Outcome {
+    let proposal = script.sign(Proposal { reason: Some(reason.to_owned()), ..proposal });
+    script.apply(proposal).outcome
+}
+
 /// Requests a command as admin.
 fn request(script: &mut ScriptedCluster, command: Command, reason: &str) -> ApprovalId {
     let proposal = script.admin().unsigned().proposal(command);
-    let proposal = script.sign(Proposal { reason: Some(reason.to_owned()), ..proposal });
 
-    match script.apply(proposal).outcome {
+    match send_with_reason(script, proposal, reason) {
         outcome::Outcome::Done(Effect::Waits { approval }) => approval,
         other => panic!("the command does not wait: {other:?}"),
     }
@@ -160,13 +169,18 @@ fn deletion(alias: &str) -> Command {
 
 /// Proves a share, one second later. In every epoch, a share signs with the test key that has its number.
 fn prove(script: &mut ScriptedCluster, index: u8, intent: Option<CustodianIntent>) {
+    let command = next_proof(script, index, intent);
+    script.custodian().send(command).unwrap();
+}
+
+fn next_proof(script: &mut ScriptedCluster, index: u8, intent: Option<CustodianIntent>) -> Command {
     script.wait_ms(SECOND);
     let seal = script.seal();
     let epoch = seal.epoch + u32::from(matches!(intent, Some(CustodianIntent::NewShare(_))));
 
     let challenge = ShareProofChallenge { at_ms: script.now_ms, secret: [1; 32] };
     let proof = ProveShare { epoch, index, challenge, signature: [0; 64], intent };
-    script.custodian().send(Command::ProveShare(proof_by(index, seal.keyspace, proof))).unwrap();
+    Command::ProveShare(proof_by(index, seal.keyspace, proof))
 }
 
 /// Starts a new cluster from the state after the last command.

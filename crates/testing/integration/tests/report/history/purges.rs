@@ -77,6 +77,7 @@ fn the_receipt_of_a_replacement_does_not_cover_the_old_disk() {
     attest_all(&mut script, index);
 
     assert_eq!(History::of(&script).purges[0].missing_nodes, [3]);
+    assert!(page::Page::of(&script).warns_of_lost_uses());
 }
 
 #[test]
@@ -110,6 +111,8 @@ fn a_dropped_history_is_flagged_and_leaves_the_purge() {
 
     let other = History::of_instance(&script, home());
     assert_eq!(other.flagged(ExceptionKind::DroppedRecords)[0].count, None);
+    page::Page::of_instance(&script, home())
+        .assert_row("exceptions", &["Dropped records", "may all belong to other instances"]);
 }
 
 /// Every purge waits, while two nodes keep attesting. At the full scale, that is a million records and more purges than may wait.
