@@ -125,30 +125,44 @@ fn forged_placeholders_are_reported(cli: &CliRunner, dir: &Path, purged: Uuid) -
     is_reported("node-1/data/audit")
 }
 
-/// A report from before the purge still verifies, except for its erased rows. A later report cannot claim such rows.
+/// A purge excuses no difference in a report, and a report is confirmed only if every removed change is.
 fn check_reports(auditor: &CliRunner, folder: &Path, earlier: &Value) -> Result<()> {
     let later = run(auditor, "audit report")?;
     run(auditor, "audit export --out reported")?;
     let mut forged = later.clone();
     forged["history"]["grants"] = earlier["history"]["grants"].clone();
+    for (name, report) in [("earlier", earlier), ("later", &later), ("forged", &forged)] {
+        fs::write(folder.join(name), report.to_string())?;
+    }
 
-    // The two rows are the grant on the key, and the new exception for the dropped records.
-    for (report, field, expected) in [
-        (earlier, "/report/erased_rows", json!(2)),
-        (&later, "/report/erased_rows", json!(0)),
-        (&forged, "/report/first_difference/section", json!("grants")),
+    let changes = fs::read_to_string(folder.join("reported/changes.jsonl"))?;
+    let first_drop = changes.lines().find(|line| line.contains("DropHistory")).unwrap();
+    let first_drop: Value = serde_json::from_str(first_drop).unwrap();
+    let pass_began = first_drop["at"].as_str().unwrap();
+    run(auditor, &format!("audit export --out pending --to {pass_began}"))?;
+
+    // An anchor beyond the end of an export confirms none of its records.
+    let mut beyond: Value = serde_json::from_str(changes.lines().next().unwrap()).unwrap();
+    beyond["seq"] = json!(1_000_000);
+    beyond["at"] = json!("2127-01-01T00:00:00Z");
+    fs::write(folder.join("beyond"), beyond.to_string())?;
+
+    let unanchored = "no anchor confirms the DropHistory record";
+    for (arguments, code, message) in [
+        ("before --report earlier", 0, "Report confirmed"),
+        ("reported --report earlier", 1, "use an export from before that purge"),
+        ("reported --report later", 0, "Report confirmed"),
+        ("reported --report later --anchors reported/changes.jsonl", 0, "Report confirmed"),
+        ("reported --report forged", 1, "failed: grants, row"),
+        ("reported --report later --anchors before/changes.jsonl", 1, unanchored),
+        ("reported --report later --anchors beyond", 1, unanchored),
+        ("reported --anchors beyond", 0, "Warning: for 12 removed records"),
+        ("pending --report earlier", 1, "no DropHistory record documents its removal"),
+        ("pending --anchors before/changes.jsonl", 1, "export again after that pass"),
     ] {
-        fs::write(folder.join("report.json"), report.to_string())?;
-        let output = auditor.run(&[
-            "audit",
-            "verify",
-            "reported",
-            "--report",
-            "report.json",
-            "-o",
-            "json",
-        ])?;
-        ensure(output.json()?.pointer(field) == Some(&expected), || output.describe())?;
+        let line = format!("audit verify {arguments}");
+        let output = auditor.run(&Vec::from_iter(line.split(' ')))?;
+        ensure(output.code == code && output.text().contains(message), || output.describe())?;
     }
     Ok(())
 }

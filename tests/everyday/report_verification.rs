@@ -1,6 +1,7 @@
 //! Tests that `audit verify --report` confirms a report without the cluster, and notices changes to it or to the export.
 
 use std::fs;
+use std::time::Duration;
 
 use conclave_harness::{Cluster, Result, ensure};
 use serde_json::{Value, json};
@@ -26,10 +27,11 @@ fn a_report_verifies_offline_until_a_line_changes() -> Result<()> {
 
     let page = fs::read(cluster.dir().join("report.html"))?;
     let text = cluster.cli().stdin(&page).ok(&words("audit verify records --report -"))?.text();
-    let says_limits = ["the node's statement", "Key inventory", "no anchor confirms"]
-        .iter()
-        .all(|part| text.contains(part));
-    ensure(says_limits, || text.clone())?;
+    let says_limits =
+        ["the node's statement", "Key inventory", "no anchor confirms", "No outside anchors"]
+            .iter()
+            .all(|part| text.contains(part));
+    ensure(says_limits && !text.contains("anchors matched"), || text.clone())?;
 
     for (line, code, message) in [
         ("audit verify early --report report.json", 1, "the export ends before record"),
@@ -43,11 +45,15 @@ fn a_report_verifies_offline_until_a_line_changes() -> Result<()> {
 
     check_changed_lines(&cluster)?;
     check_forged_reports(&cluster)?;
-    check_forged_exports(&cluster)
+    check_shortened_reports(&cluster)?;
+    check_forged_exports(&cluster)?;
+    check_anchors_lost_in_a_restore(&mut cluster)
 }
 
 fn create_evidence(cluster: &Cluster) -> Result<()> {
     let run = |line: &str| cluster.cli().ok(&words(line));
+    let operator = cluster.cli().token(&cluster.create_operator()?);
+    operator.ok(&words("operator snapshot save --out backup"))?;
     for line in [
         "instance create shop",
         "principal create app",
@@ -115,6 +121,63 @@ fn check_forged_reports(cluster: &Cluster) -> Result<()> {
         fails_after(cluster, "report.json", |_| forged.to_string(), message)?;
     }
     Ok(())
+}
+
+/// Ends the report just before its last grant, as if that command had still been in flight.
+fn check_shortened_reports(cluster: &Cluster) -> Result<()> {
+    let changes = fs::read_to_string(cluster.dir().join("records/changes.jsonl"))?;
+    let grant = changes.lines().find(|line| line.contains("CHG-2")).unwrap();
+    let grant: Value = serde_json::from_str(grant).unwrap();
+
+    let mut report: Value =
+        serde_json::from_slice(&fs::read(cluster.dir().join("report.json"))?).unwrap();
+    report["coverage"]["last_record"] = json!(grant["seq"].as_u64().unwrap() - 1);
+    report["coverage"]["last_hash"] = grant["prev"].clone();
+    fs::write(cluster.dir().join("short.json"), report.to_string())?;
+    // Records that a report does not name are harmless while it has all their rows.
+    cluster.cli().ok(&words(&format!("{VERIFY} short.json")))?;
+
+    report["history"]["grants"].as_array_mut().unwrap().pop();
+    fs::write(cluster.dir().join("short.json"), report.to_string())?;
+    expect_failure(cluster, &format!("{VERIFY} short.json"), 1, "create it again with --until")?;
+
+    let kept: Vec<_> = changes.lines().take_while(|line| !line.contains("CHG-2")).collect();
+    let manifest = json!({
+        "to": grant["at"], "missing_nodes": [1], "damaged_nodes": [], "files": {"changes.jsonl": kept.len()},
+    });
+    fs::create_dir(cluster.dir().join("short"))?;
+    fs::write(cluster.dir().join("short/changes.jsonl"), kept.join("\n"))?;
+    fs::write(cluster.dir().join("short/export.json"), manifest.to_string())?;
+    let both_shortened = "audit verify short --anchors anchors --report short.json";
+    expect_failure(cluster, both_shortened, 1, "which the anchors have")
+}
+
+fn check_anchors_lost_in_a_restore(cluster: &mut Cluster) -> Result<()> {
+    const EXPLANATION: &str = "(RestoreBackup) went back to the state of";
+
+    fs::rename(cluster.dir().join("node-1/data"), cluster.dir().join("lost"))?;
+    let restore = "operator snapshot restore backup --ledger lost/ledger --data-dir node-1/data";
+    cluster.cli().ok(&words(restore))?;
+    cluster.node(1).start()?;
+    cluster.unseal(1)?;
+
+    let cli = cluster.cli();
+    cli.ok(&words("principal create afterwards"))?;
+    let newer = cli.ok(&words("audit tail --action CreatePrincipal --lines 1 -o json"))?;
+    cli.ok(&words("audit export --out restored"))?;
+    expect_failure(cluster, "audit verify restored --anchors anchors", 1, EXPLANATION)?;
+    cluster.wait(Duration::from_secs(60), "the restore in the node's files", || {
+        expect_failure(cluster, "audit verify node-1/data/audit --anchors anchors", 1, EXPLANATION)
+            .map_err(|failure| failure.to_string())
+    })?;
+
+    // The restore does not explain a later record that differs.
+    let verify = words("audit verify restored --anchors -");
+    cluster.cli().stdin(&newer.stdout).ok(&verify)?;
+    let mut other = newer.json()?;
+    other["hash"] = other["prev"].clone();
+    let output = cli.stdin(other.to_string().as_bytes()).run(&verify)?;
+    ensure(output.code == 1 && output.text().ends_with("its known hash\n"), || output.describe())
 }
 
 fn check_forged_exports(cluster: &Cluster) -> Result<()> {

@@ -1,14 +1,12 @@
 //! Recomputes the history of a saved report from change records, and compares it row by row.
 
-use crate::history::{Coverage, ExceptionKind, Fold, Row, Selection, Time};
+use crate::history::{Coverage, Fold, Row, Selection, Time};
 use crate::output::{Report, ReportError, Section};
 use conclave_core::audit::{AuditRecord, key_facts};
 use conclave_formats::names::is_hidden;
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// A command gets its time before it is committed, so a report that ends at the present can miss the newest ones.
-const IN_FLIGHT_MS: u64 = 5_000;
 
 /// Compares a report with change records, oldest first. The caller verifies the records' chain and their placeholders.
 pub struct ReportCheck {
@@ -17,8 +15,12 @@ pub struct ReportCheck {
     fold: Fold,
     rows: RowComparison,
     previous: Option<Position>,
-    has_later_history_drop: bool,
-    summary: CheckSummary,
+    /// Whether the report's last record has the hash that the report states.
+    has_last_hash: bool,
+    has_placeholder_in_period: bool,
+    /// The newest purge after the report's last record that has dropped a key's history.
+    later_history_drop: Option<u64>,
+    closing_record: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -33,10 +35,6 @@ struct Position {
 pub struct CheckSummary {
     /// The rows that equal the recomputed ones.
     pub rows: u64,
-    /// The rows that cannot be compared, because a later purge has dropped their records.
-    pub erased_rows: u64,
-    /// The records from the last seconds of the period that the report does not cover.
-    pub late_records: u64,
     /// The number of the first record that the history rests on.
     pub first_record: u64,
     /// The number of the last one.
@@ -77,54 +75,41 @@ impl ReportCheck {
             return Err(CheckError::Records("the report rests on no change record".to_owned()));
         };
 
-        let Coverage { first_record, last_record, .. } = coverage;
         Ok(Self {
             selection,
             coverage,
             fold: Fold::new(selection),
             rows: RowComparison::new(report),
             previous: None,
-            has_later_history_drop: false,
-            summary: CheckSummary { first_record, last_record, ..CheckSummary::default() },
+            has_last_hash: false,
+            has_placeholder_in_period: false,
+            later_history_drop: None,
+            closing_record: None,
         })
     }
 
-    /// Reads the next record. Those before the report's first one are folded too, so a report cannot hide them by starting late.
+    /// Reads the next record. Those outside the report's range are folded too, so a report cannot hide rows by naming fewer.
     ///
     /// # Errors
-    /// The first difference.
+    /// The records start too late, or a placeholder has an impossible time.
     pub fn push(&mut self, record: &AuditRecord) -> Result<(), CheckError> {
         self.advance(record)?;
 
-        let is_after_period = Time(record.at_ms) >= self.selection.until;
-        if is_after_period && !record.is_removed() {
-            self.summary.closing_record.get_or_insert(record.seq);
-        }
-
-        if record.seq > self.coverage.last_record {
-            self.has_later_history_drop |= drops_history(record);
-            self.summary.late_records += u64::from(!is_after_period);
-            return self.check_not_omitted(record.seq, Time(record.at_ms));
-        }
-
+        let at = Time(record.at_ms);
+        let Selection { since, until, .. } = self.selection;
         if record.is_removed() {
-            self.rows.placeholders.push(record.seq);
+            self.has_placeholder_in_period |= (since..until).contains(&at);
+        } else if at >= until {
+            self.closing_record.get_or_insert(record.seq);
         }
-        self.fold.push(record, &mut |row| self.rows.receive(row));
-        self.rows.failure.take().map_or(Ok(()), Err)
-    }
 
-    /// Checks that the report does not end before a record of its period, such as one that an anchor proves.
-    ///
-    /// # Errors
-    /// The report omits the record.
-    pub fn check_not_omitted(&self, record: u64, at: Time) -> Result<(), CheckError> {
-        let last = self.coverage.last_record;
-        if record > last && at.0.saturating_add(IN_FLIGHT_MS) < self.selection.until.0 {
-            return Err(CheckError::Records(format!(
-                "the report ends with record {last}, but record {record} of {at} precedes the end of its period"
-            )));
+        if record.seq == self.coverage.last_record {
+            self.has_last_hash = HEXLOWER.encode(&record.hash()) == self.coverage.last_hash;
+        } else if record.seq > self.coverage.last_record && drops_history(record) {
+            self.later_history_drop = Some(record.seq);
         }
+
+        self.fold.push(record, &mut |row| self.rows.receive(&row));
         Ok(())
     }
 
@@ -134,22 +119,50 @@ impl ReportCheck {
     /// The first difference.
     pub fn finish(mut self) -> Result<CheckSummary, CheckError> {
         let Coverage { first_record, last_record, .. } = self.coverage;
-        if self.previous.is_none_or(|previous| previous.record < last_record) {
+        let is_reached = self.previous.is_some_and(|previous| previous.record >= last_record);
+        let recomputed = self.fold.finish(&mut |row| self.rows.receive(&row));
+        let Some(recomputed) = recomputed.filter(|_| is_reached) else {
             return Err(CheckError::Records(format!(
                 "the export ends before record {last_record}, which the report needs; export the log after creating the report"
             )));
-        }
+        };
 
-        let recomputed = self.fold.finish(&mut |row| self.rows.receive(row));
-        self.rows.finish(self.has_later_history_drop)?;
-        if recomputed != Some(self.coverage) {
+        // An honest report can differ for two reasons. Neither can be told from a forgery, so both only add advice.
+        let mut compared = self.rows.finish();
+        if let Err(CheckError::Row { reason, .. }) = &mut compared {
+            if recomputed.last_record > last_record {
+                reason.push_str(&format!(
+                    "; the report ends with record {last_record}, but record {} precedes the end of its period, so create \
+                     it again with --until {}",
+                    recomputed.last_record, self.selection.until
+                ));
+            } else if self.has_placeholder_in_period
+                && let Some(purge) = self.later_history_drop
+            {
+                reason.push_str(&format!(
+                    "; if the report is older than the purge in record {purge}, which dropped a key's history, use an \
+                     export from before that purge or create the report again"
+                ));
+            }
+        }
+        let rows = compared?;
+
+        // A command gets its time before it is committed, so the period can have later records that change no row.
+        let is_covered =
+            recomputed.first_record == first_record && recomputed.last_record >= last_record;
+        if !is_covered || !self.has_last_hash {
             return Err(CheckError::Records(format!(
                 "the report names records {first_record} to {last_record} and their hash, but the export gives {}",
                 json!(recomputed)
             )));
         }
 
-        Ok(CheckSummary { rows: self.rows.equal, erased_rows: self.rows.erased, ..self.summary })
+        Ok(CheckSummary {
+            rows,
+            first_record,
+            last_record: recomputed.last_record,
+            closing_record: self.closing_record,
+        })
     }
 
     fn advance(&mut self, record: &AuditRecord) -> Result<(), CheckError> {
@@ -174,21 +187,13 @@ impl ReportCheck {
 
 fn drops_history(record: &AuditRecord) -> bool {
     let facts = record.about.as_ref().filter(|_| record.refused.is_none());
-    facts.is_some_and(|facts| key_facts::is_purge(facts) && key_facts::drops_history(facts))
+    facts.is_some_and(key_facts::drops_history)
 }
 
 /// Reads each section of the report in step with the fold.
 struct RowComparison {
     sections: BTreeMap<Section, SavedRows>,
-    /// The numbers of the removed records so far, ascending.
-    placeholders: Vec<u64>,
-    /// The report's exception that counts removed records, with its position. A later purge changes it.
-    stated_removals: Option<(u64, Row)>,
-    recomputed_removals: Option<Row>,
     equal: u64,
-    erased: u64,
-    /// The first difference that only a later purge explains.
-    first_erased: Option<CheckError>,
     failure: Option<CheckError>,
 }
 
@@ -203,23 +208,12 @@ impl RowComparison {
             (section, SavedRows { rows: Box::new(report.history_rows(section)), position: 0 })
         };
 
-        Self {
-            sections: Section::HISTORY.into_iter().map(open).collect(),
-            placeholders: Vec::new(),
-            stated_removals: None,
-            recomputed_removals: None,
-            equal: 0,
-            erased: 0,
-            first_erased: None,
-            failure: None,
-        }
+        Self { sections: Section::HISTORY.into_iter().map(open).collect(), equal: 0, failure: None }
     }
 
-    fn receive(&mut self, recomputed: Row) {
-        if counts_removals(&recomputed) {
-            self.recomputed_removals = Some(recomputed);
-        } else if self.failure.is_none() {
-            self.failure = self.compare_next(Section::of(&recomputed), Some(&recomputed)).err();
+    fn receive(&mut self, recomputed: &Row) {
+        if self.failure.is_none() {
+            self.failure = self.compare_next(Section::of(recomputed), Some(recomputed)).err();
         }
     }
 
@@ -230,72 +224,24 @@ impl RowComparison {
         recomputed: Option<&Row>,
     ) -> Result<(), CheckError> {
         let saved = self.sections.get_mut(&section).expect("every section of the history is open");
-        loop {
-            let stated = saved.rows.next().transpose()?;
-            saved.position += 1;
-            if stated.as_ref() == recomputed {
-                self.equal += u64::from(stated.is_some());
-                return Ok(());
-            }
+        let stated = saved.rows.next().transpose()?;
+        saved.position += 1;
 
-            match stated {
-                Some(row) if counts_removals(&row) && self.stated_removals.is_none() => {
-                    self.stated_removals = Some((saved.position, row));
-                }
-                Some(row) if is_erased(&row, &self.placeholders) => {
-                    self.erased += 1;
-                    self.first_erased.get_or_insert_with(|| {
-                        difference(section, saved.position, Some(&row), None)
-                    });
-                }
-                _ => return Err(difference(section, saved.position, stated.as_ref(), recomputed)),
-            }
+        if stated.as_ref() != recomputed {
+            return Err(difference(section, saved.position, stated.as_ref(), recomputed));
         }
+        self.equal += u64::from(stated.is_some());
+        Ok(())
     }
 
-    fn finish(&mut self, has_later_history_drop: bool) -> Result<(), CheckError> {
+    /// Returns the number of rows, or the first difference.
+    fn finish(mut self) -> Result<u64, CheckError> {
         self.failure.take().map_or(Ok(()), Err)?;
         for section in Section::HISTORY {
             self.compare_next(section, None)?;
         }
-
-        let (position, stated) = self.stated_removals.take().unzip();
-        let recomputed = self.recomputed_removals.take();
-        if stated == recomputed {
-            self.equal += u64::from(stated.is_some());
-        } else {
-            let position = position.unwrap_or(self.sections[&Section::Exceptions].position);
-            let changed =
-                difference(Section::Exceptions, position, stated.as_ref(), recomputed.as_ref());
-            if recomputed.is_none() {
-                return Err(changed);
-            }
-            self.erased += 1;
-            self.first_erased.get_or_insert(changed);
-        }
-
-        self.first_erased.take().filter(|_| !has_later_history_drop).map_or(Ok(()), Err)
+        Ok(self.equal)
     }
-}
-
-fn counts_removals(row: &Row) -> bool {
-    matches!(row, Row::Exception(exception) if exception.kind == ExceptionKind::DroppedRecords)
-}
-
-/// Whether the row can be part of a key's history, and its record is now a placeholder.
-fn is_erased(row: &Row, placeholders: &[u64]) -> bool {
-    let record = match row {
-        Row::Deletion(action)
-        | Row::Export(action)
-        | Row::Grant(action)
-        | Row::Override(action)
-        | Row::Approved(action) => Some(action.record),
-        Row::Exception(exception) if exception.kind == ExceptionKind::Override => exception.record,
-        Row::Exception(_) | Row::Custody(_) | Row::Ceremony(_) | Row::Policy(_) | Row::Purge(_) => {
-            None
-        }
-    };
-    record.is_some_and(|record| placeholders.binary_search(&record).is_ok())
 }
 
 fn difference(

@@ -4,6 +4,7 @@ use super::attributes::AuditFacts;
 use super::fact_value::join_list;
 use crate::keys::model::KeyRecord;
 use crate::keys::operation::Operation;
+use crate::machine::command_name::CommandName;
 use crate::membership::Member;
 use crate::restore::origin::{ClusterOrigin, RecoveryKind};
 use std::collections::BTreeSet;
@@ -47,6 +48,11 @@ pub fn is_purge(about: &AuditFacts) -> bool {
 /// Whether the record is that of a purge which removes the key's earlier records.
 pub fn drops_history(about: &AuditFacts) -> bool {
     is_purge(about) && has(about, HISTORY, DROP)
+}
+
+/// Whether a change record with this action starts a new cluster from an existing state.
+pub fn is_recovery(action: &str) -> bool {
+    [CommandName::RestoreBackup.as_str(), CommandName::RecoverQuorum.as_str()].contains(&action)
 }
 
 /// Whether the record of a key use is about an export of key material.

@@ -3,15 +3,11 @@
 //! An export has only the use records of the cluster's present members. A node gets a new member id, and starts new
 //! chains, when it is replaced or restored.
 
-use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
+use conclave_core::audit::{WorkerAuditLogHead, key_facts};
 use conclave_core::machine::command_name::CommandName;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The actions that start a new cluster from an existing state.
-const FORCED_NEW_CLUSTER: [&str; 2] =
-    [CommandName::RestoreBackup.as_str(), CommandName::RecoverQuorum.as_str()];
 
 /// The members that an export's anchors name.
 #[derive(Default)]
@@ -37,7 +33,7 @@ impl AnchoredMembers {
 
     /// Takes the next change record into account.
     pub(super) fn add_change(&mut self, record: &AuditSearchRecord) {
-        if FORCED_NEW_CLUSTER.contains(&record.action.as_str()) {
+        if key_facts::is_recovery(&record.action) {
             self.present.clear();
             self.leaving.clear();
         }

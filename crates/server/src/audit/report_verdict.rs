@@ -1,12 +1,13 @@
 //! `conclave audit verify --report`: decides whether an export confirms a report, and says what was not checked.
 
+use super::exported_removals::ExportedRemovals;
 use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_formats::text::is_dash;
 use conclave_formats::values::counted;
 use conclave_report::check::{CheckError, CheckSummary, ReportCheck};
-use conclave_report::history::{Selection, Time};
+use conclave_report::history::Selection;
 use conclave_report::output::{Report, ReportError, Section, read_saved};
 use conclave_storage::audit::journal::Anchors;
 use serde_json::json;
@@ -32,8 +33,7 @@ pub(super) struct ReportVerdict<'a> {
     selection: Selection,
     anchors: &'a Anchors,
     check: Result<ReportCheck, CheckError>,
-    /// The newest change record that an anchor has confirmed.
-    last_anchored: Option<u64>,
+    newest_record: u64,
     newest_ms: u64,
 }
 
@@ -45,17 +45,15 @@ impl<'a> ReportVerdict<'a> {
             selection,
             anchors,
             check: ReportCheck::new(report),
-            last_anchored: None,
+            newest_record: 0,
             newest_ms: 0,
         }
     }
 
     /// Takes the next verified change record into account.
     pub(super) fn add_change(&mut self, record: &AuditSearchRecord) {
+        self.newest_record = record.seq;
         self.newest_ms = record.at_ms;
-        if !record.is_removed() && self.anchors.contains_key(&(None, record.seq)) {
-            self.last_anchored = Some(record.seq);
-        }
 
         if let Ok(check) = &mut self.check
             && let Err(error) = check.push(&record.to_change())
@@ -65,14 +63,30 @@ impl<'a> ReportVerdict<'a> {
     }
 
     /// Returns the result for an export that ends at `latest_end_ms` or earlier.
-    pub(super) fn finish(self, latest_end_ms: u64) -> OfflineResult {
+    pub(super) fn finish(
+        self,
+        removals: &ExportedRemovals<'_>,
+        latest_end_ms: u64,
+    ) -> OfflineResult {
         let until = self.selection.until;
         let checked = self.check.and_then(|check| {
-            for ((_, seq), anchor) in self.anchors.range(..=(None, u64::MAX)) {
-                check.check_not_omitted(*seq, Time(anchor.at_ms))?;
+            // A placeholder after the period counts too: it cuts the link between the period and later anchors.
+            if let Some((record, doubt)) = removals.first_unconfirmed_change() {
+                return Err(CheckError::Records(format!("change record {record}: {doubt}")));
             }
 
             let summary = check.finish()?;
+
+            // Otherwise the last records of the period could be cut from both the report and the export.
+            let mut later = self.anchors.range((None, summary.last_record + 1)..=(None, u64::MAX));
+            if let Some(((_, record), _)) = later.next()
+                && *record > self.newest_record
+            {
+                return Err(CheckError::Records(format!(
+                    "the export ends before record {record}, which the anchors have; export the log after saving the anchors"
+                )));
+            }
+
             // An end before the newest record says nothing: it comes from the client's clock, which a development cluster outruns.
             let ends_early = (self.newest_ms..until.0).contains(&latest_end_ms);
             if ends_early {
@@ -84,7 +98,7 @@ impl<'a> ReportVerdict<'a> {
         });
 
         match checked {
-            Ok(summary) => Ok(confirmation(self.selection, summary, self.last_anchored)),
+            Ok(summary) => Ok(confirmation(self.selection, summary, removals.last_anchored())),
             Err(error) => failure(self.path, &error),
         }
     }
@@ -96,8 +110,7 @@ fn confirmation(
     last_anchored: Option<u64>,
 ) -> (serde_json::Value, String) {
     let Selection { since, until, instance } = selection;
-    let CheckSummary { rows, erased_rows, late_records, first_record, last_record, closing_record } =
-        summary;
+    let CheckSummary { rows, first_record, last_record, closing_record } = summary;
     let is_anchored = last_anchored >= Some(last_record);
     let is_end_anchored = closing_record.is_some() && last_anchored >= closing_record;
 
@@ -127,18 +140,6 @@ fn confirmation(
             "Not checked, because no anchor follows the period: that it has no change after record {last_record}."
         ));
     }
-    if erased_rows > 0 {
-        lines.push(format!(
-            "Warning: {} could not be checked, because a later purge has dropped a key's history.",
-            counted(erased_rows, "row")
-        ));
-    }
-    if late_records > 0 {
-        lines.push(format!(
-            "Warning: the report does not cover {} from the last seconds of its period; create it again with --until {until}.",
-            counted(late_records, "record")
-        ));
-    }
 
     let json = json!({
         "ok": true,
@@ -149,8 +150,6 @@ fn confirmation(
         "first_record": first_record,
         "last_record": last_record,
         "rows": rows,
-        "erased_rows": erased_rows,
-        "late_records": late_records,
         "anchored": is_anchored,
         "end_anchored": is_end_anchored,
         "not_checked": names,

@@ -7,11 +7,11 @@ use std::path::Path;
 
 use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
-use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
 use conclave_core::audit::removal_check::RemovalCheck;
+use conclave_core::audit::{WorkerAuditLogHead, key_facts};
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
 use conclave_storage::audit::journal::{
     Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
@@ -23,6 +23,8 @@ use uuid::Uuid;
 
 use super::anchored_members::AnchoredMembers;
 use super::exported_lines::for_each_line;
+use super::exported_removals::ExportedRemovals;
+use super::lost_anchors;
 use super::report_verdict::{self, ReportVerdict};
 use conclave_formats::values::counted;
 
@@ -95,9 +97,10 @@ struct ExportedChainHead {
 /// Verifies the audit files in `directory`, and then `report`. `anchors` is a file of externally stored records to compare with.
 pub fn check(directory: &Path, anchors: Option<&Path>, report: Option<&Path>) -> OfflineResult {
     let (anchors, removals) = anchors.map(kept).transpose()?.unwrap_or_default();
+    let mut removals = ExportedRemovals::new(&anchors, removals);
     let manifest = read_manifest(directory)?;
     let Some(path) = report else {
-        return check_log(directory, manifest.as_ref(), &anchors, removals, &mut |_| {});
+        return check_log(directory, manifest.as_ref(), &anchors, &mut removals, &mut |_| {});
     };
     let Some(manifest) = manifest else {
         let problem = format!(
@@ -111,14 +114,14 @@ pub fn check(directory: &Path, anchors: Option<&Path>, report: Option<&Path>) ->
         ));
     };
 
-    let check_export = |on_change: &mut dyn FnMut(&AuditSearchRecord)| {
-        check_log(directory, Some(&manifest), &anchors, removals, on_change)
+    let mut check_export = |on_change: &mut dyn FnMut(&AuditSearchRecord)| {
+        check_log(directory, Some(&manifest), &anchors, &mut removals, on_change)
     };
     let ((mut json, text), (report_json, report_text)) = match report_verdict::read(path) {
         Ok(report) => {
             let mut verdict = ReportVerdict::new(path, &report, &anchors);
             let log = check_export(&mut |record| verdict.add_change(record))?;
-            (log, verdict.finish(manifest.end_ms() + MAX_CLOCK_SKEW_MS)?)
+            (log, verdict.finish(&removals, manifest.end_ms() + MAX_CLOCK_SKEW_MS)?)
         }
         Err(error) => {
             let failure = report_verdict::failure(path, &error.into())?;
@@ -161,27 +164,38 @@ fn check_log(
     directory: &Path,
     manifest: Option<&AuditExportManifest>,
     anchors: &Anchors,
-    removals: RemovalCheck,
+    removals: &mut ExportedRemovals<'_>,
     on_change: &mut dyn FnMut(&AuditSearchRecord),
 ) -> OfflineResult {
+    let ids = manifest.and_then(|about| about.members.as_ref());
+    let ids = ids.map(|ids| ids.iter().map(|id| id.parse::<u64>()).collect());
+    let ids: Option<BTreeSet<u64>> = ids.transpose().map_err(|_: ParseIntError| {
+        unusable(&directory.join(EXPORT_MANIFEST_FILE), "`members` must list member IDs")
+    })?;
+
     let mut left_out = BTreeSet::new();
     let checked = match manifest {
         None => verify(directory, anchors),
         Some(about) => {
-            let ids =
-                about.members.as_ref().map(|ids| ids.iter().map(|id| id.parse::<u64>()).collect());
-            let ids = ids.transpose().map_err(|_: ParseIntError| {
-                unusable(&directory.join(EXPORT_MANIFEST_FILE), "`members` must list member IDs")
-            })?;
-            let mut members = AnchoredMembers::new(ids);
+            let mut members = AnchoredMembers::new(ids.clone());
             let checked = exported(directory, about, anchors, removals, &mut members, on_change);
             left_out = members.incomplete_nodes();
             left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes));
             checked
         }
     };
+
+    let has_anchors = !anchors.is_empty();
     match checked {
-        Ok(AuditVerifySummary { files, changes, uses, anchors, removed, unconfirmed }) => {
+        Ok(AuditVerifySummary {
+            files,
+            changes,
+            uses,
+            anchors,
+            removed,
+            unconfirmed,
+            restores: _,
+        }) => {
             let json = json!({
                 "ok": true,
                 "first_break": null,
@@ -199,8 +213,13 @@ fn check_log(
                 counted(changes, "change record"),
                 counted(uses, "use record"),
                 counted(files, "file"),
-                counted(anchors, "anchor"),
+                counted(anchors, if has_anchors { "anchor" } else { "checkpoint" }),
             );
+            if !has_anchors {
+                text.push_str(
+                    "No outside anchors were used, so a rewritten or shortened log would pass too; add --anchors FILE.\n",
+                );
+            }
             if removed > 0 {
                 text.push_str(&format!("Purges have removed {removed} of these.\n"));
             }
@@ -216,7 +235,15 @@ fn check_log(
             }
             Ok((json, text))
         }
-        Err(AuditVerifyError::Chain { segment, record, reason }) => {
+        Err(AuditVerifyError::Chain { segment, record, mut reason }) => {
+            if has_anchors
+                && let Ok(intact) = check_without_anchors(directory, manifest, ids)
+                && let Some(cause) =
+                    lost_anchors::explain(&intact.restores, anchors, &segment, record)
+            {
+                reason = format!("{reason}; {cause}");
+            }
+
             let text =
                 format!("Audit log verification failed: {segment}, record {record}: {reason}\n");
             let first_break = json!({"segment": segment, "record": record, "reason": reason});
@@ -226,12 +253,26 @@ fn check_log(
     }
 }
 
+/// Shows whether a log that has failed is consistent in itself.
+fn check_without_anchors(
+    directory: &Path,
+    manifest: Option<&AuditExportManifest>,
+    member_ids: Option<BTreeSet<u64>>,
+) -> Result<AuditVerifySummary, AuditVerifyError> {
+    let anchors = Anchors::new();
+    let Some(manifest) = manifest else { return verify(directory, &anchors) };
+
+    let mut removals = ExportedRemovals::new(&anchors, RemovalCheck::default());
+    let mut members = AnchoredMembers::new(member_ids);
+    exported(directory, manifest, &anchors, &mut removals, &mut members, &mut |_| {})
+}
+
 /// Verifies an audit export. The control-plane log is read first, because it anchors the data-plane chains.
 fn exported(
     directory: &Path,
     about: &AuditExportManifest,
     kept: &Anchors,
-    mut removals: RemovalCheck,
+    removals: &mut ExportedRemovals<'_>,
     members: &mut AnchoredMembers,
     on_change: &mut dyn FnMut(&AuditSearchRecord),
 ) -> Result<AuditVerifySummary, AuditVerifyError> {
@@ -258,9 +299,7 @@ fn exported(
         for_each_line(&path, read, |record| {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
             let record = record.map_err(|what| broken(next, what.to_owned()))?;
-            if record.is_removed() {
-                removals.add_placeholder(record.chain, record.seq, &record.prev, last.is_none());
-            } else if record.recompute_hash() != Some(record.hash) {
+            if !record.is_removed() && record.recompute_hash() != Some(record.hash) {
                 return Err(broken(
                     record.seq,
                     "the record's hash does not match its contents".to_owned(),
@@ -277,6 +316,7 @@ fn exported(
                 anchor.check(&record.hash).map_err(|what| broken(record.seq, what))?;
                 checked.anchors += 1;
             }
+            removals.add(&record, last.is_none());
             match record.chain {
                 Some(_) => {
                     checked.uses += 1;
@@ -285,7 +325,9 @@ fn exported(
                 None => {
                     checked.changes += 1;
                     newest_ms = if record.is_removed() { newest_ms } else { record.at_ms };
-                    removals.add_change(&record);
+                    if key_facts::is_recovery(&record.action) {
+                        checked.restores.push(record.to_change());
+                    }
                     members.add_change(&record);
                     on_change(&record);
                 }
@@ -335,9 +377,7 @@ fn exported(
             return Err(AuditVerifyError::Chain { segment, record: before, reason });
         }
     }
-    // An export can end, or be made, before the erasure pass that documents its placeholders.
-    let is_as_exported = about.removed == Some(removals.removals().count() as u64);
-    checked.count_removals(&removals, kept, |_| is_as_exported && kept.is_empty())?;
+    removals.count(&mut checked, about.removed)?;
     Ok(checked)
 }
 

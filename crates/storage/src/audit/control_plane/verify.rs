@@ -2,9 +2,9 @@
 
 use super::{file_format, parse};
 use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
-use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::removal::DROP_HISTORY;
 use conclave_core::audit::removal_check::RemovalCheck;
+use conclave_core::audit::{AuditRecord, WorkerAuditLogHead, key_facts};
 
 /// The result of verifying the control-plane audit files.
 #[derive(Debug, Default)]
@@ -21,6 +21,8 @@ pub(crate) struct ControlAuditSummary {
     pub(crate) journals: Vec<(u64, WorkerAuditLogHead)>,
     /// The placeholders among the records, and the removals that the records document.
     pub(crate) removals: RemovalCheck,
+    /// The records of restores and quorum recoveries.
+    pub(crate) restores: Vec<AuditRecord>,
     /// Whether retention has deleted the oldest records.
     pub(crate) is_trimmed: bool,
 }
@@ -78,6 +80,8 @@ pub(crate) fn check(
             end = Some((record.seq + 1, hash));
             if record.action == DROP_HISTORY {
                 changes.removals.add_change(&record.into());
+            } else if key_facts::is_recovery(&record.action) {
+                changes.restores.push(record);
             }
         }
         changes.files += 1;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::search::JournalId;
 use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
 use conclave_core::audit::removal_check::{CheckedRemoval, RemovalCheck};
+use conclave_core::audit::{AuditRecord, WorkerAuditLogHead};
 
 use super::directory::{SegmentId, parse};
 use super::segment_format::{
@@ -55,6 +55,8 @@ pub struct AuditVerifySummary {
     /// Number of placeholders whose removal is documented by no available change record, or by one that is newer than
     /// all of the caller's anchors.
     pub unconfirmed: u64,
+    /// The records of restores and quorum recoveries, oldest first.
+    pub restores: Vec<AuditRecord>,
 }
 
 impl AuditVerifySummary {
@@ -153,6 +155,7 @@ pub(crate) fn verify_in(
         files: changes.files,
         changes: changes.records,
         anchors: changes.anchors,
+        restores: std::mem::take(&mut changes.restores),
         ..AuditVerifySummary::default()
     };
     if let Some(broken) = contradiction(&changes.journals) {
