@@ -110,6 +110,17 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             count(
+                "IDs in one `ReadReportData` call",
+                MAX_REPORT_OBJECTS,
+                Size(|node, n| {
+                    let ids = vec![uuid::Uuid::nil().to_string(); n];
+                    node.call(
+                        "Audit/ReadReportData",
+                        json!({"part": "REPORT_PART_NAMES", "ids": ids}),
+                    )
+                }),
+            ),
+            count(
                 "Items in one page of a list response",
                 service::LIST_MAX as usize,
                 Size(|node, n| node.call("Keys/ListKeys", json!({"limit": n}))),

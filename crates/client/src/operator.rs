@@ -1,5 +1,6 @@
 //! Operator calls: seal and unseal, ceremonies, membership, backups and cluster status.
 
+use conclave_formats::feature_levels::COMPLETE_RECORDS;
 use conclave_proto::{rpc, v1};
 use zeroize::Zeroize;
 
@@ -8,9 +9,6 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::forward::forward_calls;
 use crate::transport::retry::RetryKind;
-
-/// The feature level from which all nodes store custodians' names. A node of an earlier release ignores them.
-const CUSTODIAN_NAMES_LEVEL: u32 = 15;
 
 /// Calls of `conclave.v1.Operator`.
 impl Client {
@@ -181,7 +179,7 @@ impl Client {
             let status = self.status(None).await?;
             let level = status.cluster.unwrap_or_default().feature_level;
             // The short form has no level, but goes only to callers who cannot start a rekey.
-            if !status.short_form && level < CUSTODIAN_NAMES_LEVEL {
+            if !status.short_form && level < COMPLETE_RECORDS {
                 return Err(names_unsupported("the rekey was not started"));
             }
         }
@@ -308,9 +306,8 @@ impl Client {
 }
 
 fn names_unsupported(consequence: &str) -> Error {
-    let message = format!(
-        "custodians' names require feature level {CUSTODIAN_NAMES_LEVEL}, so {consequence}"
-    );
+    let message =
+        format!("custodians' names require feature level {COMPLETE_RECORDS}, so {consequence}");
     Error::new(
         Reason::FeatureLevel,
         message,

@@ -207,5 +207,4 @@ pub const RECHECKS: u32 = 15;
 /// From this level on, a call that changes nothing needs no approval, and a repeated call finds its earlier request.
 pub const REPEATED_CALLS: u32 = 15;
 
-/// From this level on, an audit record says all that its command did.
-pub const COMPLETE_RECORDS: u32 = 15;
+pub use conclave_formats::feature_levels::COMPLETE_RECORDS;

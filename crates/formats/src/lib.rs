@@ -19,6 +19,7 @@ mod stack_wipe;
 pub mod access_key;
 pub mod approval_reason;
 pub mod ciphertext;
+pub mod feature_levels;
 pub mod form;
 pub mod limits;
 pub mod metadata;

@@ -14,6 +14,10 @@ pub const MAX_MESSAGE: usize = 1024 * 1024;
 /// slower than parsing, and happens before authentication.
 pub const MAX_REPAIRED_BODY: usize = 256 * 1024;
 
+/// Maximum number of objects that one `ReadReportData` call looks up or returns. A page of the largest role bindings
+/// still fits in a message.
+pub const MAX_REPORT_OBJECTS: usize = 250;
+
 /// Maximum output of one `Random` call, in bytes: enough for any key, but not for bulk random data.
 pub const MAX_RANDOM: usize = 1024;
 

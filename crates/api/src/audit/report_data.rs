@@ -2,6 +2,7 @@
 
 use super::{AuditService, Logs};
 use conclave_core::access::model::{BindingRecord, PrincipalRecord};
+use conclave_core::access::restriction::Restriction;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::policy_fact;
 use conclave_core::audit::attributes::AuditFacts;
@@ -13,11 +14,12 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::timers::rotation_due_ms;
-use conclave_core::machine::command::{Scope, Subject};
+use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::membership::Member;
 use conclave_core::ports::replica::Unavailable;
 use conclave_core::state::State;
 use conclave_core::state::record_store::Table;
+use conclave_formats::limits::MAX_REPORT_OBJECTS;
 use conclave_proto::v1::{self, ReadReportDataAnswer as Page, ReportPart};
 use conclave_service::audit::search::{AUDIT_READ_BATCH, blocking};
 use conclave_service::erasure::render;
@@ -30,8 +32,6 @@ use conclave_service::time::timestamp;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The objects that one call reads. A page of the largest role bindings still fits in a message.
-const PAGE_OBJECTS: usize = 250;
 /// A page of change records ends at this size. It holds all that one read of an audit file returns.
 const PAGE_BYTES: usize = 2 << 20;
 
@@ -169,8 +169,8 @@ impl AuditService {
         read: fn(&State<'_>, &Query) -> Page,
     ) -> Result<Page, ApiError> {
         let ids: Option<Vec<Uuid>> = request.ids.iter().map(|id| id.parse().ok()).collect();
-        let ids = ids.filter(|ids| ids.len() <= PAGE_OBJECTS).ok_or_else(|| {
-            ApiError::field("ids", format!("expected at most {PAGE_OBJECTS} UUIDs"))
+        let ids = ids.filter(|ids| ids.len() <= MAX_REPORT_OBJECTS).ok_or_else(|| {
+            ApiError::field("ids", format!("expected at most {MAX_REPORT_OBJECTS} UUIDs"))
         })?;
 
         let replica = self.ctx.replica().clone();
@@ -195,7 +195,7 @@ impl Query {
 
     /// Returns the next records of a table, and the cursor after them.
     fn page<T: Encodable>(&self, state: &State<'_>, table: Table) -> (Vec<T>, Vec<u8>) {
-        state.page_after(table, &self.after, PAGE_OBJECTS)
+        state.page_after(table, &self.after, MAX_REPORT_OBJECTS)
     }
 }
 
@@ -255,14 +255,17 @@ fn bindings(state: &State<'_>, query: &Query) -> Page {
 }
 
 fn binding(record: &BindingRecord, instance: Option<InstanceId>) -> v1::ReportBinding {
-    let BindingRecord { grant, until_ms, restriction, .. } = record;
-    let restriction = restriction.as_deref();
-    let only = restriction.and_then(|narrowed| narrowed.actions.as_ref());
+    let BindingRecord { grant, until_ms, restriction, id: _, since: _ } = record;
+    let Grant { role, subject, scope, source } = grant;
+    let (only, context) = match restriction.as_deref() {
+        Some(Restriction { actions, context }) => (actions.as_ref(), context.as_ref()),
+        None => (None, None),
+    };
 
     let facts = [
-        ("role", Some(grant.role.to_string())),
-        ("scope", Some(grant.scope.to_string())),
-        match &grant.subject {
+        ("role", Some(role.to_string())),
+        ("scope", Some(scope.to_string())),
+        match subject {
             Subject::Principal(id) => ("principal", Some(id.to_string())),
             Subject::Group(group) => ("group", Some(group.clone())),
         },
@@ -270,10 +273,10 @@ fn binding(record: &BindingRecord, instance: Option<InstanceId>) -> v1::ReportBi
             "only",
             only.map(|actions| Vec::from_iter(actions.iter().map(Action::to_string)).join(",")),
         ),
-        ("context", restriction.and_then(|narrowed| Some(narrowed.context.as_ref()?.to_string()))),
+        ("context", context.map(ToString::to_string)),
         (AuditFacts::INSTANCE, instance.map(|id| id.to_string())),
         (AuditFacts::UNTIL, until_ms.map(|ms| ms.to_string())),
-        (AuditFacts::DOCUMENT, grant.source.map(|source| source.document.to_string())),
+        (AuditFacts::DOCUMENT, source.map(|source| source.document.to_string())),
     ];
     let given = facts.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
     v1::ReportBinding { about: given.collect() }

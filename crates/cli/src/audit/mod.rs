@@ -1,6 +1,7 @@
 //! `conclave audit …`: lists, follows, exports and verifies the audit logs.
 
 mod export;
+mod paging;
 mod report;
 mod tail;
 
@@ -179,36 +180,22 @@ fn nodes_text(nodes: &[u32]) -> String {
 async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let from = args.since.time();
-    let mut request = v1::ListAuditRequest { from: Some(from), ..args.filter.request() };
-    let (mut records, mut missing, mut damaged) = (Vec::new(), Vec::new(), Vec::new());
-    let (back_to, kept_since) = loop {
-        let left = args.limit.saturating_sub(records.len()).clamp(1, PAGE);
-        request.limit = u32::try_from(left).unwrap_or_default();
-        let page = client.list_audit(request.clone()).await?;
-        records.extend(page.records);
-        missing.extend(page.missing_nodes);
-        damaged.extend(page.damaged_nodes);
-        let back_to = page.looked_back_to.unwrap_or(from);
-        let is_all = (back_to.seconds, back_to.nanos) <= (from.seconds, from.nanos);
-        if is_all || records.len() >= args.limit || request.before == Some(back_to) {
-            // Report the retention limit only if it falls within the requested time range.
-            break (back_to, page.kept_since.filter(|kept| kept.seconds > from.seconds));
-        }
-        request.before = Some(back_to);
-    };
-    for nodes in [&mut missing, &mut damaged] {
-        nodes.sort_unstable();
-        nodes.dedup();
-    }
-    warn_damaged(&damaged);
+    let request = v1::ListAuditRequest { from: Some(from), ..args.filter.request() };
+    let found = paging::list_newest(&client, request, args.limit).await?;
+    warn_damaged(&found.damaged_nodes);
+
+    let back_to = found.looked_back_to.unwrap_or(from);
+    // Report the retention limit only if it falls within the requested time range.
+    let kept_since = found.kept_since.filter(|kept| kept.seconds > from.seconds);
+
     let json = json!({
-        "records": records.iter().map(record_json).collect::<Vec<_>>(),
+        "records": found.records.iter().map(record_json).collect::<Vec<_>>(),
         "looked_back_to": time_json(Some(back_to)),
         "kept_since": time_json(kept_since),
-        "missing_nodes": missing,
-        "damaged_nodes": damaged,
+        "missing_nodes": found.missing_nodes,
+        "damaged_nodes": found.damaged_nodes,
     });
-    Ok(CommandOutput::new(json, text(&records, back_to, kept_since, &missing)))
+    Ok(CommandOutput::new(json, text(&found.records, back_to, kept_since, &found.missing_nodes)))
 }
 
 /// Warns that damaged audit records on `nodes` were omitted from the output.

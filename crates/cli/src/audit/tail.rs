@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use super::paging::list_newest;
 use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -37,7 +38,7 @@ pub(super) async fn run(args: TailArgs, globals: &GlobalArgs) -> CliResult {
     if args.follow {
         reading.after = client.read_audit(reading.clone()).await?.next;
     }
-    let mut page = newest(&client, v1::ListAuditRequest { limit: args.lines, ..filter }).await?;
+    let mut page = list_newest(&client, filter, args.lines as usize).await?;
     page.records.reverse();
     let (mut missing, mut damaged) = (Vec::new(), page.damaged_nodes);
     super::warn_damaged(&damaged);
@@ -62,35 +63,6 @@ pub(super) async fn run(args: TailArgs, globals: &GlobalArgs) -> CliResult {
             sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-/// Lists the newest records. Large records can take several pages.
-async fn newest(
-    client: &Client,
-    mut request: v1::ListAuditRequest,
-) -> Result<v1::ListAuditAnswer, CliError> {
-    let wanted = request.limit as usize;
-    let mut all = client.list_audit(request.clone()).await?;
-
-    while all.records.len() < wanted
-        && all.looked_back_to.is_some_and(|time| time.seconds > 0)
-        && all.looked_back_to != request.before
-    {
-        request.before = all.looked_back_to;
-        request.limit = u32::try_from(wanted - all.records.len()).unwrap_or_default();
-        let older = client.list_audit(request.clone()).await?;
-
-        all.looked_back_to = older.looked_back_to;
-        all.records.extend(older.records);
-        all.missing_nodes.extend(older.missing_nodes);
-        all.damaged_nodes.extend(older.damaged_nodes);
-    }
-
-    for nodes in [&mut all.missing_nodes, &mut all.damaged_nodes] {
-        nodes.sort_unstable();
-        nodes.dedup();
-    }
-    Ok(all)
 }
 
 /// Reads the next page of audit records, retrying for as long as the cluster is unavailable.

@@ -1,0 +1,4 @@
+//! The feature levels that clients must know too, because a node of an earlier release ignores a field instead of refusing it.
+
+/// From this level on, an audit record says all that its command did, and custodians have names.
+pub const COMPLETE_RECORDS: u32 = 15;
