@@ -60,17 +60,6 @@ impl Terminal {
         Ok(())
     }
 
-    /// Waits until the command either exits or stops at a new `prompt`, and returns whether it has prompted.
-    pub fn prompts_before_exit(&mut self, prompt: &str) -> Result<bool> {
-        wait_until(ANSWERS_WITHIN, &format!("{prompt:?} or the end of the command"), || {
-            let shown = screen(&self.shown);
-            if shown.len() > self.seen && shown.ends_with(prompt) {
-                return Ok(true);
-            }
-            if matches!(self.child.try_wait(), Ok(Some(_))) { Ok(false) } else { Err(shown) }
-        })
-    }
-
     /// Types on the keyboard; `\x03` is Ctrl-C.
     pub fn press(&mut self, keys: &str) -> Result<()> {
         Ok(self.keys.write_all(keys.as_bytes())?)

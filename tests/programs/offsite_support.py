@@ -104,7 +104,7 @@ recipient = "{recipient}"
             nodes = self.site.json("status", check=False)["nodes"]
             return [node["offsite_log_index"] for node in nodes if node["sealed"] is False]
 
-        # Ticks and usage reports are uploaded only with the next change, so the bucket may never reach the applied index.
+        # Ticks and usage reports are uploaded only with the next change, so the applied index may stay ahead.
         lists = [self.site.json("audit", "list", *options)["records"] for options in ([], ["--action=AnchorAudit"])]
         index = max(record["index"] for records in lists for record in records if record["node"] is None)
         wait("the uploads", lambda: min(uploaded_indexes()) >= index)

@@ -330,6 +330,10 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
         P::AppointeeCannotSign => {
             "have each appointee prepare their credentials with a signing key"
         }
+        P::InvalidNames => "see the rules for names: conclave manual reference/names",
+        P::NameAssigned => {
+            "see the recorded name, and tell the operator if it is not yours: `Drill`"
+        }
         P::TooFewAppointees => "appoint more people in the same recovery",
         P::Excluded => "ask the other custodians to submit their shares",
         P::StartedAnother => {
