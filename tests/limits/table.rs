@@ -587,6 +587,11 @@ pub const SECTIONS: &[Section] = &[
                 state::ARCHIVED_APPROVALS as usize,
                 NoRefusal,
             ),
+            size(
+                "Command and key list of a closed request that counts only once",
+                state::ARCHIVED_APPROVAL_BYTES as usize,
+                NoRefusal,
+            ),
             count("Days for which usage counts are kept", state::USAGE_DAYS as usize, NoRefusal),
             count(
                 "Principals whose uses of one key version are counted separately on one day. Further principals share one count.",
