@@ -34,6 +34,9 @@ use uuid::Uuid;
 
 /// A page of change records ends at this size. It holds all that one read of an audit file returns.
 const PAGE_BYTES: usize = 2 << 20;
+/// A command gets its time before it is committed. A report ends this much before the present, or at the last applied entry if
+/// that is later, so that no record joins its period afterwards.
+const COMMIT_MARGIN_MS: u64 = 5_000;
 
 impl AuditService {
     pub(super) async fn read_report_data(
@@ -62,8 +65,9 @@ impl AuditService {
             ReportPart::Names => self.state_page(instance, request, names).await?,
         };
 
+        let settled_ms = point.now.at_ms.saturating_sub(COMMIT_MARGIN_MS);
         Ok(Page {
-            now: Some(timestamp(point.now.at_ms.max(machine.cluster_time_ms))),
+            now: Some(timestamp(settled_ms.max(machine.cluster_time_ms))),
             next_change: machine.next_audit,
             keyspace: keyspace.to_string(),
             instance_id: instance.map(|id| id.to_string()).unwrap_or_default(),

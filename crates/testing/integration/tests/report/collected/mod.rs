@@ -106,7 +106,7 @@ async fn the_inventory_has_each_key_once_and_flags_an_overdue_rotation() {
     }
     let token = world.admin.token("audrey", 7 * 86_400).await.unwrap();
     let newest = world.admin.colleague("newest", "Reader").await;
-    world.cluster.clock.advance_ms(2 * DAY);
+    world.cluster.clock.advance_ms(2 * DAY + DAY / 2);
 
     let report = world.collect(&newest.showing(&token.secret), Period::default()).await.unwrap();
 
@@ -120,6 +120,18 @@ async fn the_inventory_has_each_key_once_and_flags_an_overdue_rotation() {
         overdue.iter().map(|key| json!([key["alias"], key["algorithm"], key["age_days"]]));
     assert_eq!(overdue.collect::<Vec<_>>(), [json!(["daily", "aes-256-gcm-siv", 2])]);
     assert!(text(&report, Format::Html).contains("Give the role Reader to newest"));
+}
+
+#[tokio::test]
+async fn the_period_ends_before_commands_that_may_be_uncommitted() {
+    let world = World::new().await;
+    let last_entry_ms = world.cluster.time().at_ms;
+
+    world.cluster.clock.advance_ms(1_000);
+    assert_eq!(world.report().await.header.selection.until.0, last_entry_ms + 1);
+
+    world.cluster.clock.advance_ms(19_000);
+    assert_eq!(world.report().await.header.selection.until.0, last_entry_ms + 15_001);
 }
 
 #[tokio::test]
