@@ -176,6 +176,8 @@ fn check_anchors_lost_in_a_restore(cluster: &mut Cluster) -> Result<()> {
     cluster.cli().stdin(&newer.stdout).ok(&verify)?;
     let mut other = newer.json()?;
     other["hash"] = other["prev"].clone();
+    // Cluster time resumes at the backup's, and may not have reached that of the restore yet.
+    other["at"] = json!("2127-01-01T00:00:00Z");
     let output = cli.stdin(other.to_string().as_bytes()).run(&verify)?;
     ensure(output.code == 1 && output.text().ends_with("its known hash\n"), || output.describe())
 }
