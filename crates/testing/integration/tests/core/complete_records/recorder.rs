@@ -19,7 +19,7 @@ impl Recorder {
         let machine = &mut self.0.machine;
         let seq = machine.counters().next_audit;
 
-        machine.step(&entry(caller_named("stranger"), command.clone()));
+        machine.step(&entry(caller_named("outsider"), command.clone()));
         machine.state().audit(seq, 1).remove(0)
     }
 
