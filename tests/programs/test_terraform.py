@@ -159,3 +159,17 @@ if FULL:
         if UPDATE:
             save(path, steps)
         assert requests_of(steps) == requests_of(load(path)), "the recording is stale; set UPDATE_RECORDINGS=1"
+
+    @pytest.mark.slow
+    def test_a_key_policy_names_owners_administrators_and_service_users(site):
+        aws = start_aws(site)
+        recorder = Recorder(site)
+        recorder.start_step("create")
+        endpoints = dict.fromkeys(["AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"], recorder.url)
+        files = {"main.tf": (CONFIGURATIONS / "administrators.tf").read_text()}
+        tofu = Tofu(site, "aws", aws.environment() | endpoints, files)
+        assert "UnsupportedOperationException" in tofu.apply(check=False).stderr
+
+        site.run("role", "bind", "Manager", "--principal", "shop", "--scope", "instance:default")
+        tofu.apply()
+        tofu.assert_empty_plan()

@@ -2,6 +2,7 @@
 
 use super::AccessService;
 use super::parse_document::{NewDocument, document_id};
+use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::machine::command::{
     Command, DocumentKind, PutAccessDocument, RemoveAccessDocument, RetireGrant,
@@ -143,9 +144,10 @@ impl AccessService {
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
-                let key = basis.key(key)?.id;
-                let document = new.resolve(&basis.state, key)?;
-                Ok(Command::PutAccessDocument(PutAccessDocument { key, document }))
+                let key = basis.key(key)?;
+                let document = new.resolve(&basis.state, key.id)?;
+                new.check_held_actions(basis, Resource::of_key(&key))?;
+                Ok(Command::PutAccessDocument(PutAccessDocument { key: key.id, document }))
             })
             .await?;
         answer(done)

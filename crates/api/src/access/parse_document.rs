@@ -1,13 +1,15 @@
 //! Parses grants and access policies, and resolves the principals that they name.
 
 use super::parse_restriction;
-use conclave_core::access::Resource;
 use conclave_core::access::document::{AccessDocument, Allowance};
 use conclave_core::access::restriction::ContextCondition;
 use conclave_core::access::roles::Action;
+use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{DocumentId, DocumentKind};
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_core::state::State;
+use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
@@ -32,6 +34,8 @@ struct NewAllowance {
     principal: PrincipalSelector,
     actions: BTreeSet<Action>,
     context: Option<ContextCondition>,
+    /// What the principal must be permitted without this document.
+    held_actions: BTreeSet<Action>,
 }
 
 impl NewDocument {
@@ -100,17 +104,64 @@ impl NewDocument {
         if !self.allowances.is_empty() {
             basis.point.held(&basis.point.authenticate(call)?).permit(Action::BindRole, ring)?;
         }
-        self.resolve(&basis.state, key)
+        let document = self.resolve(&basis.state, key)?;
+        self.check_held_actions(basis, ring)?;
+        Ok(document)
+    }
+
+    /// Refuses a document whose text names rights that it cannot give, unless their principal has them anyway.
+    pub(super) fn check_held_actions(
+        &self,
+        basis: &PrepareContext<'_>,
+        on: Resource,
+    ) -> Result<(), ApiError> {
+        for allowance in
+            self.allowances.iter().filter(|allowance| !allowance.held_actions.is_empty())
+        {
+            let principal = basis
+                .state
+                .principal(allowance.principal.resolve(&basis.state)?)
+                .ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
+            let roles = HeldRoles::by(
+                &*basis.point.view,
+                principal.id,
+                &principal.groups,
+                basis.point.now.rights_ms(),
+            );
+            let missing: Vec<_> = allowance
+                .held_actions
+                .iter()
+                .filter(|action| roles.permit(**action, on).is_err())
+                .map(ToString::to_string)
+                .collect();
+
+            if !missing.is_empty() {
+                let message = format!(
+                    "only a role can give {} to {}, and none of its roles does so for this key",
+                    missing.join(", "),
+                    principal.name
+                );
+                let next = format!(
+                    "leave these operations out, also from wildcards, or first run: conclave role bind Manager --principal {} --scope SCOPE",
+                    principal.name
+                );
+                return Err(ApiError::new(Reason::InvalidArgument, message, next)
+                    .with("field", "held_actions"));
+            }
+        }
+        Ok(())
     }
 }
 
 fn allowance(given: &v1::Allowance) -> Result<NewAllowance, ApiError> {
     let actions = given.actions.iter().map(|name| validate::action(name));
+    let held_actions = given.held_actions.iter().map(|name| validate::action(name));
     let context = parse_restriction::condition(&given.context, given.exact_context)?;
     Ok(NewAllowance {
         principal: validate::principal(&given.principal)?,
         actions: actions.collect::<Result<_, _>>()?,
         context: context.filter(|_| !given.actions.is_empty()),
+        held_actions: held_actions.collect::<Result<_, _>>()?,
     })
 }
 

@@ -11,6 +11,7 @@ use tonic::Code;
 pub(crate) type AwsResult<T = Value> = Result<T, Failure>;
 
 pub(crate) const INVALID_STATE: &str = "KMSInvalidStateException";
+pub(crate) const UNSUPPORTED: &str = "UnsupportedOperationException";
 pub(crate) const NOT_FOUND: &str = "NotFoundException";
 pub(crate) const UNRECOGNIZED: &str = "UnrecognizedClientException";
 pub(crate) const TAG: &str = "TagException";
@@ -45,7 +46,7 @@ impl Failure {
     }
 
     pub(crate) fn unsupported(message: impl Into<String>) -> Self {
-        Self::new("UnsupportedOperationException", message)
+        Self::new(UNSUPPORTED, message)
     }
 
     pub(crate) fn wrong_usage(message: impl Into<String>) -> Self {

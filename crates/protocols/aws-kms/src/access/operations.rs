@@ -46,12 +46,12 @@ enum Meaning {
     Is(&'static [A]),
     /// The operation is these actions if it is allowed together with one operation from each of the lists.
     Beside(&'static [A], &'static [&'static [&'static str]]),
-    /// No binding can express the operation, for this reason.
-    Refused(&'static str),
+    /// The operation needs this action, which allows more than AWS would, for this reason. Only a role gives it.
+    RoleOnly(A, &'static str),
 }
 
 use Keys::{All, GeneratedCiphers, Imported, Of};
-use Meaning::{Beside, Is, Refused};
+use Meaning::{Beside, Is, RoleOnly};
 
 const SYMMETRIC: Keys = Of(&[KeyKind::Aead]);
 const CIPHERS: Keys = Of(&[KeyKind::Aead, KeyKind::Decryption]);
@@ -99,27 +99,30 @@ const TABLE: &[(&[&str], Keys, Meaning)] = &[
     (
         &["CreateGrant", "PutKeyPolicy", "RevokeGrant"],
         All,
-        Refused("the right to grant cannot be delegated this way"),
+        RoleOnly(A::BindRole, "the right to grant cannot be delegated this way"),
     ),
     (
         &["ScheduleKeyDeletion"],
         All,
-        Refused("the action DeleteKey can also skip the waiting period"),
+        RoleOnly(A::DeleteKey, "the action DeleteKey can also skip the waiting period"),
     ),
     (
         &["EnableKeyRotation", "DisableKeyRotation"],
         All,
-        Refused("the action SetKeyPolicy also changes the key's expiry and limits"),
+        RoleOnly(
+            A::SetKeyPolicy,
+            "the action SetKeyPolicy also changes the key's expiry and limits",
+        ),
     ),
     (
         &["CreateAlias", "UpdateAlias", "DeleteAlias"],
         All,
-        Refused("the action ManageAliases cannot be limited to certain aliases"),
+        RoleOnly(A::ManageAliases, "the action ManageAliases cannot be limited to certain aliases"),
     ),
     (
         &["GetParametersForImport", "ImportKeyMaterial", "RotateKeyOnDemand"],
         Imported,
-        Refused("on an imported key, the action RotateKey brings in new material"),
+        RoleOnly(A::RotateKey, "on an imported key, the action RotateKey brings in new material"),
     ),
     // In AWS no key policy decides on these.
     (
@@ -159,6 +162,14 @@ pub(super) fn applies(operation: &str, key: KeyTraits) -> bool {
     meaning(operation, key).is_some()
 }
 
+/// Returns the action of an operation that only a role can allow.
+pub(super) fn role_only_action(operation: &str, key: KeyTraits) -> Option<A> {
+    match meaning(operation, key)? {
+        RoleOnly(action, _) => Some(action),
+        Is(_) | Beside(..) => None,
+    }
+}
+
 /// Returns the actions of the `operations` that a binding can express, and the error for the first that it cannot.
 pub(super) fn actions(
     operations: &BTreeSet<&str>,
@@ -176,8 +187,8 @@ pub(super) fn actions(
                     list.join(" or kms:")
                 )),
             },
-            Some(Refused(why)) => problems.push(format!(
-                "kms:{operation} cannot be allowed, also not by a wildcard: {why}; leave it out, and bind a role instead: conclave role bind"
+            Some(RoleOnly(_, why)) => problems.push(format!(
+                "kms:{operation} cannot be allowed: {why}; leave it out, and bind a role instead: conclave role bind"
             )),
         }
     }

@@ -3,7 +3,7 @@
 use super::operations::KeyTraits;
 use super::policy_document::{self, MALFORMED, PolicyTarget};
 use super::principals::{rename_unknown, root_arn};
-use crate::failure::{AwsResult, Failure, NOT_FOUND};
+use crate::failure::{AwsResult, Failure, NOT_FOUND, UNSUPPORTED};
 use crate::input::page;
 use crate::request::AwsRequest;
 use conclave_core::access::roles::Action;
@@ -44,7 +44,7 @@ pub(crate) async fn put(request: &AwsRequest) -> AwsResult {
         v1::PutAccessPolicyRequest { key: key.id, policy: Some(policy), ..Default::default() };
     match request.change::<rpc::PutAccessPolicy>(call).await {
         Err(failure) if binds_nothing && is_upgrading(&failure) => Ok(json!({})),
-        answer => answer.map(|_| json!({})).map_err(|it| rename_unknown(it, MALFORMED)),
+        answer => answer.map(|_| json!({})).map_err(rename_policy_error),
     }
 }
 
@@ -68,7 +68,15 @@ pub(crate) async fn create_key(
         Err(failure) if binds_nothing && is_upgrading(&failure) => {
             request.change::<rpc::CreateKey>(call).await
         }
-        answer => answer.map_err(|it| rename_unknown(it, MALFORMED)),
+        answer => answer.map_err(rename_policy_error),
+    }
+}
+
+/// Gives the API's errors about the contents of a policy their names in AWS.
+fn rename_policy_error(failure: Failure) -> Failure {
+    match failure.cause.as_ref().and_then(|cause| cause.field()) {
+        Some("held_actions") => failure.renamed(UNSUPPORTED),
+        _ => rename_unknown(failure, MALFORMED),
     }
 }
 

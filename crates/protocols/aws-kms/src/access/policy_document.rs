@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 pub(super) const MALFORMED: &str = "MalformedPolicyDocumentException";
 const CONTEXT_KEY: &str = "kms:EncryptionContext:";
+const BY_AWS_SERVICE_KEY: &str = "kms:GrantIsForAWSResource";
 
 /// The key that a policy is for.
 #[derive(Clone, Copy)]
@@ -100,6 +101,10 @@ impl<'a> Statement<'a> {
             operations.extend(matching_operations(pattern)?);
         }
         let context = given.get("Condition").map_or(Ok(Vec::new()), context)?;
+        if given.get("Condition").is_some_and(|condition| requires_aws_service(&condition["Bool"]))
+        {
+            operations.clear();
+        }
         Ok(Self { principals: principals(request, given.get("Principal"))?, operations, context })
     }
 
@@ -110,7 +115,13 @@ impl<'a> Statement<'a> {
             .filter(|it| **it != AwsPrincipal::Root)
             .map(|it| it.name())
             .collect();
-        let (mut actions, problem) = operations::actions(&self.operations, key);
+        let role_only_action = |operation: &&str| operations::role_only_action(operation, key);
+        let held_actions: BTreeSet<_> =
+            self.operations.iter().filter_map(role_only_action).collect();
+        let mut grantable = self.operations.clone();
+        grantable.retain(|operation| role_only_action(operation).is_none());
+
+        let (mut actions, problem) = operations::actions(&grantable, key);
         // A statement adds nothing to the caller's rights, so it can name any operation for the caller.
         if let Some(problem) = problem.filter(|_| names.iter().any(|name| *name != caller)) {
             return Err(problem);
@@ -124,6 +135,10 @@ impl<'a> Statement<'a> {
             actions: actions.iter().map(ToString::to_string).collect(),
             context: self.context.clone(),
             exact_context: false,
+            held_actions: match name == caller {
+                true => Vec::new(),
+                false => held_actions.iter().map(ToString::to_string).collect(),
+            },
         };
         Ok(names.into_iter().map(allowance).collect())
     }
@@ -200,11 +215,21 @@ fn matches(pattern: &[u8], name: &[u8]) -> bool {
     reached[name.len()]
 }
 
-/// Reads a `Condition`, which may only compare pairs of the encryption context.
+/// Whether the keys of a `Bool` condition hold only in a call from an AWS service. No call to Conclave is one.
+fn requires_aws_service(keys: &Value) -> bool {
+    let is_true = |value: &Value| *value == true || *value == "true";
+
+    keys.as_object().into_iter().flatten().any(|(name, values)| {
+        name.eq_ignore_ascii_case(BY_AWS_SERVICE_KEY)
+            && items(Some(values)).is_some_and(|values| values.iter().all(is_true))
+    })
+}
+
+/// Returns the pairs of the encryption context that a `Condition` requires, and refuses what cannot be enforced.
 fn context(condition: &Value) -> AwsResult<Vec<v1::ContextPair>> {
     let unknown = |what: &str| {
         Failure::unsupported(format!(
-            "the condition {} is not supported; the only one is StringEquals on {CONTEXT_KEY}NAME",
+            "the condition {} is not supported; use StringEquals on {CONTEXT_KEY}NAME",
             shown(what)
         ))
     };
@@ -213,6 +238,9 @@ fn context(condition: &Value) -> AwsResult<Vec<v1::ContextPair>> {
     };
     let mut pairs: Vec<v1::ContextPair> = Vec::new();
     for (operator, keys) in object(condition)? {
+        if operator == "Bool" && requires_aws_service(keys) {
+            continue;
+        }
         if operator != "StringEquals" {
             return Err(unknown(operator));
         }

@@ -411,6 +411,8 @@ async fn a_policy_that_bindings_cannot_express_is_refused_and_creates_no_key() {
         changed(json!({"Principal": {"Service": "s3.amazonaws.com"}})),
         changed(json!({"Resource": app.in_account(&format!("key/{}", request_id())).replace(":iam::", ":kms:eu-west-1:")})),
         condition("StringLike", "kms:EncryptionContext:tenant", "a*"),
+        condition("Bool", "kms:GrantIsForAWSResource", "false"),
+        condition("Bool", "aws:MultiFactorAuthPresent", "true"),
         condition("StringEquals", "kms:ViaService", "s3"),
         condition("StringEquals", "kms:EncryptionContext:tenant", "${aws:username}"),
         policy(with(app.allow_root(), json!({"Action": "kms:Encrypt"}))),
@@ -439,6 +441,46 @@ async fn a_policy_that_bindings_cannot_express_is_refused_and_creates_no_key() {
     assert_eq!(admin.outcome("CreateKey", importing).await, UNSUPPORTED);
     assert_eq!(admin.ok("ListKeys", json!({})).await["Keys"].as_array().unwrap().len(), 1);
     assert_eq!(bound(&node).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_policy_names_administrators_who_have_the_role_and_does_not_replace_that_role() {
+    let (node, key, admin, _) = setup().await;
+    let manager = User::with_role(&node, "mary", "Manager").await;
+    let writer = User::with_role(&node, "walt", "Writer").await;
+    let administration =
+        json!(["kms:Create*", "kms:Enable*", "kms:Put*", "kms:Delete*", "kms:ScheduleKeyDeletion"]);
+
+    assert_eq!(admin.put(&key, manager.allow(administration.clone())).await, "ok");
+    assert_eq!(bound(&node).await, ["principal:mary Manager EnableKey"]);
+
+    for actions in [administration, "kms:*".into()] {
+        for operation in ["PutKeyPolicy", "CreateKey"] {
+            let naming =
+                |user: &User| json!({"KeyId": key, "Policy": policy(user.allow(actions.clone()))});
+            admin.ok(operation, naming(&manager)).await;
+            admin.send(operation, naming(&writer)).await.has(UNSUPPORTED).has("--principal walt");
+        }
+    }
+
+    let given = bound(&node).await.concat();
+    for action in ["BindRole", "DeleteKey", "SetKeyPolicy", "ManageAliases"] {
+        assert!(!given.contains(action), "{given}");
+    }
+}
+
+#[tokio::test]
+async fn a_statement_for_calls_from_aws_services_allows_nothing() {
+    let (node, key, admin, app) = setup().await;
+
+    for value in [json!(true), json!("true"), json!(["true"])] {
+        let condition = json!({"Condition": {"Bool": {"kms:GrantIsForAWSResource": value}}});
+        let statement = app.allow(json!(["kms:CreateGrant", "kms:ListGrants", "kms:Encrypt"]));
+
+        assert_eq!(admin.put(&key, with(statement, condition.clone())).await, "ok");
+        assert_eq!(bound(&node).await, [""; 0]);
+        assert_eq!(admin.put(&key, with(app.allow_root(), condition)).await, UNSUPPORTED);
+    }
 }
 
 #[tokio::test]
@@ -528,6 +570,10 @@ async fn nobody_gains_rights_from_their_own_policy_or_grants_more_than_they_hold
         DENIED
     );
     assert_eq!(lead.put(&key, app.allow_root()).await, DENIED);
+
+    // Naming an owner who has the role would still give them bindings that outlast it.
+    assert_eq!(admin.put(&key, app.allow_root()).await, "ok");
+    assert_eq!(lead.put(&key, admin.allow("kms:*".into())).await, DENIED);
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ async fn give(admin: &TestCaller, name: &str) -> String {
         principal: name.into(),
         actions: vec!["Encrypt".into()],
         context: vec![v1::ContextPair { name: "tenant".into(), value }],
-        exact_context: false,
+        ..Default::default()
     });
     let request = v1::CreateGrantRequest {
         request_id: request_id(),

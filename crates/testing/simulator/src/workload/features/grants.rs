@@ -116,7 +116,13 @@ impl GrantClient {
 
 fn allowance(rights: Rights) -> v1::Allowance {
     let v1::Restriction { actions, context, exact_context } = restriction(rights);
-    v1::Allowance { principal: GRANTEE.to_owned(), actions, context, exact_context }
+    v1::Allowance {
+        principal: GRANTEE.to_owned(),
+        actions,
+        context,
+        exact_context,
+        held_actions: Vec::new(),
+    }
 }
 
 fn document(request_id: String, id: &str) -> v1::AccessDocumentRequest {
