@@ -1272,6 +1272,42 @@ type Answer = crate::v1::ObjectCipherAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/DecryptWithObject";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/GetBranchKeys`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetBranchKeys;
+impl Rpc for GetBranchKeys {
+type Request = crate::v1::GetBranchKeysRequest;
+type Answer = crate::v1::GetBranchKeysAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/GetBranchKeys";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/GenerateMessageKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct GenerateMessageKey;
+impl Rpc for GenerateMessageKey {
+type Request = crate::v1::GenerateMessageKeyRequest;
+type Answer = crate::v1::MessageKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/GenerateMessageKey";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/DecryptMessageKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct DecryptMessageKey;
+impl Rpc for DecryptMessageKey {
+type Request = crate::v1::DecryptMessageKeyRequest;
+type Answer = crate::v1::MessageKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/DecryptMessageKey";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/ComputeIndex`.
+#[derive(Clone, Copy, Debug)]
+pub struct ComputeIndex;
+impl Rpc for ComputeIndex {
+type Request = crate::v1::ComputeIndexRequest;
+type Answer = crate::v1::ComputeIndexAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/ComputeIndex";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1304,6 +1340,10 @@ decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
 export_object(ExportObjectRequest) -> ExportObjectAnswer: ExportObject;
 encrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: EncryptWithObject;
 decrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: DecryptWithObject;
+get_branch_keys(GetBranchKeysRequest) -> GetBranchKeysAnswer: GetBranchKeys;
+generate_message_key(GenerateMessageKeyRequest) -> MessageKeyAnswer: GenerateMessageKey;
+decrypt_message_key(DecryptMessageKeyRequest) -> MessageKeyAnswer: DecryptMessageKey;
+compute_index(ComputeIndexRequest) -> ComputeIndexAnswer: ComputeIndex;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -2261,6 +2301,10 @@ decrypt_branch_key(DecryptRequest) -> BranchKeyAnswer: DecryptBranchKey;
 export_object(ExportObjectRequest) -> ExportObjectAnswer: ExportObject;
 encrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: EncryptWithObject;
 decrypt_with_object(ObjectCipherRequest) -> ObjectCipherAnswer: DecryptWithObject;
+get_branch_keys(GetBranchKeysRequest) -> GetBranchKeysAnswer: GetBranchKeys;
+generate_message_key(GenerateMessageKeyRequest) -> MessageKeyAnswer: GenerateMessageKey;
+decrypt_message_key(DecryptMessageKeyRequest) -> MessageKeyAnswer: DecryptMessageKey;
+compute_index(ComputeIndexRequest) -> ComputeIndexAnswer: ComputeIndex;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;

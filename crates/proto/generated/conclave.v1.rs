@@ -105,6 +105,7 @@ pub struct CreatePrincipalRequest {
     pub email: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct OnboardPrincipalRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -178,6 +179,7 @@ pub struct UpdatePrincipalRequest {
     pub email: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct AddCredentialRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -192,6 +194,7 @@ pub struct AddCredentialRequest {
 /// Nested message and enum types in `AddCredentialRequest`.
 pub mod add_credential_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[prost(skip_debug)]
     pub enum Credential {
         /// SAN URI of client certificates.
         #[prost(string, tag = "3")]
@@ -226,6 +229,7 @@ pub struct RevokeCredentialRequest {
 }
 /// A trusted issuer of JWTs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct Issuer {
     /// Name of the issuer, which is the `ISSUER` in `ISSUER:SUBJECT` and `ISSUER:GROUP`.
     #[prost(string, tag = "1")]
@@ -245,6 +249,7 @@ pub struct Issuer {
     pub has_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct AddIssuerRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -413,6 +418,7 @@ pub struct CreateAccessKeyRequest {
     pub ttl_s: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateAccessKeyAnswer {
     /// The record of the access key. Unset while the access key waits for approval.
     #[prost(message, optional, tag = "1")]
@@ -434,6 +440,7 @@ pub struct CreateAccessKeyAnswer {
     pub approval: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateTokenRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -451,6 +458,7 @@ pub struct CreateTokenRequest {
     pub bind_certificate_sha256: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateLimitedTokenRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -470,6 +478,7 @@ pub struct CreateLimitedTokenRequest {
     pub max_ttl_s: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateTokenAnswer {
     /// The record of the token, without its secret.
     #[prost(message, optional, tag = "1")]
@@ -529,6 +538,7 @@ pub struct LogInRequest {
     pub aws_account: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct LogInAnswer {
     /// The ID and expiry time of the new credential.
     #[prost(message, optional, tag = "1")]
@@ -973,6 +983,10 @@ pub struct Allowance {
     /// As in `Restriction`.
     #[prost(bool, tag = "4")]
     pub exact_context: bool,
+    /// Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are
+    /// neither granted nor stored. Earlier releases ignore this field.
+    #[prost(string, repeated, tag = "5")]
+    pub held_actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A new access policy.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4819,6 +4833,7 @@ pub struct DescribeKeyPairRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct KeyPairAnswer {
     /// ID of the key.
     #[prost(string, tag = "1")]
@@ -4852,6 +4867,7 @@ pub struct KeyPairAnswer {
     pub may_have_been_exported: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SetCertificateRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -5206,6 +5222,7 @@ pub struct CreateKeyRequest {
 }
 /// The fields of `CreateKeyRequest`, plus the key material. Imported keys have no rotation schedule.
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ImportKeyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -5271,6 +5288,7 @@ pub struct ImportKeyRequest {
 /// Nested message and enum types in `ImportKeyRequest`.
 pub mod import_key_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[prost(skip_debug)]
     pub enum Material {
         /// Unwrapped key material, visible to anyone who can read the request. A retry of a successful import fails with
         /// REQUEST_ID_REUSED if its material differs.
@@ -5284,6 +5302,7 @@ pub mod import_key_request {
 }
 /// The fields have the meaning that they have in `ImportKeyRequest`.
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ImportPublicKeyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -5370,6 +5389,7 @@ pub mod key_change {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckKeyChangesAnswer {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct WrappedMaterial {
     /// ID of the import parameters. Default: all of the instance's unexpired parameters are tried.
     #[prost(string, tag = "1")]
@@ -5412,6 +5432,7 @@ pub struct GetImportParamsRequest {
     pub request_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ImportParamsAnswer {
     /// ID of the import parameters, for `WrappedMaterial.params`.
     #[prost(string, tag = "1")]
@@ -5960,6 +5981,7 @@ pub struct KeptFile {
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SignedText {
     /// The statement that was signed.
     #[prost(string, tag = "1")]
@@ -5996,6 +6018,7 @@ pub struct ListErasuresAnswer {
     pub passes: ::prost::alloc::vec::Vec<ErasurePass>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct NodeKey {
     /// ID of the node.
     #[prost(uint32, tag = "1")]
@@ -6073,6 +6096,7 @@ pub struct StoredObject {
 }
 /// One value of an attribute. Attributes are stored unencrypted. An object has at most 64 values, with 16 KiB in all.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ObjectAttribute {
     /// The name, which can be any text.
     #[prost(string, tag = "1")]
@@ -6097,6 +6121,7 @@ pub struct ObjectAttribute {
 pub mod object_attribute {
     /// The value.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[prost(skip_debug)]
     pub enum Value {
         /// A text.
         #[prost(string, tag = "3")]
@@ -6129,6 +6154,7 @@ pub struct ObjectRevocation {
     pub compromised_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateObjectRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -6160,6 +6186,7 @@ pub struct CreateObjectRequest {
 pub mod create_object_request {
     /// Where the bytes come from.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[prost(skip_debug)]
     pub enum Source {
         /// The bytes themselves, at most 7500.
         #[prost(bytes, tag = "3")]
@@ -11532,7 +11559,388 @@ pub mod instances_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WatchKeysRequest {
+    /// 1 to 1000 uses for which the client has cached branch keys. They fit into a request if their associated data is at most
+    /// 256 KiB in total. A client with more uses keeps several streams open at once. It adds a use by reopening one stream
+    /// that has room, and reopens a stream at most twice a second.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<CachedUse>,
+}
+/// What a client must stay allowed to do in order to keep a branch key. `GetBranchKeys` returns it, and the client passes it
+/// on unchanged and reads only `key` and `key_id`. Branch keys with equal uses share one item and one expiry time. For
+/// `GenerateBranchKey` and `DecryptBranchKey`, the client fills in all fields but `basis` itself. A stream can have both kinds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct CachedUse {
+    /// The key ID or alias with which the client has asked for the branch key.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `BranchKeyAnswer.key_id`.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    /// See `BranchKeyAnswer.version`. It is 0 if there is a `basis`, so a node that ignores that field withdraws the item.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The associated data with which the client has asked for the branch key. With a `basis`, it is empty unless the caller's
+    /// permission depends on it.
+    #[prost(bytes = "vec", tag = "4")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// Whether the client encrypts with the branch key. Otherwise it decrypts. It is false if there is a `basis`.
+    #[prost(bool, tag = "5")]
+    pub encrypts: bool,
+    /// See `BranchKeyAnswer.seal_generation`.
+    #[prost(uint64, tag = "6")]
+    pub seal_generation: u64,
+    /// Opaque, and not secret: the permissions and key versions on which the branch keys depend. Nodes set it from feature
+    /// level 15 on, when all of them understand it. Leave it out of JSON if it is empty, because older nodes refuse the field.
+    #[prost(bytes = "vec", tag = "7")]
+    pub basis: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchKeysAnswer {
+    /// The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was
+    /// sent, so that a response that has waited in a buffer does not count as recent.
+    #[prost(uint32, tag = "1")]
+    pub checked_after_ms: u32,
+    /// For each item, for how many seconds after the check it may be used, which can be less than before. 0 withdraws the item
+    /// permanently: the client drops its branch keys, and an equal use in a later result does not bring them back.
+    #[prost(uint32, repeated, tag = "2")]
+    pub max_cache_age_s: ::prost::alloc::vec::Vec<u32>,
+    /// Whether the stream's previous ages apply again, counted from this check. Both lists are then empty. It is never set in
+    /// the first response, nor unless an item has a `basis`.
+    #[prost(bool, tag = "3")]
+    pub unchanged: bool,
+    /// The positions, from 0, of the items that this response withdraws only because the key's versions or message format have
+    /// changed, or its alias has moved. The client fetches their branch keys again in the background.
+    #[prost(uint32, repeated, tag = "4")]
+    pub outdated: ::prost::alloc::vec::Vec<u32>,
+}
+/// Generated client implementations.
+pub mod watch_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
+    #[derive(Debug, Clone)]
+    pub struct WatchClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl WatchClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> WatchClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> WatchClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            WatchClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns a stream of responses: one immediately, and then two a second. Each follows a read barrier, and confirms only
+        /// what a new call would be allowed. The stream ends when all items are withdrawn, when the node stops, before the call's
+        /// deadline, and after 30 seconds, or after 5 minutes if an item has a `basis`. The client then opens another.
+        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
+        /// call of the Connect protocol, with the content type `application/connect+json`.
+        ///
+        /// A client watches a new use within half a second, with the credentials and the instance with which it got the use.
+        /// If a node is silent for 1.1 seconds, cannot serve or has reached a limit, the client tries the next. While no node can
+        /// serve, each use lasts until its age ends. After any other failure, the client drops the uses of that stream.
+        pub async fn watch_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WatchKeysAnswer>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Watch/WatchKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Watch", "WatchKeys"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod watch_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with WatchServer.
+    #[async_trait]
+    pub trait Watch: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the WatchKeys method.
+        type WatchKeysStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::WatchKeysAnswer, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns a stream of responses: one immediately, and then two a second. Each follows a read barrier, and confirms only
+        /// what a new call would be allowed. The stream ends when all items are withdrawn, when the node stops, before the call's
+        /// deadline, and after 30 seconds, or after 5 minutes if an item has a `basis`. The client then opens another.
+        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
+        /// call of the Connect protocol, with the content type `application/connect+json`.
+        ///
+        /// A client watches a new use within half a second, with the credentials and the instance with which it got the use.
+        /// If a node is silent for 1.1 seconds, cannot serve or has reached a limit, the client tries the next. While no node can
+        /// serve, each use lasts until its age ends. After any other failure, the client drops the uses of that stream.
+        async fn watch_keys(
+            &self,
+            request: tonic::Request<super::WatchKeysRequest>,
+        ) -> std::result::Result<tonic::Response<Self::WatchKeysStream>, tonic::Status>;
+    }
+    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
+    #[derive(Debug)]
+    pub struct WatchServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> WatchServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for WatchServer<T>
+    where
+        T: Watch,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/conclave.v1.Watch/WatchKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchKeysSvc<T: Watch>(pub Arc<T>);
+                    impl<
+                        T: Watch,
+                    > tonic::server::ServerStreamingService<super::WatchKeysRequest>
+                    for WatchKeysSvc<T> {
+                        type Response = super::WatchKeysAnswer;
+                        type ResponseStream = T::WatchKeysStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Watch>::watch_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchKeysSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for WatchServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "conclave.v1.Watch";
+    impl<T> tonic::server::NamedService for WatchServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct EncryptRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11549,6 +11957,7 @@ pub struct EncryptRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct EncryptAnswer {
     /// The ciphertext, in binary. Its text form is `conclave:v1:` followed by unpadded base64url.
     #[prost(bytes = "vec", tag = "1")]
@@ -11564,6 +11973,7 @@ pub struct EncryptAnswer {
     pub derived: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DecryptRequest {
     /// The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
@@ -11579,6 +11989,7 @@ pub struct DecryptRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DecryptAnswer {
     /// The decrypted data.
     #[prost(bytes = "vec", tag = "1")]
@@ -11594,6 +12005,7 @@ pub struct DecryptAnswer {
     pub primary_version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RewrapRequest {
     /// The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
@@ -11609,6 +12021,7 @@ pub struct RewrapRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RewrapAnswer {
     /// The new ciphertext, in binary.
     #[prost(bytes = "vec", tag = "1")]
@@ -11633,6 +12046,7 @@ pub struct ExportKeyRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ExportKeyAnswer {
     /// The raw key or, for a key pair, the private key as PKCS #8 in DER.
     #[prost(bytes = "vec", tag = "1")]
@@ -11648,6 +12062,7 @@ pub struct ExportKeyAnswer {
     pub algorithm: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GenerateDataKeyRequest {
     /// ID (UUID) or alias of the key that encrypts the data key.
     #[prost(string, tag = "1")]
@@ -11663,6 +12078,7 @@ pub struct GenerateDataKeyRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GenerateDataKeyAnswer {
     /// The data key. Use it, then discard it; store only `wrapped`.
     #[prost(bytes = "vec", tag = "1")]
@@ -11687,6 +12103,7 @@ pub struct RandomRequest {
     pub bytes: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RandomAnswer {
     /// The random bytes.
     #[prost(bytes = "vec", tag = "1")]
@@ -11751,6 +12168,7 @@ pub mod decrypt_result {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SignRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11781,6 +12199,7 @@ pub struct SignRequest {
     pub salt_length: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SignAnswer {
     /// The signature. For ECDSA it is in DER, as OpenSSL verifies it, unless `jws` is set.
     #[prost(bytes = "vec", tag = "1")]
@@ -11821,6 +12240,7 @@ pub struct SignJwtRequest {
     pub typ: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SignJwtAnswer {
     /// The token, in the compact serialization.
     #[prost(string, tag = "1")]
@@ -11836,6 +12256,7 @@ pub struct SignJwtAnswer {
     pub algorithm: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct CreateCsrRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11871,6 +12292,7 @@ pub struct CsrAnswer {
     pub algorithm: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct VerifyRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11918,6 +12340,7 @@ pub struct VerifyAnswer {
     pub versions_tried: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct MacRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11930,6 +12353,7 @@ pub struct MacRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct MacAnswer {
     /// The message authentication code.
     #[prost(bytes = "vec", tag = "1")]
@@ -11951,6 +12375,7 @@ pub struct GetPublicKeyRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct PublicKeyAnswer {
     /// The public key as a SubjectPublicKeyInfo, in DER.
     #[prost(bytes = "vec", tag = "1")]
@@ -11975,6 +12400,7 @@ pub struct PublicKeyAnswer {
     pub openssh: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DecryptAsymmetricRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -11993,6 +12419,7 @@ pub struct DecryptAsymmetricRequest {
     pub label: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DeriveSharedSecretRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -12005,6 +12432,7 @@ pub struct DeriveSharedSecretRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DecapsulateRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -12017,6 +12445,7 @@ pub struct DecapsulateRequest {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SecretAnswer {
     /// The plaintext or the shared secret.
     #[prost(bytes = "vec", tag = "1")]
@@ -12035,6 +12464,7 @@ pub struct EncapsulateRequest {
     pub key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct EncapsulateAnswer {
     /// The shared secret. Use it, then discard it; store `ciphertext` and `version`.
     #[prost(bytes = "vec", tag = "1")]
@@ -12050,6 +12480,7 @@ pub struct EncapsulateAnswer {
     pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GenerateDataKeyPairRequest {
     /// ID (UUID) or alias of the key that encrypts the private key.
     #[prost(string, tag = "1")]
@@ -12065,6 +12496,7 @@ pub struct GenerateDataKeyPairRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GenerateDataKeyPairAnswer {
     /// The private key, as PKCS #8 in DER. Use it, then discard it.
     #[prost(bytes = "vec", tag = "1")]
@@ -12219,6 +12651,7 @@ pub struct TransitRequest {
     pub jws: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct TransitItem {
     /// The key version. Default: the primary version, or the signing version for a signature.
     #[prost(uint32, tag = "1")]
@@ -12263,6 +12696,7 @@ pub mod transit_result {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct TransitOutput {
     /// The key version that was used.
     #[prost(uint32, tag = "1")]
@@ -12313,6 +12747,7 @@ pub mod rewrap_result {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GenerateBranchKeyRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -12325,6 +12760,7 @@ pub struct GenerateBranchKeyRequest {
     pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct BranchKeyAnswer {
     /// The branch key, 32 bytes.
     #[prost(bytes = "vec", tag = "1")]
@@ -12353,6 +12789,7 @@ pub struct ExportObjectRequest {
     pub key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ExportObjectAnswer {
     /// The object's bytes.
     #[prost(bytes = "vec", tag = "1")]
@@ -12365,6 +12802,7 @@ pub struct ExportObjectAnswer {
     >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ObjectCipherRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
@@ -12383,6 +12821,7 @@ pub struct ObjectCipherRequest {
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ObjectCipherAnswer {
     /// The ciphertext or the plaintext.
     #[prost(bytes = "vec", tag = "1")]
@@ -12390,6 +12829,237 @@ pub struct ObjectCipherAnswer {
     /// The IV.
     #[prost(bytes = "vec", tag = "2")]
     pub iv: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetBranchKeysRequest {
+    /// 1 to 1000 requests. Each succeeds or fails by itself.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<BranchKeyRequest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct BranchKeyRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `EncryptRequest.associated_data`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+    /// What the client needs the branch key for.
+    #[prost(enumeration = "BranchKeyPurpose", tag = "4")]
+    pub purpose: i32,
+    /// The 86 bytes of a message's wrapped branch key. Only for `BRANCH_KEY_PURPOSE_UNWRAP`.
+    #[prost(bytes = "vec", tag = "5")]
+    pub wrapped_key: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetBranchKeysAnswer {
+    /// The results of the first items, in request order, and at least one. The node stops before the response becomes too
+    /// large. Send the remaining items again.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<BranchKeyResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BranchKeyResult {
+    #[prost(oneof = "branch_key_result::Result", tags = "1, 2, 3, 4")]
+    pub result: ::core::option::Option<branch_key_result::Result>,
+}
+/// Nested message and enum types in `BranchKeyResult`.
+pub mod branch_key_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// A branch key of format 1.
+        #[prost(message, tag = "1")]
+        Wrapped(super::WrappedBranchKey),
+        /// The branch keys of format 2.
+        #[prost(message, tag = "2")]
+        Derived(super::DerivedBranchKeys),
+        /// The caller gets no branch key, but may call `GenerateMessageKey`, `DecryptMessageKey` or `ComputeIndex` for each
+        /// message. Any purpose can have this result.
+        #[prost(message, tag = "3")]
+        UseMessageKeys(super::UseMessageKeys),
+        /// Set if the item failed.
+        #[prost(message, tag = "4")]
+        Refused(super::ItemRefusal),
+    }
+}
+/// A random branch key, which each message of format 1 carries in encrypted form.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct WrappedBranchKey {
+    /// The branch key, 32 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    /// The branch key as a ciphertext. Empty if the request had it.
+    #[prost(bytes = "vec", tag = "2")]
+    pub wrapped_key: ::prost::alloc::vec::Vec<u8>,
+    /// ID of the key that wraps the branch key.
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The version of that key.
+    #[prost(uint32, tag = "4")]
+    pub version: u32,
+    /// For how many seconds after sending this request the client may use the branch key, unless `WatchKeys` confirms it.
+    /// It is never 0.
+    #[prost(uint32, tag = "5")]
+    pub max_cache_age_s: u32,
+    /// What to pass to `WatchKeys` while the client encrypts with the branch key. Set only for a new branch key.
+    #[prost(message, optional, tag = "6")]
+    pub encrypt_use: ::core::option::Option<CachedUse>,
+    /// What to pass to `WatchKeys` while the client decrypts with the branch key. Unset if the caller may not decrypt.
+    #[prost(message, optional, tag = "7")]
+    pub decrypt_use: ::core::option::Option<CachedUse>,
+    /// See `DerivedBranchKeys.reencrypt_after_ms`. Set only for a new branch key.
+    #[prost(uint64, tag = "8")]
+    pub reencrypt_after_ms: u64,
+}
+/// The branch keys of format 2 for one key, context and associated data. They both encrypt and decrypt.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DerivedBranchKeys {
+    /// ID of the key.
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The branch key of each version that may decrypt, oldest first. The last is that of the primary version.
+    #[prost(message, repeated, tag = "2")]
+    pub versions: ::prost::alloc::vec::Vec<DerivedBranchKey>,
+    /// The version that encrypts.
+    #[prost(uint32, tag = "3")]
+    pub primary_version: u32,
+    /// The format of new messages, 1 or 2. With 1, use these keys only to decrypt and to compute index values.
+    #[prost(uint32, tag = "4")]
+    pub message_format: u32,
+    /// See `WrappedBranchKey.max_cache_age_s`.
+    #[prost(uint32, tag = "5")]
+    pub max_cache_age_s: u32,
+    /// What to pass to `WatchKeys` while the client uses these keys.
+    #[prost(message, optional, tag = "6")]
+    pub cached_use: ::core::option::Option<CachedUse>,
+    /// The milliseconds after the arrival of this response from which every client, even one that is cut off, encrypts and
+    /// indexes under the primary version. A re-encryption that begins earlier can miss rows.
+    #[prost(uint64, tag = "7")]
+    pub reencrypt_after_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct DerivedBranchKey {
+    /// The key version.
+    #[prost(uint32, tag = "1")]
+    pub version: u32,
+    /// The branch key, 32 bytes.
+    #[prost(bytes = "vec", tag = "2")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    /// The milliseconds after the arrival of this response from which a writer may index under this version. A writer uses
+    /// the newest version whose time has come. At least one version has 0.
+    #[prost(uint64, tag = "3")]
+    pub index_after_ms: u64,
+}
+/// The reason why a caller gets no branch key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseMessageKeys {
+    /// ID of the key.
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// A human-readable description of the cause.
+    #[prost(string, tag = "2")]
+    pub cause: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct GenerateMessageKeyRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `EncryptRequest.associated_data`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct DecryptMessageKeyRequest {
+    /// The bytes of the message before its body: 123 in format 1, and 89 in format 2.
+    #[prost(bytes = "vec", tag = "1")]
+    pub header: ::prost::alloc::vec::Vec<u8>,
+    /// The associated data that was used for encryption.
+    #[prost(bytes = "vec", tag = "2")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// Optional key ID or alias. If set, a message of any other key is rejected.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    /// The context that was used for encryption.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct MessageKeyAnswer {
+    /// The AES-256-GCM key of the message. Never encrypt twice with it.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    /// The nonce of the message, 12 bytes.
+    #[prost(bytes = "vec", tag = "2")]
+    pub nonce: ::prost::alloc::vec::Vec<u8>,
+    /// The bytes of the message before its body. `DecryptMessageKey` leaves it empty.
+    #[prost(bytes = "vec", tag = "3")]
+    pub header: ::prost::alloc::vec::Vec<u8>,
+    /// ID of the key.
+    #[prost(string, tag = "4")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The key version of the message.
+    #[prost(uint32, tag = "5")]
+    pub version: u32,
+    /// True if `GetBranchKeys` would now give the caller a branch key for such messages.
+    #[prost(bool, tag = "6")]
+    pub branch_keys_available: bool,
+    /// See `DerivedBranchKeys.reencrypt_after_ms`. `DecryptMessageKey` leaves it 0.
+    #[prost(uint64, tag = "7")]
+    pub reencrypt_after_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct ComputeIndexRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// See `EncryptRequest.associated_data`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+    /// The name of the column, 1 to 255 bytes. Each column has its own index key.
+    #[prost(string, tag = "4")]
+    pub column: ::prost::alloc::string::String,
+    /// The value to index or to find, at most 64 KiB.
+    #[prost(bytes = "vec", tag = "5")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct ComputeIndexAnswer {
+    /// The index value to store with a row that is written now, 36 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub index_value: ::prost::alloc::vec::Vec<u8>,
+    /// The index value under each version that may decrypt, oldest first. A lookup searches for all of them.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub lookup_values: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// ID of the key.
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The key's primary version.
+    #[prost(uint32, tag = "4")]
+    pub primary_version: u32,
+    /// True if `GetBranchKeys` would now give the caller derived branch keys.
+    #[prost(bool, tag = "5")]
+    pub branch_keys_available: bool,
+    /// See `DerivedBranchKeys.reencrypt_after_ms`.
+    #[prost(uint64, tag = "6")]
+    pub reencrypt_after_ms: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -12488,6 +13158,43 @@ impl CipherMode {
             "CIPHER_MODE_GCM" => Some(Self::Gcm),
             "CIPHER_MODE_CBC_PKCS7" => Some(Self::CbcPkcs7),
             "CIPHER_MODE_CBC" => Some(Self::Cbc),
+            _ => None,
+        }
+    }
+}
+/// What a client needs a branch key for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BranchKeyPurpose {
+    /// Not valid in requests.
+    Unspecified = 0,
+    /// To encrypt. The key's message format decides whether the result is `wrapped` or `derived`.
+    Encrypt = 1,
+    /// To decrypt the messages of format 1 that carry `wrapped_key`. The result is `wrapped`.
+    Unwrap = 2,
+    /// To decrypt messages of format 2, or to compute index values. The result is `derived`.
+    Derive = 3,
+}
+impl BranchKeyPurpose {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BRANCH_KEY_PURPOSE_UNSPECIFIED",
+            Self::Encrypt => "BRANCH_KEY_PURPOSE_ENCRYPT",
+            Self::Unwrap => "BRANCH_KEY_PURPOSE_UNWRAP",
+            Self::Derive => "BRANCH_KEY_PURPOSE_DERIVE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BRANCH_KEY_PURPOSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "BRANCH_KEY_PURPOSE_ENCRYPT" => Some(Self::Encrypt),
+            "BRANCH_KEY_PURPOSE_UNWRAP" => Some(Self::Unwrap),
+            "BRANCH_KEY_PURPOSE_DERIVE" => Some(Self::Derive),
             _ => None,
         }
     }
@@ -13275,6 +13982,111 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptWithObject"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the branch keys for up to 1000 items, in either message format and with the rules of `BatchEncrypt`. An item
+        /// is authorized as `GenerateDataKey` or `Decrypt`, and derived keys need both. No item opens an approval request or
+        /// counts against a usage limit.
+        pub async fn get_branch_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetBranchKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBranchKeysAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/GetBranchKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "GetBranchKeys"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Generates the header and the key of one local message, in the key's message format. With format 1, it fails with
+        /// `KEY_KIND` unless the key allows caching. The call is authorized, approved and audited as `GenerateDataKey`.
+        pub async fn generate_message_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GenerateMessageKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MessageKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/GenerateMessageKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "GenerateMessageKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the key of one local message of either format, whatever the key's settings. The call is authorized, approved
+        /// and audited as `Decrypt`.
+        pub async fn decrypt_message_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecryptMessageKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MessageKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/DecryptMessageKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptMessageKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Computes the index values of one plaintext, for a caller that has no derived branch keys. The values confirm a guess
+        /// of a stored plaintext, so the call is authorized, approved and audited as `Decrypt`.
+        pub async fn compute_index(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ComputeIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ComputeIndexAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/ComputeIndex",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "ComputeIndex"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13477,6 +14289,43 @@ pub mod crypto_server {
             request: tonic::Request<super::ObjectCipherRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ObjectCipherAnswer>,
+            tonic::Status,
+        >;
+        /// Returns the branch keys for up to 1000 items, in either message format and with the rules of `BatchEncrypt`. An item
+        /// is authorized as `GenerateDataKey` or `Decrypt`, and derived keys need both. No item opens an approval request or
+        /// counts against a usage limit.
+        async fn get_branch_keys(
+            &self,
+            request: tonic::Request<super::GetBranchKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBranchKeysAnswer>,
+            tonic::Status,
+        >;
+        /// Generates the header and the key of one local message, in the key's message format. With format 1, it fails with
+        /// `KEY_KIND` unless the key allows caching. The call is authorized, approved and audited as `GenerateDataKey`.
+        async fn generate_message_key(
+            &self,
+            request: tonic::Request<super::GenerateMessageKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MessageKeyAnswer>,
+            tonic::Status,
+        >;
+        /// Returns the key of one local message of either format, whatever the key's settings. The call is authorized, approved
+        /// and audited as `Decrypt`.
+        async fn decrypt_message_key(
+            &self,
+            request: tonic::Request<super::DecryptMessageKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MessageKeyAnswer>,
+            tonic::Status,
+        >;
+        /// Computes the index values of one plaintext, for a caller that has no derived branch keys. The values confirm a guess
+        /// of a stored plaintext, so the call is authorized, approved and audited as `Decrypt`.
+        async fn compute_index(
+            &self,
+            request: tonic::Request<super::ComputeIndexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ComputeIndexAnswer>,
             tonic::Status,
         >;
     }
@@ -14837,6 +15686,186 @@ pub mod crypto_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Crypto/GetBranchKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetBranchKeysSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::GetBranchKeysRequest>
+                    for GetBranchKeysSvc<T> {
+                        type Response = super::GetBranchKeysAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetBranchKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::get_branch_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetBranchKeysSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/GenerateMessageKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct GenerateMessageKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::GenerateMessageKeyRequest>
+                    for GenerateMessageKeySvc<T> {
+                        type Response = super::MessageKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GenerateMessageKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::generate_message_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GenerateMessageKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/DecryptMessageKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecryptMessageKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::DecryptMessageKeyRequest>
+                    for DecryptMessageKeySvc<T> {
+                        type Response = super::MessageKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecryptMessageKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::decrypt_message_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecryptMessageKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/ComputeIndex" => {
+                    #[allow(non_camel_case_types)]
+                    struct ComputeIndexSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::ComputeIndexRequest>
+                    for ComputeIndexSvc<T> {
+                        type Response = super::ComputeIndexAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ComputeIndexRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::compute_index(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ComputeIndexSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -14903,6 +15932,7 @@ pub struct InitRequest {
     pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct InitAnswer {
     /// ID of the cluster.
     #[prost(string, tag = "1")]
@@ -14936,6 +15966,7 @@ pub struct InitAnswer {
     pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DealtShare {
     /// The number of the share, starting at 1.
     #[prost(uint32, tag = "1")]
@@ -14948,6 +15979,7 @@ pub struct DealtShare {
     pub encrypted: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SubmitShareRequest {
     /// The share in text form, with all its lines.
     #[prost(string, tag = "1")]
@@ -14991,6 +16023,7 @@ pub struct GetChallengeRequest {
     pub header: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct GetChallengeAnswer {
     /// ID of the keyspace: the set of keys that the cluster's shares unlock. A restored cluster keeps it.
     #[prost(string, tag = "1")]
@@ -15000,6 +16033,7 @@ pub struct GetChallengeAnswer {
     pub challenge: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct DrillRequest {
     /// The share's epoch, from its first line.
     #[prost(uint32, tag = "1")]
@@ -15094,6 +16128,7 @@ pub struct CeremonyReview {
 }
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct SubmitProofRequest {
     /// The same proof as in a drill, except that the signature also covers the intent.
     #[prost(message, optional, tag = "1")]
@@ -15105,6 +16140,7 @@ pub struct SubmitProofRequest {
 pub mod submit_proof_request {
     #[derive(Eq, Hash)]
     #[derive(Clone, PartialEq, ::prost::Oneof)]
+    #[prost(skip_debug)]
     pub enum Intent {
         /// Cancels the unseal, rekey or wrapping key rotation with this ID.
         #[prost(string, tag = "2")]
@@ -15220,6 +16256,7 @@ pub struct DisableAutoUnsealAnswer {
 }
 /// A token that the caller generated and keeps. See `conclave manual reference/formats` for the format.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RecoveryToken {
     /// ID of the token, a UUID.
     #[prost(string, tag = "1")]
@@ -15247,6 +16284,7 @@ pub struct Appointment {
 }
 /// A new approver, with the public parts of their credentials.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct Appointee {
     /// Name of the new principal.
     #[prost(string, tag = "1")]
@@ -15399,6 +16437,7 @@ pub struct InviteMemberRequest {
     pub node: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct InviteMemberAnswer {
     /// ID of the node.
     #[prost(uint32, tag = "1")]
@@ -15483,6 +16522,7 @@ pub struct MemberAddress {
     pub peer: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RevokeCertificateRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -15570,6 +16610,7 @@ pub struct ReadBackupRequest {
     pub offset: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ReadBackupAnswer {
     /// ID of the backup. Pass it in the next request.
     #[prost(string, tag = "1")]
@@ -19437,6 +20478,7 @@ pub struct Agreement {
 /// The content that approvers sign. `Approval.digest` is its digest, as computed by `ApprovalStatement::digest` in
 /// `crates/core/src/approvals/statement.rs`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct Statement {
     /// ID of the cluster's keyspace.
     #[prost(string, tag = "1")]
@@ -19460,6 +20502,7 @@ pub struct Statement {
 }
 /// An Ed25519 signature over the string "conclave approval v1", a line feed and the 32 bytes of the digest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct Signature {
     /// The approver's Ed25519 public key, 32 bytes.
     #[prost(bytes = "vec", tag = "1")]
@@ -21030,6 +22073,7 @@ pub struct ListAuditAnswer {
     pub filtered_by_call: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ReadAuditRequest {
     /// Selects the records. Its `limit` is the approximate batch size.
     #[prost(message, optional, tag = "1")]
@@ -21042,6 +22086,7 @@ pub struct ReadAuditRequest {
     pub only_new: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ReadAuditAnswer {
     /// Records of the same hash chain are in chain order.
     #[prost(message, repeated, tag = "1")]
@@ -21066,6 +22111,7 @@ pub struct ReadAuditAnswer {
 /// One audit record. Records form hash chains: one chain of change records for the cluster, and one chain of use
 /// records for each thread of each node.
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct AuditRecord {
     /// Position in the record's chain, starting at 0.
     #[prost(uint64, tag = "1")]
@@ -21164,6 +22210,7 @@ pub struct AuditRecord {
 }
 /// The head of a chain of use records at the time of a checkpoint.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct AuditChainEnd {
     /// ID of the member that writes the chain.
     #[prost(uint64, tag = "1")]
@@ -21182,6 +22229,7 @@ pub struct AuditChainEnd {
     pub hash: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ReadReportDataRequest {
     /// The part to read.
     #[prost(enumeration = "ReportPart", tag = "1")]
@@ -21200,6 +22248,7 @@ pub struct ReadReportDataRequest {
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct ReadReportDataAnswer {
     /// The cursor for the next request. Empty on the last page. An earlier page can have no items.
     #[prost(bytes = "vec", tag = "1")]
@@ -21885,6 +22934,7 @@ pub mod add_subscription_request {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct Webhook {
     /// An HTTPS URL that the nodes' configuration allows. HTTP is accepted only for loopback addresses.
     #[prost(string, tag = "1")]
@@ -22522,358 +23572,8 @@ pub mod events_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WatchKeysRequest {
-    /// 1 to 1000 uses for which the client has cached branch keys.
-    #[prost(message, repeated, tag = "1")]
-    pub items: ::prost::alloc::vec::Vec<CachedUse>,
-}
-/// One use of one key version with one encryption context.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CachedUse {
-    /// The key ID or alias with which the client has asked for the branch key.
-    #[prost(string, tag = "1")]
-    pub key: ::prost::alloc::string::String,
-    /// See `BranchKeyAnswer.key_id`.
-    #[prost(string, tag = "2")]
-    pub key_id: ::prost::alloc::string::String,
-    /// See `BranchKeyAnswer.version`.
-    #[prost(uint32, tag = "3")]
-    pub version: u32,
-    /// The associated data with which the client has asked for the branch key.
-    #[prost(bytes = "vec", tag = "4")]
-    pub associated_data: ::prost::alloc::vec::Vec<u8>,
-    /// Whether the client encrypts with the branch key. Otherwise it decrypts.
-    #[prost(bool, tag = "5")]
-    pub encrypts: bool,
-    /// See `BranchKeyAnswer.seal_generation`.
-    #[prost(uint64, tag = "6")]
-    pub seal_generation: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct WatchKeysAnswer {
-    /// The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was
-    /// sent, so that a response that has waited in a buffer does not count as recent.
-    #[prost(uint32, tag = "1")]
-    pub checked_after_ms: u32,
-    /// For each item, for how many seconds after the check it may be used. 0 withdraws the item permanently.
-    #[prost(uint32, repeated, tag = "2")]
-    pub max_cache_age_s: ::prost::alloc::vec::Vec<u32>,
-}
-/// Generated client implementations.
-pub mod watch_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
-    #[derive(Debug, Clone)]
-    pub struct WatchClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl WatchClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> WatchClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> WatchClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            WatchClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns a stream of responses: one immediately, and then two a second. For each, the node waits for a read barrier and
-        /// authorizes every item again. The stream ends after 30 seconds, when all items are withdrawn, or when the node stops.
-        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
-        /// call of the Connect protocol, with the content type `application/connect+json`.
-        pub async fn watch_keys(
-            &mut self,
-            request: impl tonic::IntoRequest<super::WatchKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::WatchKeysAnswer>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::SmallBuffers::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/conclave.v1.Watch/WatchKeys",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("conclave.v1.Watch", "WatchKeys"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod watch_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with WatchServer.
-    #[async_trait]
-    pub trait Watch: std::marker::Send + std::marker::Sync + 'static {
-        /// Server streaming response type for the WatchKeys method.
-        type WatchKeysStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::WatchKeysAnswer, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Returns a stream of responses: one immediately, and then two a second. For each, the node waits for a read barrier and
-        /// authorizes every item again. The stream ends after 30 seconds, when all items are withdrawn, or when the node stops.
-        /// It fails with `RATE_LIMITED` if the principal or the node has too many streams. Without gRPC, send it as a streaming
-        /// call of the Connect protocol, with the content type `application/connect+json`.
-        async fn watch_keys(
-            &self,
-            request: tonic::Request<super::WatchKeysRequest>,
-        ) -> std::result::Result<tonic::Response<Self::WatchKeysStream>, tonic::Status>;
-    }
-    /// Tells clients whether they may go on using cached branch keys. The SDKs call it for local encryption.
-    #[derive(Debug)]
-    pub struct WatchServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> WatchServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for WatchServer<T>
-    where
-        T: Watch,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/conclave.v1.Watch/WatchKeys" => {
-                    #[allow(non_camel_case_types)]
-                    struct WatchKeysSvc<T: Watch>(pub Arc<T>);
-                    impl<
-                        T: Watch,
-                    > tonic::server::ServerStreamingService<super::WatchKeysRequest>
-                    for WatchKeysSvc<T> {
-                        type Response = super::WatchKeysAnswer;
-                        type ResponseStream = T::WatchKeysStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::WatchKeysRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Watch>::watch_keys(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = WatchKeysSvc(inner);
-                        let codec = crate::codec::SmallBuffers::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for WatchServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "conclave.v1.Watch";
-    impl<T> tonic::server::NamedService for WatchServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct EchoRequest {
     /// At most 64 KiB.
     #[prost(bytes = "vec", tag = "1")]
@@ -22886,6 +23586,7 @@ pub struct EchoRequest {
     pub key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct EchoAnswer {
     /// The payload of the request.
     #[prost(bytes = "vec", tag = "1")]

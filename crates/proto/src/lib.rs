@@ -10,6 +10,7 @@
 pub mod v1 {
     #![allow(missing_docs, clippy::all)]
     include!("../generated/conclave.v1.rs");
+    include!("../generated/debug.rs");
 }
 
 /// The protocol between nodes.

@@ -9,7 +9,9 @@
 mod comments;
 mod openapi;
 mod python;
+mod redacted_debug;
 mod rpc_types;
+mod secrets;
 
 use prost::Message;
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
@@ -94,7 +96,9 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
     let openapi = openapi::describe(&unary, env!("CARGO_PKG_VERSION"));
     let openapi = (serde_json::to_string_pretty(&openapi)? + "\n").into_bytes();
     let calls = rpc_types::generate(&without_streaming_services(&descriptors.file), &unary)?;
+    let redacted = redacted_debug::messages(&descriptors.file);
     let mut outputs = vec![
+        (format!("{GENERATED}/debug.rs"), redacted_debug::generate(&redacted).into_bytes()),
         (format!("{GENERATED}/openapi.json"), openapi),
         (format!("{GENERATED}/calls.rs"), calls.into_bytes()),
         (format!("{PYTHON}/v1.py"), python::messages(&public).into_bytes()),
@@ -115,6 +119,7 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
         // Use ordered maps, so that equal messages encode to equal bytes.
         .btree_map(".")
         .codec_path("crate::codec::SmallBuffers")
+        .skip_debug(redacted.iter().map(|message| format!(".conclave.v1.{}", message.name())))
         .compile_fds(descriptors)?;
     for name in ["conclave.v1.rs", "peer.v1.rs"] {
         outputs.push((format!("{GENERATED}/{name}"), fs::read(out.path().join(name))?));

@@ -2,5 +2,6 @@
 
 mod common;
 
+mod debug_output;
 mod failover;
 mod tls;
