@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from . import async_services, v1
 from ._client import APPROVAL_POLL_S, Client
-from ._local import AsyncLocalCipher
+from ._local.async_cipher import AsyncLocalCipher
 from ._threads import CallThreads
 
 
@@ -49,7 +49,9 @@ class AsyncClient:
         self.decrypt_stream = threads.wrap(client.decrypt_stream)
         self.encrypt_file = threads.wrap(client.encrypt_file)
         self.decrypt_file = threads.wrap(client.decrypt_file)
+        self.renew_token_file = threads.wrap(client.renew_token_file)
         self.bind_role = threads.wrap(client.bind_role)
+        self.cache_stats = client.cache_stats
         return self
 
     def in_instance(self, instance: str) -> Self:
@@ -64,9 +66,12 @@ class AsyncClient:
         """See `Client.with_approval_reason`."""
         return copy.copy(self)._attach(self._client.with_approval_reason(reason), self._threads)
 
-    def local(self, key: str, *, context: bytes | str = b"") -> AsyncLocalCipher:
+    def local(
+        self, key: str, *, context: bytes | str = b"", previous_keys: Iterable[str] = (), accept_unbound: bool = False
+    ) -> AsyncLocalCipher:
         """See `Client.local`."""
-        return AsyncLocalCipher(self._client.local(key, context=context)._keys, self._threads)
+        cipher = self._client.local(key, context=context, previous_keys=previous_keys, accept_unbound=accept_unbound)
+        return AsyncLocalCipher(cipher._source, self._threads)
 
     async def list_keys(
         self, *, ring: str = "", search: str = "", states: Iterable[v1.KeyState] = ()

@@ -3,23 +3,39 @@
 import enum
 import json
 import os
+import random
 import ssl
 import time
 import uuid
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import Any, Protocol
 
-from . import _codec, _settings, errors
+from . import _codec, _settings, _token_file, errors
+from ._batch_retry import BATCH_CALLS, retry_limited_items
 from ._codec import Message
+from ._connections import Connection
 from ._error import ConclaveError, UnreachableError
-from ._key_cache import KeyCache
-from ._node import Node, Response, ResponseLostError
+from ._node import AbandonedError, Node, NoReadyNodeError, Response, ResponseLostError
+from ._search import Health
 from ._spreading import Spreader
 from ._version import __version__
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
 # These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
 SLOW_CALLS = ("Access/SuggestRoles",)
+# These calls return a secret only to their first attempt, so they are slow to leave a node.
+SECRET_ONLY_ONCE = (
+    "Access/SignIn",
+    "Access/CreateToken",
+    "Access/CreateLimitedToken",
+    "Access/CreateAccessKey",
+    "Access/RenewToken",
+    "Operator/InviteMember",
+    "Operator/InviteWitness",
+)
+# A call pauses only if this much remains afterwards, or a tenth of its timeout. An attempt that runs out of time would
+# turn a clear refusal into an unknown outcome.
+TIME_AFTER_PAUSE_S = 0.5
 MAX_REQUEST_BYTES = 1 << 20
 MIN_INDEX = "x-conclave-min-index"
 USER_AGENT = f"conclave-python/{__version__}"
@@ -32,6 +48,8 @@ NODE_ERRORS = (
     errors.NoQuorumError,
     errors.OutcomeUnknownError,
 )
+# After one of these, another round over the nodes may succeed.
+TRANSIENT_ERRORS = (errors.NoQuorumError, ResponseLostError, NoReadyNodeError)
 CREDENTIAL_ERRORS = (errors.UnauthenticatedError, errors.TokenExpiredError)
 # A node gives these before it looks for the outcome of an earlier attempt.
 EARLY_ERRORS = (*CREDENTIAL_ERRORS, errors.RateLimitedError)
@@ -41,6 +59,14 @@ class Effect(enum.Enum):
     NONE = "may be repeated"
     CHANGE = "may be repeated with its request ID"
     ONCE = "must not be repeated"
+
+
+class CallObserver(Protocol):
+    """Learns what a call has changed, before that call returns."""
+
+    def after_change(self, method: str, answer: Any) -> None: ...
+
+    def after_new_credentials(self) -> None: ...
 
 
 @dataclass(repr=False)
@@ -54,18 +80,33 @@ class Cluster:
     preferred: int = 0
     index: int = 0
     """The log index of the latest response."""
-    key_caches: dict[str | None, KeyCache] = field(default_factory=dict)
-    """The branch keys of each instance."""
+    observer: CallObserver | None = None
 
     def __post_init__(self) -> None:
         self.spreader = Spreader(self.nodes)
+        self._refused_successor: str | None = None
+
+    @property
+    def credentials(self) -> tuple[str | None, ssl.SSLContext]:
+        return self.token, self.tls.context
 
     def reread_credentials(self, token: str | None, context: ssl.SSLContext) -> bool:
         """Returns whether there is a token or a certificate other than those that were refused."""
         # A pipe can be read only once.
         if self.token_file and (os.path.isfile(self.token_file) or not os.path.exists(self.token_file)):
-            self.token = _settings.token_in(self.token_file)
+            self.token = self._token_after(token, self.token_file)
         return self.tls.reread() is not context or self.token != token
+
+    def _token_after(self, refused: str | None, path: _settings.StrPath) -> str:
+        """Returns the file's token. If that was refused, returns the one that an interrupted renewal has saved."""
+        # The successor is read first, because a renewal may move it to the token file at any moment.
+        successor = _token_file.successor(path)
+        token = _settings.token_in(path)
+
+        # A client whose token was revoked must not alternate between the two.
+        if successor == refused:
+            self._refused_successor = successor
+        return successor if token == refused and successor and successor != self._refused_successor else token
 
 
 @dataclass
@@ -82,6 +123,19 @@ class Service:
         self._caller = caller
 
     def _call(self, method: str, effect: Effect, request: Any, answer: type[Message]) -> Message:
+        cluster = self._caller.cluster
+        credentials = cluster.credentials
+        try:
+            result = self._exchange(method, effect, request, answer)
+        finally:
+            if cluster.observer and cluster.credentials != credentials:
+                cluster.observer.after_new_credentials()
+
+        if cluster.observer and effect is not Effect.NONE:
+            cluster.observer.after_change(method, result)
+        return result
+
+    def _exchange(self, method: str, effect: Effect, request: Any, answer: type[Message]) -> Message:
         _codec.check_bytes(request)
         return _codec.decode(answer, Call(self._caller, method, effect, _codec.encode(request)).run())
 
@@ -92,6 +146,14 @@ class Call:
     def __init__(self, caller: Caller, method: str, effect: Effect, request: dict[str, Any]) -> None:
         self._caller, self._cluster, self._method, self._effect = caller, caller.cluster, method, effect
         self._deadline = time.monotonic() + caller.timeout
+        self._last_pause_ends = self._deadline - min(caller.timeout / 10, TIME_AFTER_PAUSE_S)
+        # For how long an attempt stays with a node that seems to hang behind a load balancer.
+        self._patience = caller.timeout / 3 if method in SECRET_ONLY_ONCE else 0.0
+        if effect is Effect.ONCE:
+            self._patience = caller.timeout
+        # The connection that a search has found for the next attempt.
+        self._found: Connection | None = None
+        self._items = request.get("items", []) if method.startswith(BATCH_CALLS) else []
         self._may_have_run = False
         self._id = ""
         self._is_new = not request.get("requestId")
@@ -108,6 +170,16 @@ class Call:
             raise _too_large(len(self._body))
 
     def run(self) -> dict[str, Any]:
+        response = self._run()
+        if self._items:
+            retry_limited_items(self._items, response.get("results", []), self._run_part, self._deadline)
+        return response
+
+    def _run_part(self, request: dict[str, Any]) -> dict[str, Any]:
+        caller = replace(self._caller, timeout=self._deadline - time.monotonic())
+        return Call(caller, self._method, self._effect, request)._run()
+
+    def _run(self) -> dict[str, Any]:
         try:
             # Changes go through the leader anyway, and some reads describe the node itself.
             if not self._method.startswith("Crypto/"):
@@ -116,13 +188,16 @@ class Call:
                 return self._try_nodes(place)
         except ConclaveError as error:
             if self._id:
-                error.request_id = f"{self._id}@{self._seen}" if self._seen else self._id
+                error.request_id = self._id_for_repeat()
             raise
+        finally:
+            if self._found:
+                self._found.close()
 
     def _try_nodes(self, chosen: int | None) -> dict[str, Any]:
         nodes, pause = self._cluster.nodes, FIRST_PAUSE_S
+        failures: list[ConclaveError] = []
         while True:
-            failures: list[ConclaveError] = []
             first = self._cluster.preferred if chosen is None else chosen
             for tried in range(len(nodes)):
                 place = (first + tried) % len(nodes)
@@ -141,11 +216,22 @@ class Call:
                 if place != chosen:
                     self._cluster.preferred = place
                 return body
-            may_pass = any(isinstance(it, errors.NoQuorumError | ResponseLostError) for it in failures)
-            if not (may_pass or self._may_have_run) or time.monotonic() + 2 * pause > self._deadline:
+
+            may_pass = self._search(nodes[0]) or any(
+                isinstance(error, TRANSIENT_ERRORS) for error in failures[-len(nodes) :]
+            )
+            if not (may_pass or self._may_have_run) or time.monotonic() + pause > self._last_pause_ends:
                 raise self._verdict(max(failures, key=_rank))
             time.sleep(pause)
             pause = min(2 * pause, MAX_PAUSE_S)
+
+    def _search(self, node: Node) -> bool:
+        """Returns whether the client's only address also leads to a node that is ready, or may soon be."""
+        if not node.is_only:
+            return False
+
+        self._found, health = node.search(self._last_pause_ends)
+        return health >= Health.AWAITING_QUORUM
 
     def _attempt(self, node: Node, shares: int) -> dict[str, Any]:
         is_first = self._effect is Effect.CHANGE and not self._is_repeat and not self._may_have_run
@@ -178,14 +264,18 @@ class Call:
             return 0
 
     def _send(self, node: Node, method: str, body: bytes, seen: int | None, shares: int) -> Response:
+        pause = FIRST_PAUSE_S
         while True:
-            token, timeout = self._cluster.token, max(self._deadline - time.monotonic(), 0.01) / shares
+            token = self._cluster.token
             context = self._cluster.tls.context
-            headers = {"content-type": "application/json", "connect-timeout-ms": str(int(timeout * 1_000) + 1)}
-            headers |= request_headers(token) | self._caller.headers
+            headers = {"content-type": "application/json"} | request_headers(token) | self._caller.headers
             headers |= {MIN_INDEX: str(seen)} if seen else {}
             try:
-                response = node.post(method, body, headers, timeout, reuse=self._effect is not Effect.ONCE)
+                response = self._post(node, method, body, headers, shares)
+            except errors.RateLimitedError as error:
+                self._wait_out(error, pause)
+                pause = min(2 * pause, MAX_PAUSE_S)
+                continue
             except CREDENTIAL_ERRORS:
                 if time.monotonic() < self._deadline and self._cluster.reread_credentials(token, context):
                     continue
@@ -193,10 +283,43 @@ class Call:
             self._cluster.index = response.index or self._cluster.index
             return response
 
+    def _post(self, node: Node, method: str, body: bytes, headers: dict[str, str], shares: int) -> Response:
+        waited = self._caller.timeout - self._time_left()
+        reuse = self._effect is not Effect.ONCE
+        connection = self._found or node.connection(self._time_left() / shares, reuse=reuse, waited=waited)
+        self._found = None
+
+        timeout = self._time_left() / shares
+        headers["connect-timeout-ms"] = str(int(timeout * 1_000) + 1)
+        try:
+            return node.post(connection, method, body, headers, timeout=timeout, patience=self._patience)
+        except AbandonedError:
+            # The checks can miss a healthy node, and a slow call must not start over again and again.
+            self._patience = self._caller.timeout
+            raise
+
+    def _time_left(self) -> float:
+        return max(self._deadline - time.monotonic(), 0.01)
+
+    def _wait_out(self, error: errors.RateLimitedError, max_jitter: float) -> None:
+        """Sleeps until the same node will accept the call, or raises `error`."""
+        # For a share, this error means that the share is invalid.
+        if error.retry_after is None or self._method.startswith("Operator/"):
+            raise error
+
+        spare = self._last_pause_ends - time.monotonic() - error.retry_after
+        if spare < 0:
+            raise error
+        # Without jitter, all waiting calls would return together. Forked workers may share the seed of `random`.
+        time.sleep(error.retry_after + random.SystemRandom().uniform(0, min(max_jitter, spare)))
+
+    def _id_for_repeat(self) -> str:
+        return f"{self._id}@{self._seen}" if self._seen else self._id
+
     def _verdict(self, last: ConclaveError) -> ConclaveError:
         if not self._may_have_run or self._effect is Effect.NONE:
             return last
-        advice = "repeat it with this error's request_id" if self._id else "check the current state"
+        advice = f"repeat it with request_id {self._id_for_repeat()}" if self._id else "check the current state"
         return errors.OutcomeUnknownError(f"the call may have taken effect: {last.args[0]}", {"next": advice})
 
 

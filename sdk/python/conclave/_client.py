@@ -14,10 +14,16 @@ from typing import IO, Any, Self
 
 from . import _settings, _streams, services, v1
 from ._calls import Caller, Cluster
-from ._local import BranchKeys, LocalCipher
+from ._local.cache import CacheStats
+from ._local.cipher import LocalCipher
+from ._local.ciphertext import is_local_message
+from ._local.client_caches import DEFAULT_CACHE_SIZE, ClientCaches
+from ._local.key_names import KeyNames
+from ._local.key_source import KeySource
 from ._node import Node
 from ._settings import StrPath
 from ._streams import context_bytes
+from ._token_renewal import TokenRenewer
 from .errors import FeatureLevelError
 
 APPROVAL_POLL_S = 0.5
@@ -30,6 +36,9 @@ class Client:
     `CONCLAVE_CA_CERT`, `CONCLAVE_TOKEN_FILE`, `CONCLAVE_CLIENT_CERT`, `CONCLAVE_CLIENT_KEY`,
     `CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE` and `CONCLAVE_INSTANCE`.
     `timeout` is the time in seconds for one call, including its retries.
+    `cache_size` is the number of entries that local encryption keeps for each instance; see `CacheStats`.
+    With `renew_token_file`, a thread renews the token whenever half of its lifetime remains, and logs any failure.
+    Processes can share the file, but a copy of it stops working an hour after a renewal.
 
     The attributes `keys`, `crypto`, `approvals`, `instances`, `access`, `audit`, `events` and `operator` have every
     call of the API.
@@ -47,6 +56,8 @@ class Client:
         client_key_passphrase_file: StrPath | None = None,
         instance: str | None = None,
         timeout: float = 10.0,
+        cache_size: int = DEFAULT_CACHE_SIZE,
+        renew_token_file: bool = False,
     ) -> None:
         addresses = _settings.addresses(addrs)
         if token is None and not token_file and not client_cert:
@@ -55,15 +66,18 @@ class Client:
         ca_cert = ca_cert or os.environ.get("CONCLAVE_CA_CERT")
         passphrase_file = client_key_passphrase_file or os.environ.get("CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE")
         tls = _settings.TlsFiles(ca_cert, client_cert, client_key, passphrase_file)
-        nodes = [Node(host, port, tls) for host, port in addresses]
+        nodes = [Node(host, port, tls, is_only=len(addresses) == 1) for host, port in addresses]
         if token is not None:
             cluster = Cluster(nodes, tls, _settings.checked_token(token), None)
         elif token_file:
             cluster = Cluster(nodes, tls, _settings.token_in(token_file), os.path.abspath(token_file))
         else:
             cluster = Cluster(nodes, tls, None, None)
+        self._caches = cluster.observer = ClientCaches(cache_size)
         instance = instance or os.environ.get("CONCLAVE_INSTANCE")
         self._attach(Caller(cluster, timeout, {"x-conclave-instance": instance} if instance else {}))
+        if renew_token_file:
+            TokenRenewer(self._caller).start()
 
     def _attach(self, caller: Caller) -> None:
         self._caller = caller
@@ -93,17 +107,32 @@ class Client:
         other._attach(dataclasses.replace(self._caller, headers=self._caller.headers | {name: value}))
         return other
 
-    def local(self, key: str, *, context: bytes | str = b"") -> LocalCipher:
+    def local(
+        self, key: str, *, context: bytes | str = b"", previous_keys: Iterable[str] = (), accept_unbound: bool = False
+    ) -> LocalCipher:
         """Returns a cipher that encrypts in this process, under cached keys that the cluster can withdraw.
 
         The key must allow that: `conclave key policy KEY --max-cache-age 5m`. All ciphers of a client share its cache.
+        The cipher also reads, finds and re-encrypts the rows of `previous_keys`. With `accept_unbound`, it reads remote
+        ciphertexts and streams even if you pass a record ID, to which those are not bound.
         """
-        return LocalCipher(BranchKeys(self._caller, key, context_bytes(context)))
+        names = KeyNames(key, previous_keys)
+        return LocalCipher(KeySource(self._caller, self._caches, names, context_bytes(context), accept_unbound))
 
-    def encrypt(self, key: str, plaintext: bytes, associated_data: bytes = b"", *, context: bytes | str = b"") -> bytes:
-        """Encrypts up to 64 KiB with the key that has this alias or ID, or with one derived from it for `context`."""
+    def cache_stats(self) -> CacheStats:
+        """Returns the size of the cache of local encryption, and its hits, misses and evictions."""
+        return self._caches.stats()
+
+    def encrypt(
+        self, key: str, plaintext: bytes, associated_data: bytes = b"", *, context: bytes | str = b"", version: int = 0
+    ) -> bytes:
+        """Encrypts up to 64 KiB with the key that has this alias or ID, or with one derived from it for `context`.
+
+        An `aes-256-siv` key takes a `version`, with which you search for the rows from before a rotation.
+        """
+        context = context_bytes(context)
         return self.crypto.encrypt(
-            key=key, plaintext=plaintext, associated_data=associated_data, context=context_bytes(context)
+            key=key, plaintext=plaintext, associated_data=associated_data, context=context, version=version
         ).ciphertext
 
     def decrypt(
@@ -115,7 +144,10 @@ class Client:
     def rewrap(
         self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "", context: bytes | str = b""
     ) -> bytes:
-        """Re-encrypts a ciphertext under the newest version of its key."""
+        """Moves a ciphertext, or a local message of format 1, to the newest version of its key."""
+        if is_local_message(ciphertext):
+            return self.local(key, context=context).rewrap([(ciphertext, associated_data)])[0]
+
         ciphertext, context = _streams.as_bytes(ciphertext), context_bytes(context)
         return self.crypto.rewrap(
             ciphertext=ciphertext, associated_data=associated_data, key=key, context=context
@@ -316,10 +348,17 @@ class Client:
                 raise TimeoutError(f"the approval request {approval_id} is still open")
             time.sleep(APPROVAL_POLL_S)
 
+    def renew_token_file(self) -> v1.Token:
+        """Renews the token in the token file now, for its previous lifetime, and gives it a new secret.
+
+        The token is extended without a new secret if the file is read-only, has hard links, or cannot be locked or
+        replaced, or if the cluster's feature level is below 15. The next renewal finishes one that has failed.
+        """
+        return TokenRenewer(self._caller).renew()
+
     def close(self) -> None:
         """Closes the idle connections and drops the cached keys. Further calls open new connections."""
-        for cache in list(self._caller.cluster.key_caches.values()):
-            cache.clear()
+        self._caches.clear()
         for node in self._caller.cluster.nodes:
             node.close()
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 
-from . import _key_file, _text, _tokens
+from . import _key_file, _native, _text, _tokens
 from ._error import ConfigurationError
 
 StrPath = str | os.PathLike[str]
@@ -63,6 +63,8 @@ class TlsFiles:
         if digests and digests != self._digests:
             with contextlib.suppress(ConfigurationError):
                 self.context, self._digests = _tls_context(*self.paths), digests
+
+        _native.adopt_context(self.context)
         return self.context
 
     def _read_digests(self) -> list[bytes] | None:

@@ -1,0 +1,107 @@
+"""The caches of a client and its copies, and what the client's own calls do to them."""
+
+import contextlib
+import os
+from typing import Any
+
+from .. import v1
+from .._calls import Caller
+from .._error import ConclaveError, ConfigurationError
+from .._native import start_thread
+from .cache import CacheStats, KeyCache
+from .link import SILENCE_S, Link
+from .reloader import reload
+from .uses import WatchedUse, WatchGroup
+from .watcher import Watcher
+
+DEFAULT_CACHE_SIZE = 100_000
+# The changes whose names begin so withdraw nothing. Any other change may, including a future one.
+HARMLESS_CHANGES = ("Keys/Create", "Access/Create", "Access/RenewToken", "Instances/Create", "Events/")
+# These can also change another key than the one in their response.
+ALIAS_MOVES = ("Keys/AddAlias", "Keys/RemoveAlias", "Keys/ReplaceKey")
+
+
+class ClientCaches:
+    """Has one cache for each instance, because a stream resolves aliases in one instance."""
+
+    def __init__(self, capacity: int) -> None:
+        if not isinstance(capacity, int) or capacity < 1:
+            advice = "pass the number of branch keys to keep, or leave it out"
+            raise ConfigurationError(f"cache_size must be at least 1, not {capacity!r}", {"next": advice})
+
+        self._capacity = capacity
+        self._caches: dict[str | None, tuple[KeyCache, Link]] = {}
+        self._process = os.getpid()
+
+    def of(self, caller: Caller) -> KeyCache:
+        caches = self._of_this_process()
+        instance = caller.headers.get("x-conclave-instance")
+        return (caches.get(instance) or caches.setdefault(instance, self._new_cache(Link.of(caller))))[0]
+
+    def stats(self) -> CacheStats:
+        parts = [cache.stats() for cache, _ in self._all()]
+        return CacheStats(
+            hits=sum(part.hits for part in parts),
+            misses=sum(part.misses for part in parts),
+            evictions=sum(part.evictions for part in parts),
+            entries=sum(part.entries for part in parts),
+            capacity=self._capacity,
+        )
+
+    def clear(self) -> None:
+        for cache, _ in self._all():
+            cache.clear()
+
+    def after_change(self, method: str, answer: Any) -> None:
+        """Has a node check the uses that the client's own change can affect, before that call returns."""
+        if method.startswith(HARMLESS_CHANGES):
+            return
+
+        key = getattr(answer, "key", None)
+        key_id = key.id if isinstance(key, v1.Key) and method not in ALIAS_MOVES else None
+
+        for cache, link in self._all():
+            cache.note_change()
+            cache.withdraw(_check(cache, link, key_id), reload=True)
+
+    def after_new_credentials(self) -> None:
+        """Drops what the new credentials may not use. If no node can tell, that is left to the watchers."""
+        for cache, link in self._all():
+            _check(cache, link, None)
+
+    def _all(self) -> list[tuple[KeyCache, Link]]:
+        return list(self._of_this_process().values())
+
+    def _of_this_process(self) -> dict[str | None, tuple[KeyCache, Link]]:
+        # A forked child has no watchers, and may have inherited a held lock.
+        if self._process != os.getpid():
+            self._caches = {}
+            self._process = os.getpid()
+        return self._caches
+
+    def _new_cache(self, link: Link) -> tuple[KeyCache, Link]:
+        def start_watcher(cache: KeyCache, group: WatchGroup) -> None:
+            start_thread("conclave-watch", lambda: Watcher(link.copy(), cache, group).run())
+
+        def start_reloader(cache: KeyCache) -> None:
+            start_thread("conclave-reload", lambda: reload(link.copy(), cache))
+
+        return KeyCache(self._capacity, start_watcher, start_reloader), link
+
+
+def _check(cache: KeyCache, template: Link, key_id: str | None) -> list[WatchedUse]:
+    """Applies one immediate check to the uses of a key, or of all keys. Returns those that no node has checked."""
+    groups = cache.uses_of(key_id)
+    failures = 0
+
+    with contextlib.closing(template.copy()) as link:
+        while groups and failures < link.node_count:
+            try:
+                with contextlib.closing(link.watch(groups[-1], SILENCE_S)) as stream:
+                    cache.confirm(groups[-1], next(stream), None)
+                groups.pop()
+            except (ConclaveError, StopIteration):
+                failures += 1
+                link.move_to_next_node()
+
+    return [use for uses in groups for use in uses]

@@ -1,0 +1,48 @@
+"""Threads, locks and TLS that work whether or not gevent has patched the standard library, and whenever it has."""
+
+import ssl
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+
+def start_thread(name: str, run: Callable[[], None]) -> None:
+    """Starts a daemon thread of the operating system. A greenlet would starve in a busy process, and survive a fork.
+
+    gevent ties a socket to the thread that opened it, so `run` must open its own connections.
+    """
+    start = _unpatched("start_new_thread")
+    if start is None:
+        threading.Thread(target=run, name=name, daemon=True).start()
+        return
+
+    def run_with_hub() -> None:
+        hub = sys.modules["gevent"].get_hub()
+        try:
+            run()
+        finally:
+            hub.destroy(destroy_loop=True)
+
+    start(run_with_hub, ())
+
+
+def new_lock() -> "threading.Lock":
+    """Returns a lock to share with such a thread. It blocks all greenlets, so its holder must not do I/O."""
+    allocate: Callable[[], threading.Lock] = _unpatched("allocate_lock") or threading.Lock
+    return allocate()
+
+
+def adopt_context(context: ssl.SSLContext) -> None:
+    """Makes a context that was created before gevent patched `ssl` work with the patched sockets.
+
+    gevent's subclass adds no state. Building a new context instead would fail for credentials that came from a pipe.
+    """
+    if ssl.SSLContext.__module__.startswith("gevent.") and not isinstance(context, ssl.SSLContext):
+        context.__class__ = ssl.SSLContext
+
+
+def _unpatched(name: str) -> Any:
+    """Returns the original of a function of `_thread`, or `None` if gevent has not replaced it."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original("_thread", name) if monkey and monkey.is_module_patched("_thread") else None
