@@ -1,7 +1,9 @@
 """Stored rows stay readable through a rotation, a re-encryption, a rewrap and the move of an alias."""
 
+import shutil
+
 import pytest
-from messages import branch_key_of
+from messages import branch_key_of, decrypt_with_cli
 from sdks import refused
 
 TENANT = b'{"tenant":"a"}'
@@ -175,3 +177,26 @@ def test_a_lookup_finds_the_rows_of_previous_keys(kms, sdk):
 
     assert moving.lookup("email", b"a@example.org", TENANT) == stored
     assert moving.index("email", b"a@example.org", TENANT) == stored[0]
+
+
+@pytest.mark.needs("format_1")
+def test_rewrap_does_not_reuse_a_result_whose_version_a_restore_has_lost(site, sdks):
+    site.cluster()
+    key = site.key()
+    message = site.admin.local(key).encrypt(b"row")
+    _, operator = site.user("cluster", "Operator")
+    site.run("--token-file", operator, "operator", "snapshot", "save", "--out", "a")
+    ciphers = [client.local(key) for client in sdks.connect(site)]
+
+    # Both restores skip the same version numbers, so both rotations make the same version with different material.
+    for _ in range(2):
+        site.nodes[1].kill()
+        site.nodes[1].wait()
+        shutil.rmtree(site.directory / "data-1")
+        site.run("operator", "snapshot", "restore", "a", "--data-dir", "data-1", "--ledger", "a.ledger")
+        site.start()
+        site.unseal()
+        site.run("key", "rotate", key)
+
+        for local in ciphers:
+            assert decrypt_with_cli(site, *local.rewrap([message])) == b"row"

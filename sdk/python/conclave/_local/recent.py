@@ -20,6 +20,9 @@ class Recent(Generic[Key, Value]):
     def __contains__(self, key: Key) -> bool:
         return key in self._items
 
+    def get(self, key: Key) -> Value | None:
+        return self._items.get(key)
+
     def setdefault(self, key: Key, value: Value) -> Value:
         with self._lock:
             kept = self._items.setdefault(key, value)

@@ -25,6 +25,7 @@ def rewrap_chunk(source: KeySource, chunk: Chunk) -> list[bytes]:
             key_ids[_envelope(row)] = row.ciphertext.info().key_id
 
     answers = source.names.try_many(key_ids, lambda named: _rewrap_envelopes(source, named))
+    _verify_remembered(source, answers)
 
     rewrapped = []
     for position, row in chunk.items():
@@ -53,6 +54,19 @@ def _rewrap_envelopes(source: KeySource, named: list[tuple[str, Envelope]]) -> l
     return [result.done or batches.error_of(result.refused) for result in results]
 
 
+def _verify_remembered(source: KeySource, answers: dict[Envelope, v1.RewrapAnswer | ConclaveError]) -> None:
+    """Forgets the earlier results that no longer decrypt. After a restore, a version can have other material."""
+    remembered = source.cache().rewrapped
+    checks = {}
+    for old, answer in answers.items():
+        if isinstance(answer, v1.RewrapAnswer) and (earlier := remembered.get((old.ciphertext, answer.version))):
+            checks[old.ciphertext, answer.version] = (answer.key_id, Envelope(earlier, old.associated_data))
+
+    for checked, result in zip(checks, _rewrap_envelopes(source, list(checks.values())), strict=True):
+        if isinstance(result, ConclaveError):
+            remembered.discard(checked)
+
+
 def _replace_envelope(source: KeySource, old: Ciphertext, answer: v1.RewrapAnswer) -> bytes:
     if old.layout.kind == "remote":
         return answer.ciphertext
@@ -60,5 +74,7 @@ def _replace_envelope(source: KeySource, old: Ciphertext, answer: v1.RewrapAnswe
     # Every rewrap yields other bytes, but readers can share a branch key only among messages with the same bytes.
     if answer.from_version == answer.version:
         return old.data
-    wrapped_key = source.cache().rewrapped.setdefault((old.prefix, answer.version), answer.ciphertext)
+
+    old_key = old.prefix[MARKER_BYTES:]
+    wrapped_key = source.cache().rewrapped.setdefault((old_key, answer.version), answer.ciphertext)
     return FORMAT_1 + wrapped_key + old.data[PREFIX_1_BYTES:]
