@@ -1,17 +1,18 @@
-"""The Python SDK, from the wheel that `.ci/run programs` builds and installs."""
+"""The Python SDK, from the wheel that `.ci/run programs` builds and installs.
+
+`tests/conformance` tests the behavior that all SDKs share.
+"""
 
 import base64
-import concurrent.futures
+import contextlib
 import datetime
 import importlib.metadata
 import io
+import json
 import os
 import pickle
 import random
 import re
-import shutil
-import signal
-import socket
 import ssl
 import sys
 import threading
@@ -19,12 +20,22 @@ import uuid
 from pathlib import Path
 
 import pytest
-from support import wait
+from support import Site
 
 import conclave
 from conclave import errors, v1
 
 ROOT = Path(__file__).parents[2]
+
+shares_cluster = pytest.mark.xdist_group("python-sdk")
+
+
+@pytest.fixture(scope="module")
+def kms(tmp_path_factory):
+    with contextlib.ExitStack() as cleanup:
+        site = Site(tmp_path_factory.mktemp("python-sdk"), cleanup)
+        site.cluster()
+        yield site
 
 
 def client_of(site, addrs=None, token_file="admin.token", **options):
@@ -33,10 +44,10 @@ def client_of(site, addrs=None, token_file="admin.token", **options):
     return site.cleanup.enter_context(client)
 
 
-def add_principal(site, name, role):
-    site.run("principal", "create", name)
-    site.run("role", "bind", role, "--principal", name, "--scope", "instance:default")
-    site.run("token", "create", name, "--token-out", f"{name}.token")
+def pipe_with(path, content):
+    os.mkfifo(path)
+    threading.Thread(target=path.write_bytes, args=[content], daemon=True).start()
+    return path
 
 
 def test_the_wheel_has_the_readme_and_the_license():
@@ -45,12 +56,12 @@ def test_the_wheel_has_the_readme_and_the_license():
     assert (ROOT / "sdk/python/README.md").read_text() in package.read_text("METADATA")
 
 
-def test_the_example_in_the_readme_runs_outside_the_checkout(site):
+@shares_cluster
+def test_the_example_in_the_readme_runs_outside_the_checkout(kms):
     installed = Path(conclave.__file__).parent
     assert installed.parent.name == "site-packages" and (installed / "py.typed").exists()
-    site.cluster()
     [example] = re.findall(r"```python.*?\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    assert site.execute(sys.executable, "-I", "-c", example).stdout == "b'attack at dawn'\n"
+    assert kms.execute(sys.executable, "-I", "-c", example).stdout == "b'attack at dawn'\n"
 
 
 def test_requests_name_the_sdks_version_as_the_user_agent(site):
@@ -97,53 +108,12 @@ def test_keys_cryptography_and_errors_are_typed(site):
     assert client.operator.status().cluster.quorum
 
 
-def test_a_rotation_changes_neither_verifications_nor_secrets(site):
-    site.cluster()
-    client = client_of(site)
-    algorithms = ["ecdsa-p256", "ml-kem-768", "x25519"]
-    for algorithm in algorithms:
-        client.keys.create_key(alias=algorithm, algorithm=algorithm)
-    signatures = [client.sign("ecdsa-p256", b"v1", jws=jws).signature for jws in (False, True)]
-    line = site.run("sign", "ecdsa-p256", "--hash", "sha512", input="v1").stdout
-    made, peer = client.crypto.encapsulate(key="ml-kem-768"), os.urandom(32)
-    shared = client.crypto.derive_shared_secret(key="x25519", peer_public_key=peer).plaintext
-    for algorithm in algorithms:
-        client.keys.rotate_key(key=algorithm)
-
-    assert len(signatures[1]) == 64
-    for signature in (*signatures, signatures[0].hex(), line, line.encode()):
-        assert client.verify("ecdsa-p256", b"v1", signature) and not client.verify("ecdsa-p256", b"v2", signature)
-    client.keys.set_version_enabled(key="ecdsa-p256", version=1, enabled=False)
-    with pytest.raises(errors.VersionStateError):
-        client.verify("ecdsa-p256", b"v1", signatures[0])
-
-    assert client.decapsulate("ml-kem-768", made.ciphertext, version=made.version) == made.plaintext
-    assert client.derive_shared_secret("x25519", peer, version=1) == shared
-    assert client.crypto.decapsulate(key="ml-kem-768", ciphertext=made.ciphertext).version == 2
-    assert client.crypto.derive_shared_secret(key="x25519", peer_public_key=peer).version == 2
+def test_a_secret_needs_the_version_of_its_key():
+    client = conclave.Client("127.0.0.1:1", token="unused")
     for helper in (client.decapsulate, client.derive_shared_secret):
         for version in (0, None):
             with pytest.raises(ValueError, match="at least 1"):
-                helper("x25519", peer, version=version)
-
-
-def test_a_mismatch_from_a_node_that_tries_only_the_primary_version_is_an_error(site):
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(*site.issue(1, site.host))
-    port, _ = site.web_server(lambda _: (200, {}, b'{"valid": false, "version": 2}'), tls)
-    (site.directory / "admin.token").write_text("dummy")
-    client = client_of(site, f"{site.host}:{port}")
-    assert not client.verify("releases", b"v1", b"signature", version=2)
-    with pytest.raises(errors.FeatureLevelError):
-        client.verify("releases", b"v1", b"signature")
-    with pytest.raises(errors.FeatureLevelError, match="cannot decode"):
-        client.verify("releases", b"v1", "5a" * 64, version=2)
-    with pytest.raises(errors.FeatureLevelError, match="salt"):
-        client.verify("releases", b"v1", b"signature", version=2, salt_length=0)
-    assert client.sign("releases", b"v1").version == 2
-    for ignored in {"version": 1}, {"salt_length": 0}, {"jws": True}:
-        with pytest.raises(errors.FeatureLevelError, match="cannot choose"):
-            client.sign("releases", b"v1", **ignored)
+                helper("x25519", bytes(32), version=version)
 
 
 def test_a_value_that_is_not_bytes_is_not_encrypted_or_signed_as_an_empty_message():
@@ -156,9 +126,9 @@ def test_a_value_that_is_not_bytes_is_not_encrypted_or_signed_as_an_empty_messag
             client.crypto.batch_encrypt(items=[v1.EncryptRequest(key="orders", plaintext=value)])
 
 
-def test_none_as_associated_data_a_uuid_as_request_id_and_oversized_requests(site):
-    site.cluster()
-    client = client_of(site)
+@shares_cluster
+def test_none_as_associated_data_a_uuid_as_request_id_and_oversized_requests(kms):
+    client = client_of(kms)
     assert client.decrypt(client.encrypt("orders", bytearray(b"x"), None)) == b"x"
     client.encrypt_stream("orders", io.BytesIO(b"x"), stream := io.BytesIO(), None)
     client.decrypt_stream(io.BytesIO(stream.getvalue()), plain := io.BytesIO())
@@ -176,7 +146,7 @@ def test_none_as_associated_data_a_uuid_as_request_id_and_oversized_requests(sit
 
 def test_approvals(site):
     site.cluster()
-    add_principal(site, "mary", "Manager")
+    site.principal("mary", "instance:default", "Manager")
     site.run("key", "policy", "orders", "--dual-auth", "--yes")
     client = client_of(site)
     with pytest.raises(errors.ApprovalRequiredError) as waiting:
@@ -189,31 +159,23 @@ def test_approvals(site):
     assert (approval.state, approval.reason) == ("executed", "Umzug: 100 % fertig ✓")
 
 
-def test_files_are_exchanged_with_the_command_line(site):
-    site.cluster()
-    client, folder = client_of(site), site.directory
-    for size in (0, 1, 65_536, 65_537, 131_072, 3_000_001):
-        data = random.Random(size).randbytes(size)
-        (folder / "plain").write_bytes(data)
-        client.encrypt_file("orders", folder / "plain", folder / "ours", b"label")
-        site.run("decrypt", "ours", "--aad", "label", "--out", f"by-cli-{size}")
-        site.run("encrypt", "orders", "plain", "--aad", "label", "--out", f"theirs-{size}")
-        client.decrypt_file(folder / f"theirs-{size}", folder / "by-sdk", b"label")
-        assert (folder / f"by-cli-{size}").read_bytes() == (folder / "by-sdk").read_bytes() == data
-    assert (folder / "by-sdk").stat().st_mode & 0o777 == 0o600
-    text = site.run("encrypt", "orders", input="hello").stdout
-    assert client.decrypt(text) == client.decrypt(text.replace("\n", "\r\n").encode("utf-16")) == b"hello"
+@shares_cluster
+def test_a_file_is_replaced_only_on_success_and_short_reads_and_writes_lose_nothing(kms, tmp_path):
+    client = client_of(kms)
+    plain, encrypted, decrypted, damaged = (tmp_path / name for name in ("plain", "encrypted", "decrypted", "damaged"))
+    for data in b"", random.Random(1).randbytes(300_001):
+        plain.write_bytes(data)
+        client.encrypt_file("orders", plain, encrypted, b"label")
+        client.decrypt_file(encrypted, decrypted, b"label")
+        assert decrypted.read_bytes() == data
+    assert decrypted.stat().st_mode & 0o777 == 0o600
 
-    whole, chunk = (folder / "ours").read_bytes(), 65_536 + 16
-    start = 35 + int.from_bytes(whole[33:35])
-    swapped = whole[:start] + whole[start + chunk : start + 2 * chunk] + whole[start : start + chunk]
-    damaged = [whole[:20], whole[:60], whole[:start], whole[: start + chunk], whole + b"x", b"plain text", b""]
-    damaged += [swapped + whole[start + 2 * chunk :], whole[:12] + bytes([whole[12] ^ 1]) + whole[13:]]
-    for content in damaged:
-        (folder / "damaged").write_bytes(content)
+    whole = encrypted.read_bytes()
+    for content in b"", whole[:60], whole[:200_000], whole + b"x":
+        damaged.write_bytes(content)
         with pytest.raises(errors.CiphertextInvalidError):
-            client.decrypt_file(folder / "damaged", folder / "by-sdk", b"label")
-    assert (folder / "by-sdk").read_bytes() == data and not list(folder.glob(".conclave-*"))
+            client.decrypt_file(damaged, decrypted, b"label")
+    assert decrypted.read_bytes() == data and not list(tmp_path.glob(".conclave-*"))
 
     class Trickle(io.BytesIO):
         def read(self, size):
@@ -226,101 +188,66 @@ def test_files_are_exchanged_with_the_command_line(site):
     assert target.getvalue() == data
 
 
-@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
-def test_losing_the_leader_causes_no_error_and_no_doubled_change(site, fault):
-    site.cluster(3)
-    leader = next(node["id"] for node in site.json("status")["nodes"] if node["state"] == "leader")
-    client = client_of(site, [f"{site.ip(node)}:7400" for node in sorted(site.nodes, key=lambda it: it != leader)])
-    created, done = [], threading.Event()
+@shares_cluster
+def test_pipes_and_links_are_written_through_and_credentials_are_not_overwritten(kms, tmp_path):
+    client = client_of(kms)
+    read_end, write_end = os.pipe()
+    with open(read_end, "rb") as reader:
+        with open(write_end, "wb"):
+            client.encrypt_file("orders", pipe_with(tmp_path / "plain", b"data"), f"/dev/fd/{write_end}")
+        (tmp_path / "encrypted").write_bytes(reader.read())
 
-    def create():
-        while not done.is_set():
-            created.append(client.keys.create_key().key_id)
+    (tmp_path / "link").symlink_to(tmp_path / "decrypted")
+    client.decrypt_file(tmp_path / "encrypted", tmp_path / "link")
+    assert (tmp_path / "decrypted").read_bytes() == b"data"
 
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        writers = [pool.submit(create) for _ in range(4)]
-        try:
-            wait("some keys", lambda: len(created) > 20)
-            site.nodes[leader].send_signal(fault)
-            before = len(created)
-            wait("more keys", lambda: len(created) > before + 50 or any(it.done() for it in writers))
-        finally:
-            done.set()
-        for writer in writers:
-            writer.result()
-    assert sorted(key.id for key in client.list_keys() if not key.aliases) == sorted(created)
+    with pytest.raises(ValueError, match="credential files"):
+        client.decrypt_file(tmp_path / "encrypted", kms.directory / "admin.token")
 
 
-def response_dropper(site):
-    """Returns the address of a proxy to node 1 that swallows the responses to `CreateKey`."""
-    listener = site.cleanup.enter_context(socket.create_server((site.host, 0)))
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(site.directory / "pki/node-1.pem", site.directory / "pki/node-1.key")
-    upstream = ssl.create_default_context(cafile=site.directory / "pki/ca.pem")
+@shares_cluster
+def test_saved_values_may_be_strings(kms):
+    client = client_of(kms)
+    for algorithm in "ecdsa-p256", "ml-kem-768", "x25519":
+        client.keys.create_key(alias=algorithm, algorithm=algorithm)
 
-    def serve():
-        while True:
-            try:
-                client = tls.wrap_socket(listener.accept()[0], server_side=True)
-            except OSError:
-                return
-            with client, upstream.wrap_socket(socket.socket(), server_hostname=site.ip(1)) as node:
-                node.connect((site.ip(1), 7400))
-                request = b""
-                while not request.endswith(b"}") and (more := client.recv(65_536)):
-                    request += more
-                node.sendall(request.replace(b"\r\n\r\n", b"\r\nconnection: close\r\n\r\n"))
-                response = b"".join(iter(lambda node=node: node.recv(65_536), b""))
-                if b"CreateKey" not in request:
-                    client.sendall(response)
+    assert client.decrypt(kms.run("encrypt", "orders", input="hello").stdout) == b"hello"
 
-    threading.Thread(target=serve, daemon=True).start()
-    return f"{site.host}:{listener.getsockname()[1]}"
+    signature = client.sign("ecdsa-p256", b"v1").signature.hex()
+    assert client.verify("ecdsa-p256", b"v1", signature) and not client.verify("ecdsa-p256", b"v2", signature)
+
+    made = client.crypto.encapsulate(key="ml-kem-768")
+    assert client.decapsulate("ml-kem-768", made.ciphertext.hex(), version=1) == made.plaintext
+
+    peer = bytes(range(32))
+    assert len({client.derive_shared_secret("x25519", form, version=1) for form in (peer, peer.hex())}) == 1
 
 
-def test_a_change_whose_response_is_lost_runs_once(site):
-    site.cluster()
-    proxy, node = response_dropper(site), f"{site.ip(1)}:7400"
-    assert client_of(site, [proxy, node]).keys.create_key(alias="first").replayed
-    with pytest.raises(errors.OutcomeUnknownError) as unknown:
-        client_of(site, proxy, timeout=3).keys.create_key(alias="second")
-    assert re.fullmatch(r"[0-9a-f-]{36}@\d+", unknown.value.request_id)
-    assert client_of(site).keys.create_key(alias="second", request_id=unknown.value.request_id).replayed
+@shares_cluster
+def test_addresses_may_be_a_string_and_empty_variables_count_as_unset(kms, monkeypatch):
+    for name in "ADDR", "CA_CERT", "TOKEN_FILE", "CLIENT_CERT", "CLIENT_KEY", "INSTANCE":
+        monkeypatch.setenv(f"CONCLAVE_{name}", "")
 
+    for case in json.loads((ROOT / "tests/inputs/saved/cases.json").read_text())["addresses"]:
+        text = case["text"].replace("<HOST>", kms.ip(1)).replace("<PORT>", "7400")
+        with contextlib.nullcontext() if case["is_valid"] else pytest.raises(conclave.ConfigurationError):
+            assert client_of(kms, text).keys.get_key(key="orders").key, case
 
-def test_a_replaced_token_file_is_read_again(site):
-    site.cluster()
-    add_principal(site, "app", "Reader")
-    client, file = client_of(site, token_file="app.token"), site.directory / "app.token"
-    site.run("token", "revoke", client.access.get_caller().token.id)
     with pytest.raises(errors.UnauthenticatedError):
-        client.encrypt("orders", b"")
-    site.run("token", "create", "app", "--token-out", "new.token")
-    file.write_text((site.directory / "new.token").read_text().strip() + "\r\n", encoding="utf-16")
-    assert client.encrypt("orders", b"")
+        conclave.Client(kms.ip(1), ca_cert=kms.directory / "pki/ca.pem").keys.get_key(key="orders")
 
 
-def test_a_replaced_ca_file_and_client_certificate_are_read_again(site):
-    site.cluster()
-    add_principal(site, "app", "Reader")
-    site.run("principal", "credential", "add", "app", "--cert-san", "conclave://test/principal/app")
-    site.run("pki", "issue", "--dir", "pki", "--principal", "app")
-    own = shutil.copytree(site.directory / "pki", site.directory / "own")
-    files = {"ca_cert": own / "ca.pem", "client_cert": own / "app.pem", "client_key": own / "app.key"}
-    client = site.cleanup.enter_context(conclave.Client(site.environment["CONCLAVE_ADDR"], **files))
-    ciphertext = client.encrypt("orders", b"data")
-    site.replace_ca()
-    with pytest.raises(conclave.UnreachableError):
-        client.decrypt(ciphertext)
-    shutil.copy(site.directory / "pki/ca.pem", own)
-    with pytest.raises(errors.UnauthenticatedError):
-        client.decrypt(ciphertext)
-    site.run("pki", "issue", "--dir", "pki", "--principal", "app")
-    shutil.copytree(site.directory / "pki", own, dirs_exist_ok=True)
-    assert client.decrypt(ciphertext) == b"data"
-    (own / "ca.pem").write_text("half a file")
-    client.close()
-    assert client.decrypt(ciphertext) == b"data"
+@shares_cluster
+def test_a_certificate_and_its_key_may_share_a_pipe_and_a_closed_client_reconnects(kms, tmp_path):
+    kms.run("principal", "create", "app", "--cert-san", "conclave://test/principal/app")
+    kms.run("pki", "issue", "--dir", "pki", "--principal", "app")
+    pki = kms.directory / "pki"
+    both = ((pki / "app.pem").read_text() + (pki / "app.key").read_text()).encode("utf-16")
+
+    client = conclave.Client(kms.ip(1), ca_cert=pki / "ca.pem", client_cert=pipe_with(tmp_path / "both", both))
+    for _ in range(2):
+        assert client.access.get_caller().principal == "app"
+        client.close()
 
 
 def test_bad_settings_and_dead_nodes_are_named(site):

@@ -1,6 +1,6 @@
 //! The forms in which editors, shells, mail and chat leave a file.
 //!
-//! They are listed in `cases.json`, which `tests/programs/test_python_input.py` reads too.
+//! They are listed in `cases.json`, which `tests/conformance/saved_forms.py` reads too.
 
 use std::io::Write;
 use std::sync::LazyLock;
@@ -26,15 +26,15 @@ pub enum Effect {
     Reflow,
 }
 
-pub static CASES: LazyLock<Value> =
+static CASES: LazyLock<Value> =
     LazyLock::new(|| serde_json::from_str(include_str!("cases.json")).unwrap());
 
 /// Returns the cases of one kind.
-pub fn cases(kind: &str) -> &'static [Value] {
+fn cases(kind: &str) -> &'static [Value] {
     CASES[kind].as_array().unwrap()
 }
 
-pub fn name(case: &'static Value) -> &'static str {
+fn name(case: &'static Value) -> &'static str {
     case["name"].as_str().unwrap()
 }
 

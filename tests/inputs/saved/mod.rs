@@ -5,7 +5,6 @@ mod canary;
 mod files;
 mod forms;
 mod property;
-mod sdk;
 mod signatures;
 mod table;
 mod values;

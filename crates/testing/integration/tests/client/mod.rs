@@ -1,7 +1,6 @@
-//! Tests the SDK against scripted nodes over real TLS.
+//! Tests what only the Rust SDK has. `tests/conformance` tests the behavior that all SDKs share.
 
 mod common;
 
 mod debug_output;
-mod failover;
-mod tls;
+mod settings;

@@ -1,0 +1,185 @@
+"""Serves one connection of a scripted node, in gRPC or in Connect with JSON."""
+
+import base64
+import contextlib
+import http.client
+import json
+from dataclasses import dataclass, field
+
+import h2.config
+import h2.connection
+import h2.events
+import h2.exceptions
+from google.protobuf import duration_pb2, json_format, message_factory
+from schema import method_descriptor
+
+from conclave import _codec
+
+# The number in gRPC, and the HTTP status in Connect.
+CODES = {
+    "resource_exhausted": (8, 429),
+    "failed_precondition": (9, 400),
+    "unavailable": (14, 503),
+    "unauthenticated": (16, 401),
+}
+CODE_OF_REASON = {
+    "NO_QUORUM": "unavailable",
+    "OUTCOME_UNKNOWN": "unavailable",
+    "RATE_LIMITED": "resource_exhausted",
+    "UNAUTHENTICATED": "unauthenticated",
+}
+
+
+@dataclass
+class Call:
+    method: str
+    """Such as `Keys/GetKey`, or the path of a request that is not part of the API."""
+    headers: dict
+    body: dict
+    """The request in the JSON form of Protocol Buffers."""
+    connection: int = 0
+
+
+class Respond:
+    """A successful response at the log index `index`. Fields take the values of `conclave.v1`, or JSON."""
+
+    def __init__(self, index=0, **fields):
+        self.index = index
+        self.body = {_json_name(name): _codec.encode(value) for name, value in fields.items()}
+
+
+@dataclass
+class Refuse:
+    reason: str
+    retry_after: float | None = None
+    index: int = 0
+    details: dict = field(default_factory=dict)
+
+    @property
+    def code(self):
+        return CODE_OF_REASON.get(self.reason, "failed_precondition")
+
+    def error_details(self):
+        """Yields the type of each detail, its encoding, and its JSON form."""
+        pairs = (_field(3, _field(1, name) + _field(2, value)) for name, value in self.details.items())
+        encoded = _field(1, self.reason) + _field(2, "conclave") + b"".join(pairs)
+        yield "google.rpc.ErrorInfo", encoded, {"reason": self.reason, "domain": "conclave", "metadata": self.details}
+
+        if self.retry_after is not None:
+            delay = duration_pb2.Duration()
+            delay.FromMilliseconds(round(self.retry_after * 1_000))
+            yield "google.rpc.RetryInfo", _field(1, delay.SerializeToString()), {"retryDelay": delay.ToJsonString()}
+
+
+def serve_connect(channel, react):
+    """`react` returns the step for a call, or `None` to leave the call without a response."""
+    with channel.makefile("rb") as reader:
+        while request_line := reader.readline().decode():
+            headers = _combined(http.client.parse_headers(reader).items())
+            data = reader.read(int(headers.get("content-length", 0)))
+            body = json.loads(data) if headers.get("content-type") == "application/json" else {}
+
+            if step := react(Call(_method(request_line.split()[1]), headers, body)):
+                channel.sendall(_connect_response(step))
+
+
+def serve_grpc(channel, react):
+    """Like `serve_connect`. A response must fit into one frame."""
+    connection = h2.connection.H2Connection(h2.config.H2Configuration(client_side=False, header_encoding="utf-8"))
+    connection.initiate_connection()
+    requests = {}
+
+    while data := channel.recv(65_536):
+        try:
+            events = connection.receive_data(data)
+        except h2.exceptions.ProtocolError:
+            return
+
+        for event in events:
+            if isinstance(event, h2.events.RequestReceived):
+                requests[event.stream_id] = _combined(event.headers), bytearray()
+            elif isinstance(event, h2.events.DataReceived):
+                requests[event.stream_id][1].extend(event.data)
+                connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
+            elif isinstance(event, h2.events.StreamEnded):
+                call = _grpc_call(*requests.pop(event.stream_id))
+                if step := react(call):
+                    # The client may have reset the stream or ended the connection in the same packet.
+                    with contextlib.suppress(h2.exceptions.ProtocolError):
+                        _send_grpc_response(connection, event.stream_id, call.method, step)
+        channel.sendall(connection.data_to_send())
+
+
+def _connect_response(step):
+    if isinstance(step, Refuse):
+        _, status = CODES[step.code]
+        details = [
+            {"type": name, "value": base64.b64encode(encoded).decode().rstrip("="), "debug": debug}
+            for name, encoded, debug in step.error_details()
+        ]
+        body = json.dumps({"code": step.code, "message": "scripted", "details": details})
+    else:
+        status = 200
+        body = json.dumps(step.body)
+
+    headers = [("content-type", "application/json"), ("content-length", len(body)), *_index_header(step)]
+    lines = [f"HTTP/1.1 {status} Scripted", *(f"{name}: {value}" for name, value in headers), "", body]
+    return "\r\n".join(lines).encode()
+
+
+def _grpc_call(headers, frame):
+    method = _method(headers[":path"])
+    if method.startswith("/"):
+        return Call(method, headers, {})
+
+    request = message_factory.GetMessageClass(method_descriptor(method).input_type).FromString(bytes(frame[5:]))
+    return Call(method, headers, json_format.MessageToDict(request))
+
+
+def _send_grpc_response(connection, stream, method, step):
+    headers = [(":status", "200"), ("content-type", "application/grpc"), *_index_header(step)]
+    if isinstance(step, Refuse):
+        code, _ = CODES[step.code]
+        status = bytes([1 << 3, code])
+        for name, encoded, _ in step.error_details():
+            status += _field(3, _field(1, f"type.googleapis.com/{name}") + _field(2, encoded))
+        headers += [("grpc-status", str(code)), ("grpc-message", "scripted")]
+        headers += [("grpc-status-details-bin", base64.b64encode(status))]
+        connection.send_headers(stream, headers, end_stream=True)
+        return
+
+    encoded = b""
+    if step.body:
+        response = message_factory.GetMessageClass(method_descriptor(method).output_type)()
+        encoded = json_format.ParseDict(step.body, response).SerializeToString()
+    connection.send_headers(stream, headers)
+    connection.send_data(stream, len(encoded).to_bytes(5) + encoded)
+    connection.send_headers(stream, [("grpc-status", "0")], end_stream=True)
+
+
+def _method(path):
+    return path.removeprefix("/conclave.v1.")
+
+
+def _combined(headers):
+    """Joins the values of a repeated header, so that a case sees the repetition."""
+    values = {}
+    for name, value in headers:
+        values.setdefault(name.lower(), []).append(value)
+    return {name: ", ".join(parts) for name, parts in values.items()}
+
+
+def _index_header(step):
+    return [("x-conclave-index", str(step.index))] if step.index else []
+
+
+def _json_name(name):
+    first, *rest = name.split("_")
+    return first + "".join(word.capitalize() for word in rest)
+
+
+def _field(number, value):
+    """Encodes a length-delimited field of less than 16 KiB."""
+    data = value.encode() if isinstance(value, str) else value
+    high, low = divmod(len(data), 128)
+    return bytes([number << 3 | 2, *([low | 128, high] if high else [low])]) + data
