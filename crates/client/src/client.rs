@@ -1,7 +1,7 @@
 //! The `Client` type and the state shared by its clones.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::Duration;
 
 use conclave_formats::approval_reason;
@@ -23,6 +23,7 @@ pub struct Client {
     pub(crate) approval_reason: Option<HeaderValue>,
     pub(crate) reason_recorded: Option<Arc<AtomicBool>>,
     pub(crate) keeps_approvers: bool,
+    pub(crate) waits_for_rate_limits: bool,
     pub(crate) audit_request_id: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
     pub(crate) context: Vec<u8>,
@@ -35,6 +36,9 @@ pub(crate) struct ClientState {
     /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
     pub(crate) spreader: Spreader,
+    /// Dropping this ends the thread that renews the token file.
+    pub(crate) renewal_thread: OnceLock<mpsc::Sender<()>>,
+    pub(crate) renewal_error: Mutex<Option<Error>>,
     pub(crate) branch_keys: Arc<BranchKeyCache>,
 }
 
@@ -45,7 +49,12 @@ impl Client {
     }
 
     /// Creates a client. `nodes` must not be empty.
-    pub(crate) fn new(nodes: Vec<NodeEndpoint>, caller: AttemptSender, timeout: Duration) -> Self {
+    pub(crate) fn new(
+        nodes: Vec<NodeEndpoint>,
+        caller: AttemptSender,
+        timeout: Duration,
+        cache_size: usize,
+    ) -> Self {
         let preferred = AtomicUsize::new(0);
         Client {
             inner: Arc::new(ClientState {
@@ -53,12 +62,15 @@ impl Client {
                 caller,
                 preferred,
                 spreader: Spreader::default(),
-                branch_keys: Arc::default(),
+                renewal_thread: OnceLock::new(),
+                renewal_error: Mutex::default(),
+                branch_keys: Arc::new(BranchKeyCache::new(cache_size)),
             }),
             timeout,
             approval_reason: None,
             reason_recorded: None,
             keeps_approvers: false,
+            waits_for_rate_limits: true,
             audit_request_id: None,
             context: Vec::new(),
         }
@@ -105,12 +117,21 @@ impl Client {
         Client { timeout, ..self.clone() }
     }
 
+    /// Returns a client whose calls fail with `RATE_LIMITED` at once, instead of waiting within their timeout. It shares the
+    /// connections of this client.
+    #[must_use]
+    pub fn failing_on_rate_limits(&self) -> Client {
+        Client { waits_for_rate_limits: false, ..self.clone() }
+    }
+
     /// Returns a client with the same settings and credentials that shares no connection with this one. Use it in another
     /// runtime, or in a forked child. No file is read, so it also works after the process has dropped its privileges.
     #[must_use]
     pub fn detached(&self) -> Client {
         let nodes = self.inner.nodes.iter().map(NodeEndpoint::detached).collect();
-        let Client { inner, .. } = Client::new(nodes, self.inner.caller.detached(), self.timeout);
+        let cache_size = self.inner.branch_keys.capacity;
+        let Client { inner, .. } =
+            Client::new(nodes, self.inner.caller.detached(), self.timeout, cache_size);
         Client { inner, ..self.clone() }
     }
 

@@ -17,5 +17,7 @@ pub const REASON_RECORDED: &str = "x-conclave-reason-recorded";
 pub const DOMAIN: &str = "conclave";
 /// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
 pub const NEXT: &str = "next";
+/// The key of the `ErrorInfo` metadata entry which says that waiting for an election at this node is futile.
+pub const OUT_OF_SERVICE: &str = "out_of_service";
 /// The key of the `ErrorInfo` metadata entry with the number of policies for which [`KEEP_APPROVERS`] refused a change.
 pub const UNSATISFIABLE_POLICIES: &str = "unsatisfiable_policies";

@@ -1,30 +1,43 @@
-"""One attempt at one node, over a pool of HTTPS connections."""
+"""One attempt at one address."""
 
-import contextlib
 import http.client
 import itertools
 import json
-import os
-import socket
+import ssl
 import struct
-import threading
 import time
 from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any
 
 from . import errors
+from ._connections import Connection, ConnectionPool
 from ._error import ConclaveError, UnreachableError
+from ._hung_node import HungNodeDetector, NodeHangsError
+from ._search import Health, Search, check_health
 from ._settings import TlsFiles
 
 BY_REASON = {kind.reason: kind for kind in ConclaveError.__subclasses__() if kind.__module__ == errors.__name__}
-MAX_IDLE_CONNECTIONS = 64
+# If the first connection to a client's only address takes longer, the address may have led to a node that hangs.
+FIRST_CONNECTION_S = 0.75
+# The minimum interval between searches that find nothing.
+SEARCH_PAUSE_S = 1.0
+# For how long after the failure of a stream each new one begins with a search.
+STREAM_SEARCH_S = 60.0
 # The flags and the length of a message in a stream.
 ENVELOPE, END_OF_STREAM = struct.Struct(">BI"), 2
 
 
 class ResponseLostError(UnreachableError):
     """The request was sent, but no response of a node has arrived."""
+
+
+class AbandonedError(ResponseLostError):
+    """The node seems to hang, and another one at the same address is ready."""
+
+
+class NoReadyNodeError(UnreachableError):
+    """Nothing was sent, but the address may be a load balancer's that will soon lead to a ready node."""
 
 
 @dataclass
@@ -34,27 +47,67 @@ class Response:
 
 
 class Node:
-    def __init__(self, host: str, port: int, tls: TlsFiles) -> None:
-        self._host, self._port, self._tls = host, port, tls
-        self._idle: list[http.client.HTTPSConnection] = []
-        self._lock = threading.Lock()
-        self._process = os.getpid()
+    def __init__(self, host: str, port: int, tls: TlsFiles, *, is_only: bool) -> None:
+        """A client's only address may be a load balancer's, so the client looks for other nodes behind it."""
+        self.is_only = is_only
+        self._host = host
+        self._port = port
+        self._tls = tls
+        self._pool = ConnectionPool(host, port, tls)
         self._streams = itertools.count()
+        self._stream_failed_at = float("-inf")
+        self._next_search = 0.0
 
-    def post(self, method: str, body: bytes, headers: dict[str, str], timeout: float, *, reuse: bool) -> Response:
-        """Raises the node's refusal, `ResponseLostError`, or `UnreachableError` if nothing was sent."""
-        connection = (self._take_idle() if reuse else None) or self._connect(timeout)
+    def detached(self) -> "Node":
+        """Returns the same node with a pool of its own."""
+        return Node(self._host, self._port, self._tls, is_only=self.is_only)
+
+    def connection(self, timeout: float, *, reuse: bool, waited: float) -> Connection:
+        """Returns an idle or a new connection. A call that has `waited` long gives a slow link more time."""
+        idle = self._pool.take_idle() if reuse else None
+        limit = max(FIRST_CONNECTION_S, waited) if self.is_only else timeout
+        return idle or self._connect(min(timeout, limit))
+
+    def search(self, deadline: float) -> tuple[Connection | None, Health]:
+        """Returns a connection to a ready node behind this address, if any, and the best health that was seen."""
+        if time.monotonic() < self._next_search:
+            return None, Health.SILENT
+
+        search = Search(self._pool, deadline)
+        connection = search.run()
+        if search.best() < Health.AWAITING_QUORUM and time.monotonic() < deadline:
+            self._next_search = time.monotonic() + SEARCH_PAUSE_S
+        return connection, search.best()
+
+    def post(
+        self,
+        connection: Connection,
+        method: str,
+        body: bytes,
+        headers: dict[str, str],
+        *,
+        timeout: float,
+        patience: float,
+    ) -> Response:
+        """Raises the node's refusal or `ResponseLostError`. A node that hangs is left after `patience` seconds."""
         try:
             connection.sock.settimeout(timeout)
             connection.request("POST", f"/conclave.v1.{method}", body, headers)
-            response = connection.getresponse()
+            if self.is_only:
+                response = HungNodeDetector(self._pool, connection, timeout, patience).response()
+            else:
+                response = connection.getresponse()
             data = response.read()
         except (OSError, http.client.HTTPException) as error:
-            connection.close()
-            # The other connections are likely to be dead too.
-            self.close()
-            raise self._failure(ResponseLostError, error) from None
-        self._give_back(connection)
+            self._pool.discard(connection)
+            kind = AbandonedError if isinstance(error, NodeHangsError) else ResponseLostError
+            raise self._failure(kind, error) from None
+
+        if response.status == http.HTTPStatus.SERVICE_UNAVAILABLE:
+            self._pool.discard(connection)
+        else:
+            self._pool.give_back(connection)
+
         try:
             parsed = json.loads(data)
         except ValueError:
@@ -69,10 +122,23 @@ class Node:
         self, method: str, body: bytes, headers: dict[str, str], open_timeout: float, timeout: float
     ) -> Generator[dict[str, Any], None, None]:
         """Yields the messages of a streaming call, which has a connection of its own."""
-        connection, headers = (
-            self._connect(open_timeout, next(self._streams)),
-            headers | {"content-type": "application/connect+json"},
-        )
+        # A stream is reopened often, and one that waits for a hung node delays a revocation.
+        found = self.search(time.monotonic() + open_timeout)[0] if self.is_only and self._has_failed_lately() else None
+        try:
+            connection = found or self._connect(open_timeout, next(self._streams))
+            connection.sock.settimeout(open_timeout)
+            yield from self._messages(connection, method, body, headers, timeout)
+        except ConclaveError:
+            self._stream_failed_at = time.monotonic()
+            raise
+
+    def _has_failed_lately(self) -> bool:
+        return time.monotonic() - self._stream_failed_at < STREAM_SEARCH_S
+
+    def _messages(
+        self, connection: Connection, method: str, body: bytes, headers: dict[str, str], timeout: float
+    ) -> Generator[dict[str, Any], None, None]:
+        headers = headers | {"content-type": "application/connect+json"}
         try:
             channel = connection.sock
             connection.request("POST", f"/conclave.v1.{method}", ENVELOPE.pack(0, len(body)) + body, headers)
@@ -99,60 +165,30 @@ class Node:
     def ready_latency(self, timeout: float) -> float | None:
         """Returns how long the node takes for a health check, or `None` if it is not ready."""
         try:
-            connection = self._take_idle() or self._connect(timeout)
+            connection = self._pool.take_idle() or self._connect(timeout)
         except ConclaveError:
             return None
-        try:
-            began = time.monotonic()
-            connection.sock.settimeout(timeout)
-            connection.request("GET", "/readyz")
-            response = connection.getresponse()
-            response.read()
-        except (OSError, http.client.HTTPException):
+
+        began = time.monotonic()
+        if check_health(connection, timeout) is not Health.READY:
             connection.close()
             return None
-        self._give_back(connection)
-        return time.monotonic() - began if response.status == http.HTTPStatus.OK else None
+        self._pool.give_back(connection)
+        return time.monotonic() - began
 
     def close(self) -> None:
-        while connection := self._take_idle():
-            connection.close()
+        self._pool.close()
 
-    def _connect(self, timeout: float, skip: int = 0) -> http.client.HTTPSConnection:
-        """If the host has several IP addresses, `skip` selects the one to use, so that streams try each in turn."""
-        connection = http.client.HTTPSConnection(self._host, self._port, timeout=timeout, context=self._tls.reread())
+    def _connect(self, timeout: float, skip: int = 0) -> Connection:
         try:
-            if skip:
-                found = socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)
-                with contextlib.suppress(ConnectionRefusedError):
-                    plain = socket.create_connection((str(found[skip % len(found)][4][0]), self._port), timeout)
-                    connection.sock = self._tls.context.wrap_socket(plain, server_hostname=self._host)
-            if not connection.sock:
-                connection.connect()
+            return self._pool.connect(timeout, skip)
         except OSError as error:
-            connection.close()
-            raise self._failure(UnreachableError, error) from None
-        return connection
-
-    def _take_idle(self) -> http.client.HTTPSConnection | None:
-        # A forked process must not share its parent's TLS sessions.
-        if self._process != os.getpid():
-            self._idle, self._lock, self._process = [], threading.Lock(), os.getpid()
-        with self._lock:
-            while self._idle:
-                connection = self._idle.pop()
-                # An older connection would still present the replaced client certificate.
-                if getattr(connection.sock, "context", None) is self._tls.context:
-                    return connection
-                connection.close()
-        return None
-
-    def _give_back(self, connection: http.client.HTTPSConnection) -> None:
-        with self._lock:
-            if connection.sock and len(self._idle) < MAX_IDLE_CONNECTIONS:
-                self._idle.append(connection)
-                return
-        connection.close()
+            # A load balancer closes a connection during the handshake if no node is ready, as during an election.
+            is_closed = isinstance(
+                error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ConnectionResetError | BrokenPipeError
+            )
+            may_pass = self.is_only and (is_closed or isinstance(error, TimeoutError))
+            raise self._failure(NoReadyNodeError if may_pass else UnreachableError, error) from None
 
     def _failure(self, kind: type[UnreachableError], cause: object) -> UnreachableError:
         advice = "check the address, the CA certificate, and that the node runs"

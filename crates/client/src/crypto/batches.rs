@@ -1,6 +1,6 @@
 //! Batches of up to 1000 cryptographic calls in one request of at most 1 MiB.
 
-use super::earlier_releases::{check_mac, check_sign, check_verify, unchecked};
+use super::earlier_releases::{check_encrypt, check_mac, check_sign, check_verify, unchecked};
 use crate::client::Client;
 use crate::error::Error;
 use conclave_proto::{rpc, v1};
@@ -12,7 +12,7 @@ macro_rules! batches {
                 $(#[$doc])*
                 ///
                 /// The request has up to 1000 items and at most 1 MiB. Results are in input order, and a failed item
-                /// does not affect the others.
+                /// does not affect the others. Items that exceed a rate limit are sent again within the timeout.
                 ///
                 /// # Errors
                 /// Per item, as for the single call; for the batch, `INVALID_ARGUMENT` or a
@@ -20,7 +20,7 @@ macro_rules! batches {
                 pub async fn $name(&self, items: Vec<v1::$item>) -> Result<Vec<Result<v1::$answer, Error>>, Error> {
                     use v1::$result::Result::{Done, Refused};
                     let checks: Vec<_> = items.iter().map($check).collect();
-                    let answer = self.call::<rpc::$rpc>(v1::$request { items }).await?;
+                    let answer = self.call_batch::<rpc::$rpc>(v1::$request { items }).await?;
                     let results = answer.results.into_iter().zip(checks).map(|(it, check)| match it.result {
                         Some(Done(answer)) => check(answer),
                         Some(Refused(refusal)) => Err(Error::of_item(refusal)),
@@ -35,7 +35,7 @@ macro_rules! batches {
 
 batches! {
     /// Encrypts several plaintexts.
-    fn batch_encrypt(EncryptRequest) -> EncryptAnswer = BatchEncrypt(BatchEncryptRequest), encrypt_result, unchecked;
+    fn batch_encrypt(EncryptRequest) -> EncryptAnswer = BatchEncrypt(BatchEncryptRequest), encrypt_result, check_encrypt;
     /// Decrypts several ciphertexts.
     fn batch_decrypt(DecryptRequest) -> DecryptAnswer = BatchDecrypt(BatchDecryptRequest), decrypt_result, unchecked;
     /// Re-encrypts several ciphertexts under the newest versions of their keys.

@@ -4,8 +4,8 @@ use conclave_formats::metadata::INDEX;
 use conclave_formats::metadata::INSTANCE;
 use conclave_formats::metadata::MIN_INDEX;
 use std::error::Error as _;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use conclave_proto::{codec, rpc};
@@ -19,7 +19,7 @@ use tonic::{Code, Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::connection::{TLS_FAILURE, TransportError};
+use super::connection::{Connection, TLS_FAILURE, TransportError};
 use super::credentials::{CredentialStore, Credentials};
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{ConnectionHandle, NodeEndpoint};
@@ -45,6 +45,31 @@ pub(crate) enum AttemptOutcome {
     NotSent(Error),
     /// The request may have been sent but no response arrived, so it may have taken effect.
     Lost(Error),
+}
+
+/// The connection on which an attempt has sent its request, once it has.
+#[derive(Default)]
+pub(crate) struct SentOn(Mutex<Option<Connection>>);
+
+impl SentOn {
+    pub(super) fn is_sent(&self) -> bool {
+        self.lock().is_some()
+    }
+
+    pub(super) fn connection(&self) -> Option<Connection> {
+        self.lock().clone()
+    }
+
+    /// Notes that the node has served the request, which spares concurrent calls a health check.
+    pub(super) fn note_served(&self) {
+        if let Some(connection) = &*self.lock() {
+            connection.liveness.note_response(true);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Connection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The timeouts of one attempt, both measured from its start.
@@ -116,7 +141,7 @@ impl AttemptSender {
         // This health check also works on sealed nodes and involves no other node.
         let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
         let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
-        match self.attempt(node, &call, 0, budget, &AtomicBool::new(false)).await {
+        match self.attempt(node, &call, 0, budget, &SentOn::default()).await {
             AttemptOutcome::Answered(_) | AttemptOutcome::Refused(_) => Ok(()),
             AttemptOutcome::NotSent(error) | AttemptOutcome::Lost(error) => Err(error),
         }
@@ -138,7 +163,7 @@ impl AttemptSender {
         }
     }
 
-    /// Makes one attempt, requiring the node's state to be at least at `min_index`, and sets `is_sent` before the request
+    /// Makes one attempt, requiring the node's state to be at least at `min_index`, and sets `sent_on` before the request
     /// goes out. Repeats the attempt if the handshake fails or the node refuses the credentials, and their files have changed.
     pub(crate) async fn attempt(
         &self,
@@ -146,12 +171,12 @@ impl AttemptSender {
         call: &EncodedCall,
         min_index: u64,
         budget: AttemptTimeouts,
-        is_sent: &AtomicBool,
+        sent_on: &SentOn,
     ) -> AttemptOutcome {
         let (start, mut may_renew) = (Instant::now(), true);
         let end = start + budget.answer;
         loop {
-            is_sent.store(false, Ordering::Relaxed);
+            *sent_on.lock() = None;
             let credentials = self.credentials.current();
             let tls = &credentials.tls.config;
             let wire =
@@ -176,7 +201,7 @@ impl AttemptSender {
             let ConnectionHandle { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
             let message = self.message(call, &credentials, min_index, left);
-            is_sent.store(true, Ordering::Relaxed);
+            *sent_on.lock() = Some(connection.clone());
             let sent = rpc::unary_encoded(connection, origin, call.path, message);
             let Ok(outcome) = timeout_at(end, sent).await else {
                 node.forget();

@@ -23,6 +23,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
 
+use super::liveness::Liveness;
 use super::socket::Socket;
 use super::tls::ALPN_H2;
 
@@ -31,12 +32,15 @@ const AGENT: HeaderValue =
 
 /// Starts the description of a failed TLS handshake.
 pub(crate) const TLS_FAILURE: &str = "TLS: ";
+/// Describes a connection that was accepted and then closed.
+pub(super) const NO_READY_NODE: &str = "the connection was closed during the TLS handshake; a load balancer does that if no node is ready";
 
 /// An open connection; clones share it.
 #[derive(Clone)]
 pub(crate) struct Connection {
     send: SendRequest<Body>,
     tls: Arc<ClientConfig>,
+    pub(super) liveness: Arc<Liveness>,
 }
 
 impl Connection {
@@ -58,7 +62,7 @@ impl Connection {
             .map_err(|error| format!("HTTP/2: {}", chain(&error)))?;
         // The driver's result can be ignored: its errors also reach every affected request.
         tokio::spawn(async move { driver.await.ok() });
-        Ok(Connection { send, tls })
+        Ok(Connection { send, tls, liveness: Arc::default() })
     }
 
     /// Whether the connection is still open, and was made with the certificates of `tls`.
@@ -90,8 +94,8 @@ async fn tls_stream(
     tcp.set_nodelay(true).map_err(|error| error.to_string())?;
     let stream = TlsConnector::from(tls).connect(name, Socket(tcp)).await;
     stream.map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
-            "the connection was closed during the TLS handshake; a load balancer does that if no node is ready".to_owned()
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            NO_READY_NODE.to_owned()
         }
         _ => format!("{TLS_FAILURE}{error}"),
     })

@@ -27,13 +27,21 @@ pub(crate) struct NodeEndpoint {
     state: Mutex<EndpointState>,
     /// Held while a connection is opened, so that concurrent calls share it.
     connecting: tokio::sync::Mutex<()>,
-    /// Held during a health check, so that concurrent calls share its result.
-    pub(super) probing: tokio::sync::Mutex<()>,
     /// Held while [`super::spreading`] checks the node.
     pub(super) surveying: tokio::sync::Mutex<()>,
-    /// Held during a search for another node behind this address. Holds the end of the last search, and whether it
-    /// succeeded.
-    pub(super) searched: tokio::sync::Mutex<Option<(Instant, bool)>>,
+    /// Held during a search for another node behind this address. Holds the end of the last search, and its result.
+    pub(super) searched: tokio::sync::Mutex<Option<(Instant, SearchResult)>>,
+}
+
+/// What a search has found behind an address, from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SearchResult {
+    /// Every connection has failed, or has led to a node that cannot serve.
+    Nothing,
+    /// A node may serve after an election.
+    AwaitingQuorum,
+    /// The cached connection now leads to a node that serves.
+    Serving,
 }
 
 #[derive(Default)]
@@ -43,11 +51,10 @@ struct EndpointState {
     more: Vec<Connection>,
     turn: usize,
     latencies: Latencies,
-    /// When the node last responded, and whether it was serving.
-    responded: Option<(Instant, bool)>,
 }
 
 /// The connection and origin URI needed to send one gRPC call to a node.
+#[derive(Clone)]
 pub(crate) struct ConnectionHandle {
     pub(crate) connection: Connection,
     pub(crate) origin: Uri,
@@ -84,7 +91,6 @@ impl NodeEndpoint {
             resolves_inline: false,
             state: Mutex::default(),
             connecting: tokio::sync::Mutex::default(),
-            probing: tokio::sync::Mutex::default(),
             surveying: tokio::sync::Mutex::default(),
             searched: tokio::sync::Mutex::default(),
         })
@@ -125,13 +131,17 @@ impl NodeEndpoint {
             return Ok(handle);
         }
         let handle = self.connect(tls, skip).await?;
+        // A search may have found a serving node meanwhile.
+        if let Some(found) = self.cached(tls) {
+            return Ok(found);
+        }
         self.adopt(handle.connection.clone());
         Ok(handle)
     }
 
     fn cached(&self, tls: &Arc<ClientConfig>) -> Option<ConnectionHandle> {
         let connection = self.state().open.clone().filter(|open| open.is_usable_with(tls))?;
-        Some(ConnectionHandle { connection, origin: self.origin.clone(), reused: true })
+        Some(self.handle(connection))
     }
 
     /// Opens a connection without caching it. If the host has several IP addresses, `skip` selects the first to try.
@@ -157,7 +167,7 @@ impl NodeEndpoint {
         connection::certificate_refusal(&addresses, self.name.clone(), Arc::clone(tls)).await
     }
 
-    async fn resolve(&self, skip: usize) -> Result<Vec<SocketAddr>, String> {
+    pub(super) async fn resolve(&self, skip: usize) -> Result<Vec<SocketAddr>, String> {
         let found = match self.resolves_inline {
             true => (&*self.host, self.port).to_socket_addrs().map(Vec::from_iter),
             false => tokio::net::lookup_host((&*self.host, self.port)).await.map(Vec::from_iter),
@@ -186,9 +196,7 @@ impl NodeEndpoint {
             state.more.get(state.turn).filter(|it| it.is_usable_with(tls)).cloned()
         });
         match further.flatten() {
-            Some(connection) => {
-                Ok(ConnectionHandle { connection, origin: self.origin.clone(), reused: true })
-            }
+            Some(connection) => Ok(self.handle(connection)),
             None => self.wire(tls).await,
         }
     }
@@ -219,14 +227,9 @@ impl NodeEndpoint {
         (state.more, state.latencies) = Default::default();
     }
 
-    /// Notes that the node has responded, and whether it can serve requests.
-    pub(crate) fn note_response(&self, is_serving: bool) {
-        self.state().responded = Some((Instant::now(), is_serving));
-    }
-
-    /// Returns whether the node was serving at its last response, if that came after `since`.
-    pub(crate) fn response_since(&self, since: Instant) -> Option<bool> {
-        self.state().responded.filter(|(at, _)| *at > since).map(|(_, is_serving)| is_serving)
+    /// Returns a handle for a connection to this address that is already in use.
+    pub(super) fn handle(&self, connection: Connection) -> ConnectionHandle {
+        ConnectionHandle { connection, origin: self.origin.clone(), reused: true }
     }
 
     fn state(&self) -> MutexGuard<'_, EndpointState> {

@@ -1,17 +1,17 @@
 //! Retries and failover for one call: node order, the overall deadline, and the error reported at the end.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use conclave_formats::metadata::MIN_INDEX;
 use conclave_proto::rpc::{self, Change, Effect, Rpc};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::attempt::{AttemptOutcome, AttemptTimeouts, no_answer};
+use super::attempt::{AttemptOutcome, AttemptTimeouts, SentOn, no_answer};
+use super::connection::NO_READY_NODE;
 use super::encoded_call::{AnyResponse, EncodedCall};
-use super::node::NodeEndpoint;
+use super::node::{NodeEndpoint, SearchResult};
 use super::rerouting::RerouteRules;
 use crate::client::Client;
 use crate::error::Error;
@@ -25,6 +25,11 @@ const MAX_BACKOFF: Duration = Duration::from_millis(500);
 const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// An attempt is not started if less than this remains until the deadline.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+/// A call pauses only if this much remains afterwards, or a tenth of its timeout. An attempt that runs out of time would
+/// turn a clear refusal into an unknown outcome.
+const TIME_AFTER_PAUSE: Duration = Duration::from_millis(500);
+/// Its calls do not wait out a rate limit. For a share, that refusal means that the share is invalid.
+const OPERATOR_SERVICE: &str = "/conclave.v1.Operator/";
 
 /// The mutations that return a secret only to their first attempt.
 const SECRET_ONLY_ONCE: [&str; 7] = [
@@ -127,6 +132,10 @@ impl Client {
         call.audit_request_id = self.audit_request_id.clone();
         let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
         let answer = self.run(kind, &call, &is_good).await?;
+        if kind.request_id().is_some() {
+            let changed_key = answer.downcast_ref();
+            self.apply_own_change(changed_key).await;
+        }
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))
     }
 
@@ -153,7 +162,9 @@ impl Client {
         kind.saw(self.inner.caller.index());
         let mut seen = FailedAttempts::default();
         let mut pause = INITIAL_BACKOFF;
-        let (mut is_first_round, mut has_searched, mut has_abandoned) = (true, false, false);
+        let mut is_first_round = true;
+        let mut has_searched = false;
+        let mut has_abandoned = false;
         let mut spread = call.is_spread().then(|| self.spread());
         let chosen = spread.as_ref().and_then(|it| it.place);
         let prefer = |place| {
@@ -179,10 +190,12 @@ impl Client {
                 let time = CallDeadline { end, waiting };
                 let rules = RerouteRules {
                     may_skip: is_first_round && !has_skipped,
-                    patience: patience(kind, call).filter(|_| !has_abandoned),
+                    patience: self.patience(kind, call).filter(|_| !has_abandoned),
                 };
+                let sent_on = SentOn::default();
+                let attempt = self.ask(node, &mut kind, is_first, call, time, &sent_on);
                 let (outcome, instead) =
-                    self.ask_or_reroute(place, &mut kind, is_first, rules, call, time).await;
+                    self.ask_or_reroute(place, pin!(attempt), rules, &sent_on).await;
                 if let Some(other) = instead {
                     queue.retain(|queued| *queued != other);
                     queue.push_front(other);
@@ -190,9 +203,23 @@ impl Client {
                     // On a slow link every node seems to hang, so a request is sent again early only once.
                     has_abandoned |= matches!(outcome, AttemptOutcome::Lost(_));
                 }
+
+                if let AttemptOutcome::Refused(error) = &outcome
+                    && let Some(delay) = self.rate_limit_delay(call, error)
+                    && let Some(spare) = self.time_to_pause(end).checked_sub(delay)
+                {
+                    // Without jitter, all waiting calls would return together.
+                    sleep(delay + jitter(pause.min(spare))).await;
+                    pause = (pause * 2).min(MAX_BACKOFF);
+                    seen.best = Some(error.clone());
+                    // Each node has its own limit, and the call must not evade it.
+                    queue.push_front(place);
+                    continue;
+                }
+
                 match outcome {
                     AttemptOutcome::Answered(answer) if is_good(&answer) => {
-                        node.note_response(true);
+                        sent_on.note_served();
                         prefer(place);
                         return Ok(answer);
                     }
@@ -243,16 +270,21 @@ impl Client {
             // An address may be a load balancer's, with a node behind it that can serve. The refusal of a call that
             // must not be sent twice proves that it had no effect, unless its outcome is unknown.
             let may_repeat = kind != RetryKind::Once || !seen.may_have_run;
-            if may_repeat && !has_searched && !refusing.is_empty() {
-                has_searched = true;
-                if timeout_at(end, self.search_behind_all(&refusing)).await == Ok(true) {
+            let mut found = SearchResult::Nothing;
+            if may_repeat && (self.has_one_address() || !(has_searched || refusing.is_empty())) {
+                let places = if self.has_one_address() { vec![0] } else { refusing };
+                let search = timeout(self.time_to_pause(end), self.search_behind_all(&places));
+                found = search.await.unwrap_or(SearchResult::Nothing);
+                if !std::mem::replace(&mut has_searched, true) && found == SearchResult::Serving {
                     continue;
                 }
             }
-            let is_last_round = !seen.should_retry_round(self.inner.nodes.len());
-            let left = end.saturating_duration_since(Instant::now());
+
+            let may_succeed = seen.should_retry_round()
+                || (self.has_one_address()
+                    && (seen.no_ready_node || found != SearchResult::Nothing));
             let wait = seen.retry_after.take().unwrap_or(pause).max(pause);
-            if is_last_round || left < wait + SHORTEST_ATTEMPT {
+            if !may_succeed || self.time_to_pause(end) < wait {
                 return Err(seen.verdict(kind));
             }
             sleep(wait).await;
@@ -260,29 +292,56 @@ impl Client {
         }
     }
 
-    /// Makes one attempt at the node `place`, but gives up if another node is more likely to respond, and then also returns
+    /// Returns the longest pause that leaves enough time for another attempt before `end`.
+    fn time_to_pause(&self, end: Instant) -> Duration {
+        let reserve = (self.timeout / 10).clamp(SHORTEST_ATTEMPT, TIME_AFTER_PAUSE);
+        end.saturating_duration_since(Instant::now() + reserve)
+    }
+
+    /// Returns the delay that a node has asked for, if the call should wait out a rate limit.
+    fn rate_limit_delay(&self, call: &EncodedCall, error: &Error) -> Option<Duration> {
+        let waits = error.reason == Reason::RateLimited
+            && self.waits_for_rate_limits
+            && !call.path.starts_with(OPERATOR_SERVICE);
+        let delay_ms = error.retry_after_ms.filter(|_| waits)?;
+        // The delay was rounded down.
+        Some(Duration::from_millis(u64::from(delay_ms) + 1))
+    }
+
+    /// Returns [`RerouteRules::patience`] for a call.
+    fn patience(&self, kind: RetryKind, call: &EncodedCall) -> Option<Duration> {
+        if matches!(kind, RetryKind::Once | RetryKind::LongRead) {
+            return None;
+        }
+        if SECRET_ONLY_ONCE.contains(&call.path) {
+            // With several addresses, the attempt ends after its share of the time anyway.
+            return self.has_one_address().then(|| self.timeout / 3);
+        }
+        Some(TIME_PER_BYTE * u32::try_from(call.request.len()).unwrap_or(u32::MAX))
+    }
+
+    /// Runs an attempt at the node `place`, but gives up if another node is more likely to respond, and then also returns
     /// that node's place.
     async fn ask_or_reroute(
         &self,
         place: usize,
-        kind: &mut RetryKind,
-        is_first: bool,
+        attempt: impl Future<Output = AttemptOutcome>,
         rules: RerouteRules,
-        call: &EncodedCall,
-        time: CallDeadline,
+        sent_on: &SentOn,
     ) -> (AttemptOutcome, Option<usize>) {
-        let (node, begun) = (&self.inner.nodes[place], Instant::now());
-        let is_sent = AtomicBool::new(false);
+        let node = &self.inner.nodes[place];
+        let begun = Instant::now();
         let other = tokio::select! {
             biased;
-            outcome = self.ask(node, kind, is_first, call, time, &is_sent) => return (outcome, None),
-            other = self.better_node(place, rules, &is_sent) => other,
+            outcome = attempt => return (outcome, None),
+            other = self.better_node(place, rules, sent_on) => other,
         };
+
         if other != place {
             node.forget();
         }
         let error = no_answer(node, begun.elapsed());
-        match is_sent.load(Ordering::Relaxed) {
+        match sent_on.is_sent() {
             true => (AttemptOutcome::Lost(error), Some(other)),
             false => (AttemptOutcome::NotSent(error), Some(other)),
         }
@@ -297,17 +356,17 @@ impl Client {
         is_first: bool,
         call: &EncodedCall,
         time: CallDeadline,
-        is_sent: &AtomicBool,
+        sent_on: &SentOn,
     ) -> AttemptOutcome {
         let caller = &self.inner.caller;
         let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
             return match caller
-                .attempt(node, call, caller.index(), time.budget(*kind), is_sent)
+                .attempt(node, call, caller.index(), time.budget(*kind), sent_on)
                 .await
             {
                 AttemptOutcome::Refused(error) if is_ahead_of_cluster(&error) => {
                     caller.forget_index();
-                    caller.attempt(node, call, 0, time.budget(*kind), is_sent).await
+                    caller.attempt(node, call, 0, time.budget(*kind), sent_on).await
                 }
                 attempt => attempt,
             };
@@ -319,7 +378,7 @@ impl Client {
             kind.saw(caller.index());
         }
         caller.begins(kind.since());
-        match caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await {
+        match caller.attempt(node, call, kind.since(), time.budget(*kind), sent_on).await {
             // The client's index is stale: other clients of this principal have sent many mutations since its last
             // response, or the cluster was restored. This request id is new and cannot be a duplicate, so retry with the
             // current index.
@@ -336,7 +395,7 @@ impl Client {
                 }
                 *kind = RetryKind::Mutation { id: RequestId { id, seen_index: None }, is_new };
                 kind.saw(caller.index());
-                caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await
+                caller.attempt(node, call, kind.since(), time.budget(*kind), sent_on).await
             }
             attempt => attempt,
         }
@@ -374,11 +433,12 @@ impl CallDeadline {
     }
 }
 
-/// Returns [`RerouteRules::patience`] for a call.
-fn patience(kind: RetryKind, call: &EncodedCall) -> Option<Duration> {
-    let stays = matches!(kind, RetryKind::Once | RetryKind::LongRead)
-        || SECRET_ONLY_ONCE.contains(&call.path);
-    (!stays).then(|| TIME_PER_BYTE * u32::try_from(call.request.len()).unwrap_or(u32::MAX))
+/// Returns a random duration of at most `most`.
+fn jitter(most: Duration) -> Duration {
+    let mut random = [u8::MAX];
+    // Any value will do if the generator fails.
+    let _ = aws_lc_rs::rand::fill(&mut random);
+    most * u32::from(random[0]) / u32::from(u8::MAX)
 }
 
 fn is_refused_early(reason: &Reason) -> bool {
@@ -407,6 +467,8 @@ struct FailedAttempts {
     may_have_run: bool,
     /// Some node reported that it had no quorum, which is usually transient.
     no_quorum: bool,
+    /// A load balancer had no ready node, as during an election.
+    no_ready_node: bool,
     /// The longest retry delay that a node requested.
     retry_after: Option<Duration>,
 }
@@ -415,6 +477,7 @@ impl FailedAttempts {
     fn note(&mut self, error: Error) {
         self.may_have_run |= error.reason == Reason::OutcomeUnknown;
         self.no_quorum |= error.reason == Reason::NoQuorum;
+        self.no_ready_node |= error.message.ends_with(NO_READY_NODE);
         let asked = error.retry_after_ms.map(|ms| Duration::from_millis(ms.into()));
         self.retry_after = self.retry_after.max(asked);
         if self.best.as_ref().is_none_or(|best| weight(&error.reason) >= weight(&best.reason)) {
@@ -422,10 +485,9 @@ impl FailedAttempts {
         }
     }
 
-    /// Whether another round over all nodes might succeed. A rejection by the only configured node is final, and so is
-    /// a round in which all nodes were unreachable or sealed.
-    fn should_retry_round(&self, nodes: usize) -> bool {
-        self.may_have_run || (self.no_quorum && nodes > 1)
+    /// Whether another round over all nodes might succeed. A round in which all were unreachable or sealed is final.
+    fn should_retry_round(&self) -> bool {
+        self.may_have_run || self.no_quorum
     }
 
     fn verdict(self, kind: RetryKind) -> Error {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::encoded_call::EncodedCall;
 use super::load::Spreader;
-use super::rerouting::PROBE_TIMEOUT;
+use super::search::PROBE_TIMEOUT;
 use crate::client::{Client, ClientState};
 
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,5 +1,5 @@
-//! Signals client connections to drain and close, either because the node is stopping or because it was sealed and
-//! connection buffers must be freed and zeroed.
+//! Signals client connections to drain and close: the node is stopping, is out of service, or was sealed and must free and
+//! zero the connections' buffers.
 
 use tokio::sync::watch;
 
@@ -13,14 +13,14 @@ pub struct DrainSignal {
 #[derive(Clone, Debug)]
 pub struct DrainReceiver {
     state: watch::Receiver<DrainState>,
-    sealed_before: u64,
+    drains_before: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct DrainState {
     stopping: bool,
-    /// The number of times the node has been sealed.
-    sealed: u64,
+    /// The number of times the open connections have been told to close.
+    drains: u64,
 }
 
 impl DrainSignal {
@@ -29,9 +29,9 @@ impl DrainSignal {
         Self { state: watch::Sender::new(DrainState::default()) }
     }
 
-    /// Signals the currently open connections to close, because the node was sealed.
-    pub fn sealed(&self) {
-        self.state.send_modify(|state| state.sealed += 1);
+    /// Signals the currently open connections to close, because the node was sealed or is out of service.
+    pub fn close_open_connections(&self) {
+        self.state.send_modify(|state| state.drains += 1);
     }
 
     /// Signals all connections to close, including future ones, because the node is stopping.
@@ -41,14 +41,14 @@ impl DrainSignal {
 
     /// Returns a receiver for the drain signal.
     pub fn drain(&self) -> DrainReceiver {
-        DrainReceiver { state: self.state.subscribe(), sealed_before: 0 }
+        DrainReceiver { state: self.state.subscribe(), drains_before: 0 }
     }
 }
 
 impl DrainReceiver {
-    /// Marks the connection as established, so that only seals from this point on close it.
+    /// Marks the connection as established, so that only signals from this point on close it.
     pub fn begin(&mut self) {
-        self.sealed_before = self.state.borrow_and_update().sealed;
+        self.drains_before = self.state.borrow_and_update().drains;
     }
 
     /// Waits until the node is stopping. Never completes if the [`DrainSignal`] was dropped.
@@ -58,10 +58,10 @@ impl DrainReceiver {
         }
     }
 
-    /// Waits until the node stops or is sealed. Never completes if the [`DrainSignal`] was dropped.
+    /// Waits until the connection must close. Never completes if the [`DrainSignal`] was dropped.
     pub async fn end(&mut self) {
-        let before = self.sealed_before;
-        let desired = self.state.wait_for(|state| state.stopping || state.sealed != before);
+        let before = self.drains_before;
+        let desired = self.state.wait_for(|state| state.stopping || state.drains != before);
         if desired.await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -86,7 +86,7 @@ mod tests {
         let mut first = drain_signal.drain();
         first.begin();
         assert!(!ends(&mut first).await);
-        drain_signal.sealed();
+        drain_signal.close_open_connections();
         assert!(ends(&mut first).await);
         let mut second = drain_signal.drain();
         second.begin();
@@ -97,7 +97,7 @@ mod tests {
     async fn a_seal_does_not_stop_a_handshake_and_a_stop_does() {
         let drain_signal = DrainSignal::new();
         let mut shaking = drain_signal.drain();
-        drain_signal.sealed();
+        drain_signal.close_open_connections();
         assert!(timeout(Duration::from_millis(10), shaking.stop()).await.is_err());
         drain_signal.stop();
         assert!(timeout(Duration::from_millis(10), shaking.stop()).await.is_ok());

@@ -17,11 +17,13 @@ use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use tokio::sync::Notify;
 use tonic::Status;
 use tower::Service as _;
 
 use super::connection_slots::UnauthenticatedMemGuard;
 use super::protocol::{ClientConnection, ConnectionControl, ProtocolHandler};
+use super::unavailable::IfUnavailable;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HEADER_FIELD_BYTES, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
     KEEP_ALIVE_TIMEOUT, MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES, MESSAGE_RECEIVE_TIMEOUT,
@@ -39,11 +41,20 @@ impl ProtocolHandler for HttpHandler {
     fn serve(&self, connection: ClientConnection) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let ClientConnection { stream, identity, control } = connection;
-            let service = service_fn(|request| self.respond(request, &identity, &control));
+            let go_away = Arc::new(Notify::new());
+            let close_requested = async {
+                tokio::select! {
+                    () = control.close_requested() => {}
+                    () = go_away.notified() => {}
+                }
+            };
+
+            let service =
+                service_fn(|request| self.respond(request, &identity, &control, &go_away));
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
             let outcome = tokio::select! {
                 outcome = connection.as_mut() => outcome,
-                () = control.close_requested() => {
+                () = close_requested => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }
@@ -72,6 +83,7 @@ impl HttpHandler {
         request: Request<Incoming>,
         identity: &PeerIdentity,
         control: &ConnectionControl,
+        go_away: &Arc<Notify>,
     ) -> impl Future<Output = Result<Response<Body>, Infallible>> + use<> {
         let reservation = match control.admit(|| header_memory(&request)) {
             Ok(reservation) => reservation,
@@ -94,10 +106,15 @@ impl HttpHandler {
             let memory = RequestMemory(Arc::new(move |bytes| reservation.pay(bytes)));
             request.extensions_mut().insert(memory);
         }
+
+        let if_unavailable = IfUnavailable::of(&request, go_away);
         let response = self.router.clone().call(request);
         Either::Right(async move {
-            let Some(reservation) = reservation else { return response.await };
-            Ok(response.await?.map(|body| Body::new(ReservationHoldingBody(body, reservation))))
+            let Ok(mut response) = response.await;
+            if_unavailable.apply(&mut response);
+
+            let Some(reservation) = reservation else { return Ok(response) };
+            Ok(response.map(|body| Body::new(ReservationHoldingBody(body, reservation))))
         })
     }
 }

@@ -87,7 +87,10 @@ impl ProtocolHandler for KmipHandler {
                 else {
                     return Ok(());
                 };
-                if Instant::now() >= deadline {
+                // Only an election is worth waiting for.
+                let is_futile = why == NotReady::AuditBlocked
+                    || services.0.ctx.availability.is_out_of_service();
+                if is_futile || Instant::now() >= deadline {
                     return Err(io::Error::other(format!("this node is not ready: {why}")));
                 }
                 sleep(READY_POLL).await;

@@ -20,6 +20,7 @@ pub mod metrics;
 mod protocol;
 mod proxies;
 pub(crate) mod proxy_protocol;
+mod unavailable;
 mod workers;
 
 use std::io;

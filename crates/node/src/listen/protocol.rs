@@ -75,8 +75,8 @@ impl ConnectionControl {
         self.slot.clone()
     }
 
-    /// Waits until the handler must finish the requests in flight and close the connection: the node is stopping or was
-    /// sealed, the client sent no first request in time, or the connection's buffers have held a share.
+    /// Waits until the handler must finish the requests in flight and close the connection: the node is stopping, sealed or
+    /// out of service, the client sent no first request in time, or the connection's buffers have held a share.
     ///
     /// The future holds the timers, so create it once for the connection, not once for each request.
     pub async fn close_requested(&self) {

@@ -124,7 +124,7 @@ fn a_seal_closes_open_connections_and_a_stop_finishes_the_request_in_flight() {
     let server = start(ConnectionLimits::of_node());
     let mut before_seal = server.connect(None);
     who_am_i(&mut before_seal);
-    server.drain_signal.sealed();
+    server.drain_signal.close_open_connections();
     assert_eq!(read_line(&mut before_seal), "bye");
     assert!(is_closed(&mut before_seal));
 

@@ -242,7 +242,7 @@ fn a_seal_ends_open_connections_and_a_new_one_is_served() {
     let server = TestListener::start(who());
     let mut open = server.connect(None);
     ask(&mut open, GET_WHO);
-    server.drain_signal.sealed();
+    server.drain_signal.close_open_connections();
     assert!(is_closed(&mut open));
     ask(&mut server.connect(None), GET_WHO);
     server.finish();

@@ -53,6 +53,7 @@ use data_dir::DataDir;
 use reload::ReloadableConfig;
 use std::io::Write;
 use std::sync::Arc;
+use std::time::Duration;
 
 use assembly::{StartedNodeParts, start};
 use listeners::{ListenerSockets, kmip_listener, metrics_listener};
@@ -156,7 +157,7 @@ async fn live(
     let console_here =
         refusals.map(routes).map(|routes| front_ends::loopback_console(routes, sso.clone()));
     let workers =
-        ApiWorkerPool::start(api.handlers.len(), ConnectionLimits::of_node(), drain_signal)
+        ApiWorkerPool::start(api.handlers.len(), ConnectionLimits::of_node(), drain_signal.clone())
             .map_err(|error| cannot_run(&error))?;
 
     let data_dir = &config.node.data_dir;
@@ -183,6 +184,9 @@ async fn live(
         has_sink: !config.audit.sinks.is_empty(),
     };
 
+    let election_timeout = Duration::from_millis(config.raft.election_ms);
+    let close_connections = || drain_signal.close_open_connections();
+
     let mut jobs = services
         .jobs(Some(&other_files), &alarms, |notifier| job_thread::spawn("notices", notifier))
         .map_err(|error| cannot_run(&error))?;
@@ -191,6 +195,10 @@ async fn live(
         Job::fallible(
             "local-listener",
             health_probes::serve(local, services.clone(), console_here),
+        ),
+        Job::new(
+            "outage-monitor",
+            services.0.watch.monitor_outages(election_timeout, &close_connections),
         ),
         Job::new("audit-sink-monitor", sinks.keep_watching(&alarms)),
         Job::new("ledger-marks", ledger.keep_marking(member.node())),

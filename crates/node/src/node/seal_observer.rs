@@ -41,7 +41,7 @@ impl SealChangeObserver {
             self.fatal.raise(&format!("node.json cannot be written: {error}"));
         }
         if self.was_sealed(&seal) {
-            self.drain_signal.sealed();
+            self.drain_signal.close_open_connections();
         }
     }
 

@@ -56,6 +56,11 @@ impl CallError {
         self.fact("next").unwrap_or_default()
     }
 
+    /// Whether the node has found that no election will let it serve the call.
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        self.fact(conclave_formats::metadata::OUT_OF_SERVICE).is_some()
+    }
+
     /// The name of the request field that is invalid.
     pub fn field(&self) -> Option<&str> {
         self.fact("field")

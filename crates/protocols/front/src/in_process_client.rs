@@ -290,6 +290,9 @@ impl Channel {
                 if is_limited && self.waits_for_rate_limit(&mut pauses).await {
                     continue;
                 }
+                if error.is_out_of_service() {
+                    self.has_given_up.store(true, Ordering::Relaxed);
+                }
                 match error.reason() {
                     Some(Reason::OutcomeUnknown) if is_idempotent && self.may_hold(start) => {
                         unknown = Some(error)

@@ -9,6 +9,7 @@ pub mod member_changes;
 pub mod member_reports;
 mod metrics_export;
 pub mod offsite_alarms;
+mod outage_monitor;
 pub mod readiness;
 mod scrape_access;
 pub mod status;

@@ -35,6 +35,15 @@ pub enum NotReady {
 impl ClusterHealth {
     /// Returns whether this node can serve requests, or the first reason why not.
     pub async fn readiness(&self) -> Result<(), NotReady> {
+        // A load balancer is about to take this node out, which does not move the connections that are open.
+        self.check_readiness().await.inspect_err(|why| {
+            if !matches!(why, NotReady::NotInitialized | NotReady::Sealed) {
+                self.ctx.availability.request_check();
+            }
+        })
+    }
+
+    async fn check_readiness(&self) -> Result<(), NotReady> {
         let alarms = self.ctx.replica().report(None, Duration::ZERO).await.alarms;
         let is_raised = |kind| alarms.iter().any(|alarm| alarm.kind == kind);
         if is_raised(AlarmKind::CertificateExpired) {

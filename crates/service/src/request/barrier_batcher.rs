@@ -1,5 +1,6 @@
 //! Batches read barriers: calls that arrive in the same scheduler pass of a runtime share one barrier request.
 
+use super::availability::{Availability, SLOW_CALL};
 use super::shared_result::SharedResult;
 use conclave_core::ports::replica::{Barrier, Replica, Unavailable};
 use parking_lot::Mutex;
@@ -26,11 +27,24 @@ impl ReadBarrierBatcher {
         self: &Arc<Self>,
         replica: &Arc<dyn Replica>,
         times: &Histogram,
+        availability: &Availability,
         timeout: Duration,
     ) -> Result<Barrier, Unavailable> {
-        let round = self.join(replica, times);
-        let answered = tokio::time::timeout(timeout, round.ended()).await;
-        answered.unwrap_or(Err(Unavailable::NoQuorum))
+        let mut round = self.join(replica, times).ended();
+        if let Ok(barrier) = tokio::time::timeout(timeout.min(SLOW_CALL), &mut round).await {
+            return barrier;
+        }
+
+        // Boxed, because few calls get here.
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                barrier = round => barrier,
+                cause = availability.outage() => Err(cause),
+                () = tokio::time::sleep(timeout.saturating_sub(SLOW_CALL)) => Err(Unavailable::NoQuorum),
+            }
+        })
+        .await
     }
 
     fn join(

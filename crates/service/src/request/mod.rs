@@ -1,6 +1,7 @@
 //! What every call passes through: its context, limits, read barrier, authorization and, for a change, the proposal.
 
 pub(crate) mod authenticate;
+pub mod availability;
 pub mod barrier_batcher;
 pub mod call_batch;
 pub mod call_context;

@@ -320,6 +320,10 @@ impl MutationPipeline {
         // Sealing is an emergency stop, so it must work even when the audit log cannot be written.
         if !matches!(command, Command::Seal(_)) {
             self.ctx.can_record()?;
+            // A barrier fails soon and without effect, whereas a proposal would wait until its deadline.
+            if self.ctx.availability.is_out_of_service() {
+                Box::pin(self.ctx.fresh(call)).await?;
+            }
         }
         if let Some(dry_run) = &call.dry_run {
             return Box::pin(self.execute_dry(dry_run, call, &caller, &command)).await;
@@ -337,7 +341,7 @@ impl MutationPipeline {
             client_request: self.client_request(call, request),
         };
         let recorded_request = proposal.recorded_request();
-        let mut answer = self.give(proposal, call.deadline.remaining()).await;
+        let mut answer = self.give_for(call, proposal).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
 
         if let Ok(applied) = &mut answer
@@ -348,7 +352,7 @@ impl MutationPipeline {
 
         answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::from(error).with("request_id", request.to_string()),
-            ProposeError::Unavailable(_) => error.into(),
+            ProposeError::Unavailable(cause) => self.ctx.availability.refusal(cause),
         })
     }
 
@@ -394,7 +398,7 @@ impl MutationPipeline {
         let (reason, client_request) =
             (self.reason(call), self.client_request(call, proposal.request));
         let proposal = Proposal { reason, client_request, ..proposal };
-        let answer = self.give(proposal, call.deadline.remaining()).await;
+        let answer = self.give_for(call, proposal).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
         answer
     }
@@ -463,6 +467,21 @@ impl MutationPipeline {
     /// Returns the source address, unless members on an older release would reject an entry that has one.
     fn recordable(&self, source: Option<IpAddr>) -> Option<IpAddr> {
         source.filter(|_| self.ctx.view.load().feature_level() >= feature_levels::AUDIT_SOURCES)
+    }
+
+    /// Submits the proposal of a call. If the node goes out of service meanwhile, a front end's call ends with an unknown
+    /// outcome. A native caller has chosen its deadline, and may still learn that the proposal had no effect.
+    async fn give_for(
+        &self,
+        call: &CallContext,
+        proposal: Proposal,
+    ) -> Result<Applied, ProposeError> {
+        let mut proposed = std::pin::pin!(self.give(proposal, call.deadline.remaining()));
+        match self.ctx.availability.unless_out_of_service(&mut proposed).await {
+            Ok(answer) => answer,
+            Err(_) if call.attempt.is_some() => Err(ProposeError::Unknown),
+            Err(_) => proposed.await,
+        }
     }
 
     /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.

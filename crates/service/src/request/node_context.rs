@@ -1,6 +1,7 @@
 //! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
 //! provides the single consistent view against which a call is authorized.
 
+use super::availability::Availability;
 use super::call_context::RefusalAuditTarget;
 use super::call_context::{CallContext, MIN_INDEX};
 use super::call_rate_limits::CallRateLimits;
@@ -44,6 +45,8 @@ pub struct NodeContext {
     pub clock: Arc<dyn Clock>,
     /// The small cluster-wide part of the state, as of the last entry reported to the apply observer.
     pub view: ArcSwap<StateView>,
+    /// Whether this node is out of service.
+    pub availability: Availability,
     pub(crate) metrics: Arc<Metrics>,
     /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
@@ -84,6 +87,7 @@ impl NodeContext {
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
         Self {
             erasure_pass: Arc::new(PassTracker::new(clock.clone())),
+            availability: Availability::default(),
             offsite_index: Default::default(),
             offsite_recipient: OnceLock::new(),
             offsite_claim: Default::default(),
@@ -212,8 +216,8 @@ impl NodeContext {
             return Ok(self.local());
         }
         let (times, timeout) = (&self.metrics.barriers, call.deadline.remaining());
-        let barrier = call.rounds.barrier(self.replica(), times, timeout).await?;
-        let covered = self.covered(barrier);
+        let barrier = call.rounds.barrier(self.replica(), times, &self.availability, timeout).await;
+        let covered = self.covered(barrier.map_err(|cause| self.availability.refusal(cause))?);
         self.prepare(call, &covered.point).await;
         // A barrier covers every index that any node has returned, so a higher `min_index` is invalid.
         match call.min_index {
@@ -290,7 +294,8 @@ impl NodeContext {
         drop(state);
         // The entry is committed, so a read barrier covers it. Without a barrier this node cannot tell when it has
         // caught up.
-        let covered = self.barrier(deadline.remaining()).await;
+        let barrier = self.barrier(deadline.remaining());
+        let covered = self.availability.unless_out_of_service(barrier).await.flatten();
         let state = self.replica().state();
         if state.applied_index() >= index {
             return Ok(state);

@@ -21,6 +21,7 @@ mod key_protect;
 mod kmip_client;
 mod least_privilege;
 mod logins;
+mod outages;
 mod random_values;
 mod refused_requests;
 mod request_ids;

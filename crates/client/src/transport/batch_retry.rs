@@ -1,0 +1,94 @@
+//! Sends the items of a batch again that a rate limit has refused.
+
+use std::time::Duration;
+
+use conclave_proto::rpc::{self, Rpc};
+use conclave_proto::v1;
+use tokio::time::{Instant, sleep};
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::error_reason::Reason;
+
+/// The refusal of an item names no delay. A limit saves up a second's worth of calls, so a shorter pause wastes none.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// A call with one result for each item, in the order of the items.
+pub(crate) trait Batch: Rpc {
+    type ItemResult;
+
+    /// Returns a request with the items at `positions`.
+    fn select(request: &Self::Request, positions: &[usize]) -> Self::Request;
+    fn results(answer: &mut Self::Answer) -> &mut Vec<Self::ItemResult>;
+    fn is_limited(result: &Self::ItemResult) -> bool;
+}
+
+macro_rules! batches {
+    ($($rpc:ident($request:ident) -> $result:ident in $module:ident;)*) => {$(
+        impl Batch for rpc::$rpc {
+            type ItemResult = v1::$result;
+
+            fn select(request: &Self::Request, positions: &[usize]) -> Self::Request {
+                let items = positions.iter().filter_map(|position| request.items.get(*position));
+                v1::$request { items: items.cloned().collect() }
+            }
+
+            fn results(answer: &mut Self::Answer) -> &mut Vec<v1::$result> {
+                &mut answer.results
+            }
+
+            fn is_limited(result: &v1::$result) -> bool {
+                matches!(
+                    &result.result,
+                    Some(v1::$module::Result::Refused(refusal)) if refusal.reason == Reason::RateLimited.as_str()
+                )
+            }
+        }
+    )*};
+}
+
+batches! {
+    BatchEncrypt(BatchEncryptRequest) -> EncryptResult in encrypt_result;
+    BatchDecrypt(BatchDecryptRequest) -> DecryptResult in decrypt_result;
+    BatchRewrap(BatchRewrapRequest) -> RewrapResult in rewrap_result;
+    BatchSign(BatchSignRequest) -> SignResult in sign_result;
+    BatchVerify(BatchVerifyRequest) -> VerifyResult in verify_result;
+    BatchMac(BatchMacRequest) -> MacResult in mac_result;
+    GetBranchKeys(GetBranchKeysRequest) -> BranchKeyResult in branch_key_result;
+}
+
+impl Client {
+    /// Runs a batch. An item keeps the refusal `RATE_LIMITED` only if it could not be served within the timeout.
+    pub(crate) async fn call_batch<R: Batch>(
+        &self,
+        request: R::Request,
+    ) -> Result<R::Answer, Error> {
+        let end = Instant::now() + self.timeout;
+        let mut answer = self.call::<R>(request.clone()).await?;
+        let results = R::results(&mut answer);
+
+        let mut limited: Vec<usize> =
+            (0..results.len()).filter(|position| R::is_limited(&results[*position])).collect();
+        let mut accepted = results.len() - limited.len();
+        while !limited.is_empty() && self.waits_for_rate_limits && Instant::now() + 2 * PAUSE < end
+        {
+            sleep(PAUSE).await;
+
+            // The node audits each refusal, so send little more than it has just accepted.
+            let positions = &limited[..limited.len().min(2 * accepted + 1)];
+            let client = self.with_timeout(end.saturating_duration_since(Instant::now()));
+            // The items that have succeeded must not be lost to a later error.
+            let Ok(mut retried) = client.call::<R>(R::select(&request, positions)).await else {
+                break;
+            };
+            for (position, result) in positions.iter().zip(R::results(&mut retried).drain(..)) {
+                results[*position] = result;
+            }
+
+            let before = limited.len();
+            limited.retain(|position| R::is_limited(&results[*position]));
+            accepted = before - limited.len();
+        }
+        Ok(answer)
+    }
+}
