@@ -157,12 +157,27 @@ rules! { |client, world|
     });
     GenerateDataKey => client.generate_data_key("orders", 32, Vec::new());
     Random => client.random(8);
-    GenerateBranchKey => async { client.local("orders").encrypt(b"text").await };
+    GenerateBranchKey => client.generate_branch_key(of_orders!(GenerateBranchKeyRequest));
     DecryptBranchKey => async {
-        let wrapped = world.chief.generate_data_key("orders", 32, Vec::new()).await.expect("a data key").wrapped;
-        let message = conclave_formats::ciphertext::local::LocalMessage { wrapped_key: &wrapped, salt: &[0; 32], body_and_tag: &[0; 16] };
-        client.local("orders").decrypt(&message.encode()).await
+        let ciphertext = world.chief.generate_data_key("orders", 32, Vec::new()).await.expect("a data key").wrapped;
+        client.decrypt_branch_key(v1::DecryptRequest { ciphertext, ..of_orders!(DecryptRequest) }).await
     };
+    GetBranchKeys => async {
+        let item = v1::BranchKeyRequest { purpose: v1::BranchKeyPurpose::Encrypt.into(), ..of_orders!(BranchKeyRequest) };
+        match client.get_branch_keys(v1::GetBranchKeysRequest { items: vec![item] }).await?.results.remove(0).result {
+            Some(v1::branch_key_result::Result::Refused(refusal)) => {
+                Err(Error::new(Reason::from(refusal.reason.as_str()), refusal.message, refusal.next))
+            }
+            _ => Ok(()),
+        }
+    };
+    GenerateMessageKey => client.generate_message_key(of_orders!(GenerateMessageKeyRequest));
+    DecryptMessageKey => async {
+        let wrapped = world.chief.generate_data_key("orders", 32, Vec::new()).await.expect("a data key").wrapped;
+        let header = conclave_formats::ciphertext::local::LocalMessage { wrapped_key: &wrapped, salt: &[0; 32], body_and_tag: &[] }.encode();
+        client.decrypt_message_key(v1::DecryptMessageKeyRequest { header, ..of_orders!(DecryptMessageKeyRequest) }).await
+    };
+    ComputeIndex => client.compute_index(v1::ComputeIndexRequest { column: "email".into(), ..of_orders!(ComputeIndexRequest) });
     BatchRewrap => async {
         let encrypted = world.chief.encrypt("orders", b"text".to_vec(), Vec::new()).await.expect("a ciphertext");
         let item = v1::RewrapRequest { ciphertext: encrypted.ciphertext, ..Default::default() };
@@ -267,6 +282,10 @@ rules! { |client, world|
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
     SetPublication => client.set_publication(of_orders!(SetPublicationRequest));
     SetCacheAge => client.set_cache_age(of_orders!(SetCacheAgeRequest));
+    SetMessageFormat => client.set_message_format(v1::SetMessageFormatRequest {
+        message_format: 1,
+        ..of_orders!(SetMessageFormatRequest)
+    });
     CreateObject => client.create_object(v1::CreateObjectRequest {
         ring: "till".into(), source: Some(v1::create_object_request::Source::RandomBytes(32)), ..Default::default()
     });

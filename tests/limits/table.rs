@@ -165,6 +165,22 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
+                "Value to index",
+                conclave_formats::ciphertext::index::MAX_INDEXED_LEN,
+                Size(|node, n| {
+                    let request = json!({"key": "data", "column": "email", "plaintext": bytes(n)});
+                    node.call("Crypto/ComputeIndex", request)
+                }),
+            ),
+            size(
+                "Name of an indexed column",
+                conclave_formats::ciphertext::index::MAX_COLUMN_LEN,
+                Size(|node, n| {
+                    let request = json!({"key": "data", "column": "c".repeat(n)});
+                    node.call("Crypto/ComputeIndex", request)
+                }),
+            ),
+            size(
                 "Message to sign or authenticate",
                 MAX_SIGNED_MESSAGE,
                 Size(|node, n| {

@@ -1,10 +1,11 @@
 //! The service `conclave.v1.Crypto`.
 
 mod batches;
-mod branch_keys;
 mod csr;
+mod deterministic;
 mod jwt;
 mod key_pairs;
+mod local;
 mod objects;
 mod signatures;
 mod transit;
@@ -39,6 +40,7 @@ use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT}
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate::{self, KeySelector};
+use deterministic::EncryptPurpose;
 use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -91,6 +93,18 @@ macro_rules! answered {
     };
     ($holder:ident, $request:ident, $method:ident: UseTransitKey) => {
         CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: GetBranchKeys) => {
+        CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: GenerateMessageKey) => {
+        answered!($holder, $request, $method: GenerateDataKey)
+    };
+    ($holder:ident, $request:ident, $method:ident: DecryptMessageKey) => {
+        answered!($holder, $request, $method: Decrypt)
+    };
+    ($holder:ident, $request:ident, $method:ident: ComputeIndex) => {
+        answered!($holder, $request, $method: Decrypt)
     };
     ($holder:ident, $request:ident, $method:ident: GenerateBranchKey) => {
         answered!($holder, $request, $method: GenerateDataKey)
@@ -162,6 +176,9 @@ audited_byte_counts! {
     ExportObjectRequest: |_| 0;
     ObjectCipherRequest: |request| request.data.len();
     GenerateBranchKeyRequest: |_| conclave_formats::ciphertext::local::BRANCH_KEY_LEN;
+    GenerateMessageKeyRequest: |_| conclave_formats::ciphertext::local::BRANCH_KEY_LEN;
+    DecryptMessageKeyRequest: |request| request.header.len();
+    ComputeIndexRequest: |request| request.plaintext.len();
     GenerateDataKeyRequest: |request| request.bytes as usize;
     RandomRequest: |request| request.bytes as usize;
     SignRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
@@ -191,12 +208,17 @@ impl CryptoService {
             bytes: plaintext.len() as u64,
             context: self.context_hash(call, bound).await?,
         };
-        let made =
-            self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
-        Ok(made.map(|(ciphertext, key_id, version)| v1::EncryptAnswer {
+
+        let selector = validate::key(&request.key)?;
+        let target = version_of(&selector, request.version);
+        let purpose = EncryptPurpose { purpose, selects_version: request.version != 0 };
+        let purpose = WithAssociatedData(purpose, bound.associated_data);
+        let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
+
+        Ok(self.encrypt_with(&decision, &plaintext, bound)?.map(|ciphertext| v1::EncryptAnswer {
             ciphertext,
-            key_id: key_id.to_string(),
-            version,
+            key_id: decision.key().to_string(),
+            version: decision.version(),
             derived: !bound.context.is_empty(),
         }))
     }

@@ -11,9 +11,9 @@ pub(super) const MAX_CORRELATION_ID_BYTES: usize = 128;
 /// The longest name of an operation that use records keep.
 pub const MAX_CLIENT_OPERATION_BYTES: usize = 64;
 
-/// The protocols of the front ends, with which the names of their operations start.
-pub const PROTOCOLS: [&str; 6] =
-    ["aws-kms", "aws-sts", "console", "key-protect", "kmip", "transit"];
+/// The protocols with which the names of clients' operations start.
+pub const PROTOCOLS: [&str; 7] =
+    ["aws-kms", "aws-sts", "console", "key-protect", "kmip", "native", "transit"];
 
 /// An operation that a front end offers to its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -182,6 +182,29 @@ pub enum KeyUsePurpose {
         #[cbor(n(1), with = "minicbor::bytes")]
         context: Option<[u8; 32]>,
     },
+    /// Get the key of one local message, which opens no other message.
+    #[n(18)]
+    DecryptMessage {
+        /// The SHA-256 hash of the message's header.
+        #[cbor(n(0), with = "minicbor::bytes")]
+        header: [u8; 32],
+        /// The SHA-256 hash of the wrapped branch key, for a message of format 1.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        branch_key: Option<[u8; 32]>,
+    },
+    /// Compute the index values of one plaintext.
+    #[n(19)]
+    Index {
+        /// The name of the column.
+        #[n(0)]
+        column: String,
+        /// The SHA-256 hash of the associated data, unless that is empty.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        associated_data: Option<[u8; 32]>,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(2), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
+    },
 }
 
 impl KeyUsePurpose {
@@ -200,7 +223,10 @@ impl KeyUsePurpose {
         match self {
             Self::Encrypt { .. } => Operation::Encrypt,
             Self::DataKey { .. } | Self::WrappedDataKey { .. } => Operation::GenerateDataKey,
-            Self::Decrypt { .. } | Self::ReEncrypt { version: None, .. } => Operation::Decrypt,
+            Self::Decrypt { .. }
+            | Self::ReEncrypt { version: None, .. }
+            | Self::DecryptMessage { .. }
+            | Self::Index { .. } => Operation::Decrypt,
             Self::Rewrap { .. } => Operation::Rewrap,
             Self::PublicKey { .. } | Self::Versions { part: VersionPart::PublicKey, .. } => {
                 Operation::GetPublicKey
@@ -233,6 +259,9 @@ impl KeyUsePurpose {
             Self::ReEncrypt { ciphertext, version: Some(version), .. } => {
                 Some(Self::DecryptAsymmetric { version, ciphertext })
             }
+            Self::DecryptMessage { branch_key, .. } => {
+                branch_key.map(|ciphertext| Self::Decrypt { ciphertext })
+            }
             Self::WrappedDataKey { bytes, context } => Some(Self::DataKey { bytes, context }),
             Self::WrappedDataKeyPair { ref algorithm, context } => {
                 Some(Self::DataKeyPair { algorithm: algorithm.clone(), context })
@@ -253,6 +282,7 @@ impl KeyUsePurpose {
             | Self::ReEncrypt { .. }
             | Self::WrappedDataKey { .. }
             | Self::WrappedDataKeyPair { .. } => feature_levels::RESULT_FORMS,
+            Self::DecryptMessage { .. } | Self::Index { .. } => feature_levels::MESSAGE_FORMATS,
             _ => self.operation().since().max(self.action().since()),
         }
     }

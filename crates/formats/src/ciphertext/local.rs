@@ -1,4 +1,4 @@
-//! The message of local encryption; see `docs/reference/local-messages.md`.
+//! Format 1 of local messages, which carry their branch key; see `docs/reference/local-messages.md`.
 //!
 //! ```text
 //! offset  length  field
@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 /// First bytes of a message.
 pub const MAGIC: [u8; 4] = *b"CNCB";
-const FORMAT_VERSION: u8 = 1;
+pub(super) const FORMAT_VERSION: u8 = 1;
 /// Length of a branch key, and of the key of a message.
 pub const BRANCH_KEY_LEN: usize = 32;
 /// Length of a wrapped branch key.
@@ -49,7 +49,7 @@ pub enum LocalMessageError {
     NotAMessage,
     #[error("the message is truncated")]
     Truncated,
-    #[error("the message is longer than {MAX_LEN} bytes")]
+    #[error("the message is longer than any that holds {MAX_PLAINTEXT_LEN} bytes of plaintext")]
     TooLong,
     #[error(
         "the message has the unknown format version {0}; it is damaged, or needs a newer release"
@@ -58,7 +58,7 @@ pub enum LocalMessageError {
 }
 
 impl<'a> LocalMessage<'a> {
-    /// Splits a message into its fields.
+    /// Splits a message of format 1 into its fields. [`super::message::Message`] reads both formats.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, LocalMessageError> {
         use LocalMessageError::{FormatVersion, NotAMessage, TooLong, Truncated};
         let (&version, rest) =

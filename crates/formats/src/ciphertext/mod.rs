@@ -15,7 +15,11 @@
 //! The first 38 bytes are the header; all of it is authenticated. The text form is `conclave:v1:`
 //! and the whole envelope in base64url (RFC 4648 section 5) without padding.
 
+pub mod derived;
+pub mod index;
+pub mod inspect;
 pub mod local;
+pub mod message;
 mod search;
 
 use data_encoding::BASE64URL_NOPAD;

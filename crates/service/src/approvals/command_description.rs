@@ -1,12 +1,13 @@
 //! Describes the command of an approval request in prose, using names and counts from the state.
 
+use crate::keys::row_warnings::RowRisk;
 use crate::time::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::approvals::description::{NameResolver, describe, irreversible_effects, quoted};
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
-use conclave_core::keys::operation::Operation;
 use conclave_core::limits::REOPEN_MS;
-use conclave_core::machine::command::Command;
+use conclave_core::machine::command::{Command, KeyUsePurpose};
+use conclave_core::machine::entry::EntryTime;
 use conclave_core::state::State;
 use conclave_formats::values::counted;
 
@@ -42,8 +43,12 @@ pub(super) fn description(
         }
         // A branch key is an ordinary ciphertext, so the call that the requester has chosen proves nothing.
         Command::UseKey(command)
-            if command.purpose.operation() == Operation::Decrypt
-                && state.key(command.key).is_some_and(|key| key.has_allowed_local_encryption()) =>
+            if matches!(
+                command.purpose,
+                KeyUsePurpose::Decrypt { .. } | KeyUsePurpose::ReEncrypt { version: None, .. }
+            ) && state
+                .key(command.key)
+                .is_some_and(|key| key.has_allowed_local_encryption()) =>
         {
             format!(
                 "{words}; the key has allowed local encryption, and if this ciphertext is a branch key, \
@@ -63,6 +68,15 @@ pub(super) fn description(
         }
         _ => words,
     }
+}
+
+/// Returns the warnings that the requester would have got without approvals, as a continuation of the description.
+pub(super) fn row_warnings(state: &State<'_>, record: &ApprovalRecord, now: EntryTime) -> String {
+    let command = record.command();
+    let warning = |risk: RowRisk| risk.warning(state, &state.key(command.key()?)?, now);
+
+    let warnings = RowRisk::of_command(&command).into_iter().filter_map(warning);
+    warnings.fold(String::new(), |text, warning| text + "; warning: " + &warning)
 }
 
 /// Describes what the command of an approval request would do at `now_ms` that cannot be undone.

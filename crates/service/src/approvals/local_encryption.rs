@@ -27,7 +27,8 @@ pub fn warning(state: &State<'_>, scope: Scope, policy: &ApprovalPolicy) -> Opti
     let is_affected =
         keys.len() == KEYS_EXAMINED || keys.iter().any(KeyRecord::has_allowed_local_encryption);
     is_affected.then_some(
-        "with a key that has allowed local encryption, one approved decryption opens every message under the same \
-         branch key; to need an approval for each message, encrypt them again with `conclave encrypt`",
+        "with a key that has allowed local encryption, a request to decrypt a branch key opens every message under it, \
+         and a client may have kept the branch keys that it held; to need an approval for each message, rotate the key \
+         and encrypt the messages again",
     )
 }

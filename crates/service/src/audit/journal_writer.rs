@@ -42,6 +42,12 @@ impl<T> Unaudited<T> {
     }
 }
 
+impl<T> FromIterator<Unaudited<T>> for Unaudited<Vec<T>> {
+    fn from_iter<I: IntoIterator<Item = Unaudited<T>>>(outputs: I) -> Self {
+        Unaudited(outputs.into_iter().map(|output| output.0).collect())
+    }
+}
+
 impl<T, E> Unaudited<Result<T, E>> {
     /// Chains another operation on the wrapped value. Errors are not secret, so they are returned unwrapped.
     pub fn then<U>(
@@ -100,6 +106,11 @@ impl AuditDraft {
             }
         }
         Ok(())
+    }
+
+    /// Names a native call that is recorded as another operation, so that an auditor can tell what the caller got.
+    pub fn name_call(&mut self, name: &'static str) {
+        self.recorded.details.client_operation = Some(name.into());
     }
 
     /// Sets the number of bytes generated, once it is known.

@@ -88,7 +88,7 @@ impl ApiError {
     }
 
     /// Returns the error for a node that cannot write its audit log.
-    pub(crate) fn audit_blocked() -> Self {
+    pub fn audit_blocked() -> Self {
         Self::new(
             Reason::AuditBlocked,
             "this node cannot write its audit log and is rejecting requests",

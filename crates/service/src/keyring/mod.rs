@@ -1,6 +1,9 @@
 //! Authorizes data-plane key use against one consistent state, and provides the key material.
 
+pub mod cache_permit;
+mod changed_keys;
 mod evicting_map;
+pub mod local_encryption;
 pub(crate) mod login_keys;
 mod material;
 mod objects;
@@ -26,7 +29,7 @@ use crate::request::node_context::NodeContext;
 use crate::request::read_point::{AccessTarget, ViewAndTime};
 use crate::request::validate::KeySelector;
 use conclave_core::access::roles::Action;
-use conclave_core::access::{Authenticated, Resource};
+use conclave_core::access::{Authenticated, Authorized, Resource};
 use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
@@ -70,6 +73,9 @@ struct WantedUse<'a> {
 #[derive(Clone)]
 pub struct KeyUseAuthorization {
     permit: UsePermit,
+    /// The proofs behind the permit, which hold for the key's other versions too.
+    authorized: Authorized,
+    consent: ApprovalClearance,
     version: Arc<VersionRecord>,
     /// For a rewrap: the permit and record of the primary version, which re-encrypts the data.
     newest: Option<(UsePermit, Arc<VersionRecord>)>,
@@ -99,6 +105,11 @@ impl KeyUseAuthorization {
     /// The number of the authorized key version.
     pub fn version(&self) -> u32 {
         self.permit.version()
+    }
+
+    /// The record of the authorized key version.
+    pub fn version_record(&self) -> &VersionRecord {
+        &self.version
     }
 
     /// The key's algorithm.
@@ -338,6 +349,8 @@ impl KeyUseAuthorizer {
         }
         Ok(KeyUseAuthorization {
             permit,
+            authorized,
+            consent,
             version,
             newest,
             primary: key.primary_version,

@@ -1,6 +1,7 @@
 //! Targets for ciphertexts, signatures and encrypted streams.
 
 use conclave_client::stream::{self, DataKey};
+use conclave_formats::ciphertext::message::MessageHeader;
 use conclave_formats::ciphertext::{self, Envelope};
 use conclave_formats::public_value;
 use conclave_formats::signature::{SavedSignature, SignatureText, parse_digest};
@@ -17,6 +18,10 @@ pub fn envelopes(input: &[u8]) -> bool {
     if let Ok(message) = ciphertext::local::LocalMessage::decode(input) {
         assert_eq!(message.encode(), input);
     }
+    if let Ok((MessageHeader::Derived(header), rest)) = MessageHeader::split(input) {
+        assert_eq!([&header.encode()[..], rest].concat(), input);
+    }
+    let _ = ciphertext::inspect::inspect(input);
     if let Ok(envelope) = Envelope::decode(input) {
         assert_eq!(envelope.encode(), input);
         assert_eq!(Envelope::from_text(&envelope.to_text()), Ok(envelope));

@@ -1,6 +1,6 @@
 //! Describes key uses for approvers.
 
-use super::CommandDescriber;
+use super::{CommandDescriber, quoted};
 use crate::codec::hex;
 use crate::keys::result_form::VersionPart;
 use crate::keys::use_purpose::KeyUsePurpose;
@@ -24,6 +24,27 @@ impl KeyUsePurpose {
             }
             Self::Decrypt { ciphertext } => {
                 format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
+            }
+            Self::DecryptMessage { header, branch_key } => {
+                let wrapped = branch_key
+                    .map(|hash| format!(", wrapped branch key with SHA-256 {}", hex(&hash)));
+                format!(
+                    "decrypt one local message (header with SHA-256 {}{}) with {key}",
+                    hex(header),
+                    wrapped.unwrap_or_default()
+                )
+            }
+            Self::Index { column, associated_data, context } => {
+                let associated_data = match associated_data {
+                    Some(hash) => format!("one value of associated data (SHA-256 {})", hex(hash)),
+                    None => "no associated data".to_owned(),
+                };
+                format!(
+                    "find the rows that hold one value of the requester's choice in the column {}, \
+                     with {associated_data} and {}",
+                    quoted(column),
+                    derived(context)
+                )
             }
             Self::Rewrap { ciphertext } => {
                 format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))

@@ -48,6 +48,15 @@ impl KeyUsePurpose {
                 record.fact(DIGEST, input);
             }
             Self::Encapsulate => {}
+            Self::DecryptMessage { header, branch_key } => {
+                record.fact(DIGEST, header);
+                record.fact("wrapped_key_sha256", branch_key);
+            }
+            Self::Index { column, associated_data, context } => {
+                record.fact("column", column);
+                record.fact("associated_data_sha256", associated_data);
+                record.fact("context_sha256", context);
+            }
             Self::Versions { versions, part } => {
                 record.list(VERSIONS, versions.ranges());
                 part.declare(record);

@@ -114,10 +114,10 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::FixedAttribute => "change another attribute, or create a new object",
             KeyKindProblem::ChosenIv => "omit the IV, so that the node generates one",
             KeyKindProblem::CacheUnderLimit => {
-                "encrypt in the cluster, or use an aes-256-gcm-siv key that has no usage limit"
+                "use an aes-256-gcm-siv key that has no usage limit, or message format 2, which then makes a call for each message"
             }
             KeyKindProblem::CacheUnderApproval => {
-                "encrypt in the cluster, or use a key whose uses need no approval"
+                "use a key whose uses need no approval, or message format 2, which then makes a call for each message"
             }
             KeyKindProblem::MaterialExpired => {
                 "import the same material again with ImportKeyMaterial of the AWS KMS API, or set a later date: `SetKeyExpiry`"

@@ -75,3 +75,27 @@ fn the_forms_of_a_result_keep_their_encoding_and_description() {
     });
     insta::assert_snapshot!("result_forms", rows.concat());
 }
+
+#[test]
+fn the_purposes_of_local_encryption_keep_their_encoding_and_level() {
+    let hash = format!("5820{}", "01".repeat(32));
+    let cases = [
+        (
+            KeyUsePurpose::DecryptMessage { header: [1; 32], branch_key: Some([1; 32]) },
+            format!("821282{hash}{hash}"),
+        ),
+        (
+            KeyUsePurpose::Index {
+                column: "a".to_owned(),
+                associated_data: None,
+                context: Some([1; 32]),
+            },
+            format!("8213836161f6{hash}"),
+        ),
+    ];
+
+    for (purpose, encoded) in cases {
+        assert_eq!(codec::hex(&minicbor::to_vec(&purpose).unwrap()), encoded);
+        assert_eq!(Command::UseKey(UseKey { key: key_id("orders"), purpose }).since(), 15);
+    }
+}

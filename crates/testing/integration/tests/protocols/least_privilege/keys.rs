@@ -19,6 +19,8 @@ pub enum KeyFixture {
     Rotated,
     /// A cipher that allows local encryption.
     Cacheable,
+    /// The same with message format 2. Its ciphertext is the header of a message.
+    DerivesBranchKeys,
     Convergent,
     Signing,
     Mac,
@@ -82,7 +84,7 @@ impl World {
             Agreement => Algorithm::EcdhP256,
             Encapsulation => Algorithm::MlKem768,
             Secret => Algorithm::Secret,
-            Cacheable => Algorithm::Aes256GcmSiv,
+            Cacheable | DerivesBranchKeys => Algorithm::Aes256GcmSiv,
             _ => Algorithm::Aes256Gcm,
         };
         let alias = self.new_name();
@@ -132,6 +134,10 @@ impl World {
             Cipher => vec![("SetKeyPolicy", policy(json!({"deletionAllowed": true})))],
             Rotated => vec![("RotateKey", named())],
             Cacheable => vec![("SetCacheAge", json!({"key": named()["key"], "maxCacheAgeS": 60}))],
+            DerivesBranchKeys => vec![
+                ("SetCacheAge", json!({"key": named()["key"], "maxCacheAgeS": 60})),
+                ("SetMessageFormat", json!({"key": named()["key"], "messageFormat": 2})),
+            ],
             Trimmable => {
                 let minimums = json!({"minEncryptionVersion": 2, "minDecryptionVersion": 2});
                 vec![("RotateKey", named()), ("SetKeyPolicy", policy(minimums))]

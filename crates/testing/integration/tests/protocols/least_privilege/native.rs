@@ -49,6 +49,7 @@ fn crypto() -> Vec<Row> {
     let ciphertext = || json!({"ciphertext": "$CIPHERTEXT", "associatedData": "$AAD"});
     let raw_ciphertext = json!({"data": "$RAW_CIPHERTEXT", "associatedData": "$AAD"});
     let message = || json!({"message": HELLO});
+    let branch_key = |purpose: &str| json!({"purpose": format!("BRANCH_KEY_PURPOSE_{purpose}"), "associatedData": "$AAD"});
     let zeros = "AAAAAAAAAAAAAAAAAAAAAA==";
     let block = || json!({"mode": "CIPHER_MODE_CBC", "data": zeros, "iv": zeros});
     let signed = || json!({"message": HELLO, "signature": "$SIGNATURE"});
@@ -85,6 +86,26 @@ fn crypto() -> Vec<Row> {
         batch("BatchDecrypt", "Decrypt", Cipher, ciphertext()),
         batch("BatchRewrap", "Rewrap", Cipher, ciphertext()),
         row("DecryptBranchKey", "Decrypt", Cipher, &ciphertext()),
+        batch("GetBranchKeys", "Encrypt", Cacheable, branch_key("ENCRYPT")),
+        batch("GetBranchKeys", "Decrypt", DerivesBranchKeys, branch_key("DERIVE")),
+        on_key(
+            "GenerateMessageKey",
+            "Encrypt",
+            DerivesBranchKeys,
+            json!({"associatedData": "$AAD"}),
+        ),
+        on_key(
+            "DecryptMessageKey",
+            "Decrypt",
+            DerivesBranchKeys,
+            json!({"header": "$CIPHERTEXT", "associatedData": "$AAD"}),
+        ),
+        on_key(
+            "ComputeIndex",
+            "Decrypt",
+            Cipher,
+            json!({"column": "email", "associatedData": "$AAD"}),
+        ),
         on_key("Sign", "Sign", Signing, message()),
         on_key("SignJwt", "Sign", Signing, json!({"claims": "{}"})),
         on_key("CreateCsr", "Sign", Signing, json!({"subject": "CN=shop"})),
@@ -168,6 +189,7 @@ fn keys() -> Vec<Row> {
         on_key("SetVersionLimit", "SetKeyPolicy", Cipher, json!({"maxVersions": 500})),
         on_key("SetPublication", "SetKeyPolicy", Signing, json!({"publishAheadS": 60})),
         on_key("SetCacheAge", "SetKeyPolicy", Cipher, json!({"maxCacheAgeS": 0})),
+        on_key("SetMessageFormat", "SetKeyPolicy", Cipher, json!({"messageFormat": 1})),
         on_key("SetCertificate", "UpdateKey", Signing, json!({"chain": "$CHAIN"})),
         plain("GetJwks", "Verify | Sign | Decrypt", Signing),
         plain("DescribeKeyPair", "Verify | Sign | Decrypt", RsaOaep),

@@ -291,6 +291,10 @@ impl World {
             ("$CIPHERTEXT", KeyFixture::Encapsulation) => {
                 field("Encapsulate", json!({}), "/ciphertext").await
             }
+            ("$CIPHERTEXT", KeyFixture::DerivesBranchKeys) => {
+                field("GenerateMessageKey", json!({"associatedData": context.base64()}), "/header")
+                    .await
+            }
             ("$CIPHERTEXT", _) => {
                 field(
                     "Encrypt",
@@ -324,23 +328,35 @@ impl World {
     /// Whether the ciphertext in a response decrypts with the context of the caller's tenant, and with no other.
     pub async fn is_bound_to_own_tenant(&self, row: &Row, key: &Key, response: &Response) -> bool {
         let json = response.json();
-        let holders = ["", "/results/0/done", "/data", "/data/batch_results/0"];
-        let fields =
-            ["ciphertext", "wrapped", "data", "CiphertextBlob", "PrivateKeyCiphertextBlob"];
+        let holders =
+            ["", "/results/0/done", "/results/0/wrapped", "/data", "/data/batch_results/0"];
+        let fields = [
+            "ciphertext",
+            "wrapped",
+            "wrappedKey",
+            "header",
+            "data",
+            "CiphertextBlob",
+            "PrivateKeyCiphertextBlob",
+        ];
         let mut found = holders
             .iter()
             .flat_map(|holder| fields.map(|field| json.pointer(holder)?[field].as_str()));
         let ciphertext = found.find_map(|it| it).unwrap().trim_start_matches("vault:v1:");
         let created = format!("name-{}", self.names);
         let key = if row.mentions("$NEW") { &created } else { &key.id };
+        let (rpc, field) = match json["header"].is_string() {
+            true => ("DecryptMessageKey", "header"),
+            false => ("Decrypt", "ciphertext"),
+        };
         let mut opens = Vec::new();
         for context in [Context::OwnTenant, Context::OtherTenant, Context::Absent] {
-            let native = json!({"ciphertext": ciphertext, "associatedData": context.base64()});
+            let native = json!({field: ciphertext, "associatedData": context.base64()});
             let item = json!({"data": ciphertext, "associatedData": context.base64()});
             let raw =
                 json!({"key": key, "operation": "TRANSIT_OPERATION_DECRYPT", "items": [item]});
             opens.push(
-                self.call(&self.administrator(), "Decrypt", native).await.is_success
+                self.call(&self.administrator(), rpc, native).await.is_success
                     || self.call(&self.administrator(), "UseTransitKey", raw).await.is_success,
             );
         }

@@ -163,6 +163,7 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
         }),
         SetKeyExpiry => json!({"key": w.key().await.id, "expiresAt": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}),
         SetVersionLimit => json!({"key": w.key().await.id, "maxVersions": w.pick(&[0, 50, 500])}),
+        SetMessageFormat => json!({"key": w.key().await.id, "messageFormat": w.pick(&[0, 1, 2])}),
         SetCacheAge => json!({"key": w.key().await.id, "maxCacheAgeS": w.maybe(60)}),
 CreateObject => json!({"material": w.material(w.pick(&[32, 32, 7])), "decrypts": w.maybe(true)}),
 LocateObjects => json!({"attributes": [{"name": "Name", "text": w.name()}]}),
@@ -210,6 +211,16 @@ pub async fn ciphertext(w: &World) -> (String, Value) {
     (key, made["ciphertext"].clone())
 }
 
+/// Returns the ID of a key that usually allows local encryption, in either message format.
+async fn cacheable_key(w: &World) -> String {
+    let key = w.key_of_kind(KeyKind::Aead).await.id;
+    w.prepare::<rpc::SetCacheAge>(json!({"key": key, "maxCacheAgeS": 60})).await;
+    if w.chance(50) {
+        w.prepare::<rpc::SetMessageFormat>(json!({"key": key, "messageFormat": 2})).await;
+    }
+    key
+}
+
 /// Returns the ID of a new object, or sometimes of any key.
 async fn object(w: &World) -> String {
     if w.chance(20) {
@@ -229,6 +240,18 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
             let key = key(KeyKind::Aead).await;
             w.prepare::<rpc::SetCacheAge>(json!({"key": key, "maxCacheAgeS": 60})).await;
             json!({"key": key})
+        }
+        GetBranchKeys => {
+            json!({"key": cacheable_key(w).await, "purpose": "BRANCH_KEY_PURPOSE_ENCRYPT"})
+        }
+        GenerateMessageKey => json!({"key": cacheable_key(w).await}),
+        DecryptMessageKey => {
+            let key = cacheable_key(w).await;
+            let made = w.prepare::<rpc::GenerateMessageKey>(json!({"key": key})).await;
+            json!({"header": made["header"], "associatedData": w.rarely(HELLO)})
+        }
+        ComputeIndex => {
+            json!({"key": key(KeyKind::Aead).await, "column": "email", "plaintext": HELLO})
         }
         Decrypt | BatchDecrypt | Rewrap | BatchRewrap | DecryptBranchKey => {
             json!({"ciphertext": ciphertext(w).await.1, "associatedData": w.rarely(HELLO)})
@@ -285,7 +308,13 @@ async fn crypto(rpc: Crypto, w: Rc<World>) -> Option<Request> {
     };
     let is_batch = matches!(
         rpc,
-        BatchEncrypt | BatchDecrypt | BatchRewrap | BatchSign | BatchVerify | BatchMac
+        BatchEncrypt
+            | BatchDecrypt
+            | BatchRewrap
+            | BatchSign
+            | BatchVerify
+            | BatchMac
+            | GetBranchKeys
     );
     Some(rpc.request(if is_batch { json!({"items": [item, w.maybe(item.clone())]}) } else { item }))
 }

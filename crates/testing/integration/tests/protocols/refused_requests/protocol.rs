@@ -142,7 +142,10 @@ impl Protocol {
         let (text, location) = (reply.text(), reply.header("location"));
         // A batch is refused if none of its items has succeeded.
         let is_refused = match self {
-            Self::Native if text.contains("\"results\"") => !text.contains("\"done\""),
+            Self::Native if text.contains("\"results\"") => {
+                let results = reply.json()["results"].take();
+                results.as_array().unwrap().iter().all(|item| item.get("refused").is_some())
+            }
             Self::Transit if text.contains("batch_results") => {
                 let results = reply.json()["data"]["batch_results"].take();
                 results.as_array().unwrap().iter().all(|item| item.get("error").is_some())

@@ -1,8 +1,7 @@
-//! The branch keys that clients cache for local encryption.
+//! The calls that return one branch key of format 1, which the SDKs of release 0.2.0 make.
 
-use super::{BoundData, CryptoService};
+use crate::crypto::{BoundData, CryptoService};
 use conclave_core::audit::journal::Operation;
-use conclave_formats::ciphertext::local::BRANCH_KEY_LEN;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
@@ -13,7 +12,7 @@ use conclave_service::request::validate;
 use zeroize::Zeroizing;
 
 impl CryptoService {
-    pub(super) async fn generate_branch_key(
+    pub(in crate::crypto) async fn generate_branch_key(
         &self,
         call: &CallContext,
         request: v1::GenerateBranchKeyRequest,
@@ -27,16 +26,14 @@ impl CryptoService {
             .key_use
             .permit_use(call, &purpose, &KeyVersionSelector::Primary(&key), draft)
             .await?;
-        let mut plaintext = Zeroizing::new(vec![0; BRANCH_KEY_LEN]);
-        self.entropy.fill(&mut plaintext);
-        let wrapped = self.encrypt_with(&decision, &plaintext, bound)?;
-        Ok(wrapped.map(|wrapped| v1::BranchKeyAnswer {
-            wrapped,
-            ..self.issue(call, &decision, plaintext)
+
+        Ok(self.random_branch_key(&decision, bound)?.map(|branch_key| v1::BranchKeyAnswer {
+            wrapped: branch_key.wrapped,
+            ..self.issue(call, &decision, branch_key.plaintext)
         }))
     }
 
-    pub(super) async fn decrypt_branch_key(
+    pub(in crate::crypto) async fn decrypt_branch_key(
         &self,
         call: &CallContext,
         request: v1::DecryptRequest,
