@@ -5,7 +5,7 @@ use crate::io::choice;
 use crate::io::key_file::KeyFile;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
-use conclave_client::{Client, Error, Reason, RequestId};
+use conclave_client::{Client, Error, Reason, RequestId, environment};
 use conclave_formats::text::{InputText, is_dash, is_open_to_others};
 use conclave_key_file::KeyPair;
 use std::path::{Path, PathBuf};
@@ -25,23 +25,23 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 #[command(mut_args(|arg| arg.global(true).hide_env_values(true)))]
 pub struct GlobalArgs {
     /// Addresses of the nodes, or of a load balancer [default: 127.0.0.1:7400]
-    #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT[,…]", value_delimiter = ',')]
+    #[arg(long, env = environment::ADDR, value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     pub addr: Vec<String>,
 
     /// File with the API token to authenticate with
-    #[arg(long, env = "CONCLAVE_TOKEN_FILE", value_name = "FILE")]
+    #[arg(long, env = environment::TOKEN_FILE, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 
     /// CA certificate with which to verify the nodes' certificates
-    #[arg(long, env = "CONCLAVE_CA_CERT", value_name = "FILE")]
+    #[arg(long, env = environment::CA_CERT, value_name = "FILE")]
     pub ca_cert: Option<PathBuf>,
 
     /// Client certificate to authenticate with
-    #[arg(long, env = "CONCLAVE_CLIENT_CERT", value_name = "FILE")]
+    #[arg(long, env = environment::CLIENT_CERT, value_name = "FILE")]
     pub client_cert: Option<PathBuf>,
 
     /// Private key of the client certificate
-    #[arg(long, env = "CONCLAVE_CLIENT_KEY", value_name = "FILE")]
+    #[arg(long, env = environment::CLIENT_KEY, value_name = "FILE")]
     pub client_key: Option<PathBuf>,
 
     /// File with the passphrase of --client-key [default: ask on the terminal]
@@ -49,7 +49,7 @@ pub struct GlobalArgs {
     pub client_key_passphrase_file: Option<PathBuf>,
 
     /// Instance in which keys and key rings are looked up, created and listed [default: default]
-    #[arg(long, env = "CONCLAVE_INSTANCE", value_name = "ID|NAME")]
+    #[arg(long, env = environment::INSTANCE, value_name = "ID|NAME")]
     pub instance: Option<String>,
 
     /// Output format: table, or json for scripts
@@ -248,8 +248,8 @@ impl GlobalArgs {
             value.as_deref().map(Path::as_os_str) == std::env::var_os(name).as_deref()
         };
         given(&self.client_cert).is_some()
-            && !from_environment(&self.client_cert, "CONCLAVE_CLIENT_CERT")
-            && from_environment(&self.token_file, "CONCLAVE_TOKEN_FILE")
+            && !from_environment(&self.client_cert, environment::CLIENT_CERT)
+            && from_environment(&self.token_file, environment::TOKEN_FILE)
     }
 }
 

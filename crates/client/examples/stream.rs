@@ -2,18 +2,13 @@
 //! Example: encrypts the file `backup.tar` as a stream, and decrypts it again.
 
 use conclave_client::Client;
-use std::env;
 use std::error::Error;
 use std::fs::File;
 use std::io::{Write, stdout};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let client = Client::builder()
-        .addrs(env::var("CONCLAVE_ADDR")?.split(','))
-        .ca_cert(env::var("CONCLAVE_CA_CERT")?)
-        .token_file(env::var("CONCLAVE_TOKEN_FILE")?)
-        .build()?;
+    let client = Client::from_env()?;
     let associated_data = b"backup 7".to_vec();
 
     let (source, target) = (File::open("backup.tar")?, File::create("backup.enc")?);

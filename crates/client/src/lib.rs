@@ -39,6 +39,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+pub mod environment;
 mod error_reason;
 mod pagination;
 pub mod stream;
@@ -59,14 +60,19 @@ mod keys;
 mod local;
 mod operator;
 mod request_id;
+mod token_renewal;
 
 pub use builder::{ClientBuilder, DEFAULT_TIMEOUT};
 pub use client::Client;
+pub use conclave_formats::ciphertext::inspect::{CiphertextInfo, CiphertextKind};
 pub use conclave_proto::v1;
 pub use crypto::digest::message_digest;
 pub use error::Error;
 pub use error_reason::Reason;
 pub use local::LocalCipher;
+pub use local::cache::{CacheStats, DEFAULT_CACHE_SIZE};
+pub use local::record::{Record, inspect};
+pub use local::reencrypt::Reencrypted;
 pub use request_id::RequestId;
 
 /// The version of this SDK, such as `0.2.0`. Requests carry it in their user agent.

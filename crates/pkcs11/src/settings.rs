@@ -1,5 +1,6 @@
 //! The module's settings, from a file or from the variables of the command line.
 
+use conclave_client::environment::{ADDR, CA_CERT, CLIENT_CERT, CLIENT_KEY, INSTANCE, TOKEN_FILE};
 use conclave_client::{Client, ClientBuilder};
 use conclave_formats::text::{InputError, InputText};
 use conclave_formats::values::duration;
@@ -9,12 +10,6 @@ use std::path::{Path, PathBuf};
 
 const DEFAULT_FILE: &str = "/etc/conclave/pkcs11.conf";
 const FILE_VARIABLE: &str = "CONCLAVE_PKCS11_CONFIG";
-const ADDR: &str = "CONCLAVE_ADDR";
-const CA_CERT: &str = "CONCLAVE_CA_CERT";
-const TOKEN_FILE: &str = "CONCLAVE_TOKEN_FILE";
-const CLIENT_CERT: &str = "CONCLAVE_CLIENT_CERT";
-const CLIENT_KEY: &str = "CONCLAVE_CLIENT_KEY";
-const INSTANCE: &str = "CONCLAVE_INSTANCE";
 const TIMEOUT: &str = "CONCLAVE_TIMEOUT";
 const KEYS: &str = "CONCLAVE_PKCS11_KEYS";
 const LOG: &str = "CONCLAVE_PKCS11_LOG";

@@ -36,4 +36,6 @@ pub struct AccessService {
 conclave_proto::access_calls! { handlers Access for AccessService, get_ref }
 
 #[cfg(test)]
+mod renewal_tests;
+#[cfg(test)]
 mod tests;

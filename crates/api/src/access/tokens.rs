@@ -105,7 +105,13 @@ impl AccessService {
         call: &CallContext,
         request: &v1::RenewTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
-        let asked = call.asked::<rpc::RenewToken>(request)?;
+        // A retry may reach a node of release 0.2.0, which compares requests without this field.
+        let compared = v1::RenewTokenRequest { new_secret_sha256: Vec::new(), ..request.clone() };
+        let asked = call.asked::<rpc::RenewToken>(&compared)?;
+        let chosen = validate::sha256("new_secret_sha256", &request.new_secret_sha256)?;
+        if chosen.is_some() && request.keep_secret {
+            return Err(ApiError::field("keep_secret", "cannot be set with new_secret_sha256"));
+        }
         let mut ttl_s =
             validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
         let PresentedCredential::Token(shown) = call.credential()? else {
@@ -114,14 +120,17 @@ impl AccessService {
             let next = "authenticate with the token to renew (`token_file`)";
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
         };
-        if request.keep_secret && request.ttl_s == 0 {
+
+        if (request.keep_secret || chosen.is_some()) && request.ttl_s == 0 {
             self.ctx.fresh(call).await?;
             let record = State(&*self.ctx.replica().state()).token(TokenId(shown.token_id));
             ttl_s = record.and_then(|it| first_lifetime_ms(&it)).map_or(ttl_s, |ms| ms / 1_000);
         }
+
         let keeps_secret = request.keep_secret.then_some(true);
         let issued = token::renew(shown.token_id, &*self.entropy);
-        let (shown, hash) = (shown.hash, token::hash(&issued));
+        let shown = shown.hash;
+        let hash = chosen.unwrap_or_else(|| token::hash(&issued));
         let command =
             Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000, keeps_secret });
         let done = self.mutations.decide(call, asked, command).await?;
@@ -219,6 +228,10 @@ impl AccessService {
         let token = token_of(credential);
         let origin = token.as_ref().and_then(|it| expiry(&it.session.as_ref()?.begun_with));
         Ok(v1::CallerAnswer {
+            renew_after_ms: token
+                .as_ref()
+                .and_then(renewal_due_ms)
+                .map(|due_ms| due_ms.saturating_sub(point.now.rights_ms())),
             principal: conclave_service::keys::render::name_of(&point.view, *principal),
             principal_id: principal.to_string(),
             home_instance_id: state
@@ -325,6 +338,13 @@ impl AccessService {
         };
         Ok((answer, record))
     }
+}
+
+/// Returns when half of a token's lifetime remains, or `None` if no renewal can extend the token.
+fn renewal_due_ms(token: &TokenRecord) -> Option<u64> {
+    let expiry_ms = token.expires_at_ms?;
+    let is_renewable = token.is_api_token() && expiry_ms < token.latest_expiry_ms();
+    is_renewable.then_some(expiry_ms - first_lifetime_ms(token)? / 2)
 }
 
 /// Returns how long a token's secret was valid when it was issued.

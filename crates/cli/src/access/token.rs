@@ -14,6 +14,7 @@ use crate::io::value_formats::{parse_duration, text_json, time_json, time_text};
 use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CreateToken;
+use conclave_formats::text::is_stream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -74,7 +75,7 @@ pub struct RenewArgs {
     /// New lifetime, counted from now, such as 30d, 12h, 1h30m or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
     ttl: Duration,
-    /// File to write the renewed token to (mode 0600): either the --token-file, which is replaced, or a new file
+    /// File to write the renewed token to: either the --token-file, which keeps its owner and mode, or a new file (mode 0600)
     #[arg(long, value_name = "FILE")]
     token_out: PathBuf,
 }
@@ -171,10 +172,12 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 
 async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let is_own = globals.token_file.as_ref().is_some_and(|own| is_same_file(own, &args.token_out));
+    if is_own && !is_stream(&args.token_out) {
+        return renew_in_place(args, globals, client).await;
+    }
+
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
     let file = OutputFile::create_to_keep(&args.token_out, existing)?;
-    // A service must still be able to read a token that root has renewed for it.
-    file.keep_owner();
     let ttl_s = args.ttl.as_secs();
     let send = async |request_id| {
         client.renew_token(v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() }).await
@@ -200,6 +203,29 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
         Error::new(Reason::LocalFile, text, next)
     })?;
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
+}
+
+/// Replaces the token file under the lock that the SDKs use.
+async fn renew_in_place(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let next = "renew again now, without --request-id";
+    let ttl_s = args.ttl.as_secs();
+    let send = async |request_id| {
+        let request = v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() };
+        client.replace_token_secret(request).await
+    };
+
+    let answer = replace_if_lost(globals, send, Option::is_none).await.map_err(|mut error| {
+        if error.reason == Reason::OutcomeUnknown {
+            error.next = next.into();
+        }
+        error
+    })?;
+    let answer = answer.ok_or_else(|| {
+        Error::new(Reason::AlreadyExists, "this request has already renewed the token", next)
+    })?;
+
+    let token = answer.token.unwrap_or_default();
+    Ok(answer_of(&token, Some(&args.token_out), answer.log_index, answer.replayed))
 }
 
 fn answer_of(

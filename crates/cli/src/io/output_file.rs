@@ -110,15 +110,6 @@ impl OutputFile {
         }
     }
 
-    /// Gives the new file to the owner of the file that it replaces. Only root can do that, so a failure is ignored.
-    pub(crate) fn keep_owner(&self) {
-        if let Destination::Atomic(temporary, path) = &self.destination
-            && let Ok(old) = path.metadata()
-        {
-            std::os::unix::fs::fchown(temporary, Some(old.uid()), Some(old.gid())).ok();
-        }
-    }
-
     /// Whether the output is a terminal, to which binary data must not be written.
     pub(crate) fn is_terminal(&self) -> bool {
         self.file().is_terminal()

@@ -1,25 +1,28 @@
 //! The client's TLS configuration and token, which are read again from their files when they stop working.
 
-use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use conclave_formats::text::is_stream;
+use conclave_formats::token::Token;
 use http::HeaderValue;
 
-use super::tls::{self, ClientIdentity, ClientKey, TlsSettings};
-use super::token;
+use super::source::Source;
+use super::tls::{self, ClientIdentity, TlsSettings};
+use super::{token, token_file};
 use crate::error::Error;
 
-/// The files that a client authenticates with.
+/// Where a client's credentials come from.
 #[derive(Clone)]
-pub(crate) struct CredentialFiles {
-    pub(crate) ca: PathBuf,
+pub(crate) struct CredentialSources {
+    pub(crate) ca: Source,
     /// The client certificate and its key.
-    pub(crate) identity: Option<(PathBuf, ClientKey)>,
-    pub(crate) token: Option<PathBuf>,
+    pub(crate) identity: Option<(Source, Source)>,
+    pub(crate) token: Option<Source>,
 }
 
-/// The content of [`CredentialFiles`] at one time.
+/// The content of [`CredentialSources`] at one time.
 pub(crate) struct Credentials {
     pub(crate) tls: TlsSettings,
     pub(crate) bearer: Option<HeaderValue>,
@@ -27,20 +30,33 @@ pub(crate) struct Credentials {
 
 /// The credentials in use, and the files that they came from.
 pub(crate) struct CredentialStore {
-    files: CredentialFiles,
+    sources: CredentialSources,
     current: RwLock<Arc<Credentials>>,
+    /// Whether the token stays as it is, whatever its file holds.
+    is_token_pinned: AtomicBool,
+    /// Keeps a client whose token was revoked from alternating between the file and its successor.
+    refused_successor: Mutex<Option<HeaderValue>>,
 }
 
 impl CredentialStore {
-    pub(crate) fn open(files: CredentialFiles) -> Result<Self, Error> {
-        let tls = files.tls()?;
-        let bearer = files.token.as_deref().map(token::bearer_from_file).transpose()?;
-        Ok(Self { files, current: RwLock::new(Arc::new(Credentials { tls, bearer })) })
+    pub(crate) fn open(sources: CredentialSources) -> Result<Self, Error> {
+        let tls = sources.tls()?;
+        let bearer = sources.token.as_ref().map(token::read_bearer).transpose()?;
+        Ok(Self::new(sources, Arc::new(Credentials { tls, bearer })))
+    }
+
+    fn new(sources: CredentialSources, current: Arc<Credentials>) -> Self {
+        Self {
+            sources,
+            current: RwLock::new(current),
+            is_token_pinned: AtomicBool::new(false),
+            refused_successor: Mutex::default(),
+        }
     }
 
     /// Returns a store that starts with the same credentials, and renews them by itself.
     pub(crate) fn detached(&self) -> Self {
-        Self { files: self.files.clone(), current: RwLock::new(self.current()) }
+        Self::new(self.sources.clone(), self.current())
     }
 
     pub(crate) fn current(&self) -> Arc<Credentials> {
@@ -54,18 +70,53 @@ impl CredentialStore {
     /// Reads the files again after an attempt with `failed`. Returns whether other credentials are now in use.
     pub(crate) fn renew(&self, failed: &Arc<Credentials>) -> bool {
         if Arc::ptr_eq(&self.current(), failed) {
+            // The successor is read first, because a renewal may move it to the token file at any moment.
+            let successor = self.untried_successor(failed);
             // The caller reports the attempt's own error.
             self.reload().ok();
+            if let Some(bearer) = successor.filter(|_| self.is_current(failed)) {
+                self.set_bearer(bearer);
+            }
         }
         !Arc::ptr_eq(&self.current(), failed)
+    }
+
+    /// Returns the token's file, if it is one that is read again.
+    pub(crate) fn token_path(&self) -> Option<&Path> {
+        let Some(Source::File(path)) = &self.sources.token else { return None };
+        (!is_stream(path) && !self.is_token_pinned.load(Ordering::Relaxed))
+            .then_some(path.as_path())
+    }
+
+    /// Uses this token from now on, and no longer reads the token file.
+    pub(crate) fn pin_token(&self, pinned: &Token) -> Result<(), Error> {
+        self.is_token_pinned.store(true, Ordering::Relaxed);
+        self.set_bearer(token::bearer(pinned.encode().as_bytes())?);
+        Ok(())
+    }
+
+    fn set_bearer(&self, bearer: HeaderValue) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        *current = Arc::new(Credentials { tls: current.tls.clone(), bearer: Some(bearer) });
+    }
+
+    /// Returns the secret that an interrupted renewal has left beside the token file, unless a node has refused it.
+    fn untried_successor(&self, failed: &Credentials) -> Option<HeaderValue> {
+        let successor = token_file::successor(self.token_path()?)?;
+        let bearer = token::bearer(successor.encode().as_bytes()).ok();
+
+        let mut refused = self.refused_successor.lock().unwrap_or_else(PoisonError::into_inner);
+        if failed.bearer == bearer {
+            refused.clone_from(&bearer);
+        }
+        if *refused == bearer { None } else { bearer }
     }
 
     /// See [`crate::Client::reload_credentials`].
     pub(crate) fn reload(&self) -> Result<bool, Error> {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        let token = self.files.token.as_deref().filter(|path| !is_stream(path));
-        let bearer = token.map(token::bearer_from_file).transpose();
-        let tls = self.files.can_reread_tls().then(|| self.files.tls()).transpose();
+        let bearer = self.token_path().map(token::bearer_from_file).transpose();
+        let tls = self.sources.can_reread_tls().then(|| self.sources.tls()).transpose();
         let mut is_changed = false;
         if let Ok(Some(bearer)) = &bearer
             && Some(bearer) != current.bearer.as_ref()
@@ -85,17 +136,14 @@ impl CredentialStore {
     }
 }
 
-impl CredentialFiles {
+impl CredentialSources {
     fn tls(&self) -> Result<TlsSettings, Error> {
         let identity = self.identity.as_ref().map(|(cert, key)| ClientIdentity { cert, key });
         tls::client_config(&self.ca, identity)
     }
 
     fn can_reread_tls(&self) -> bool {
-        let identity = self.identity.iter().flat_map(|(cert, key)| match key {
-            ClientKey::File(key) => vec![cert, key],
-            ClientKey::Der(_) => vec![cert],
-        });
-        !identity.chain([&self.ca]).any(|path| is_stream(path))
+        let identity = self.identity.iter().flat_map(|(cert, key)| [cert, key]);
+        !identity.chain([&self.ca]).any(Source::is_stream)
     }
 }

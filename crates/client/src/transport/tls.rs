@@ -1,7 +1,5 @@
 //! TLS 1.3 configuration for connecting to nodes: the cluster's own CA and an optional client certificate.
 
-use std::fmt;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use conclave_formats::text::{ForeignKeyFormat, InputError, InputText, read_bytes};
@@ -9,32 +7,17 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use zeroize::Zeroizing;
 
+use super::source::Source;
 use crate::error::Error;
 use crate::error_reason::Reason;
 
 /// The ALPN identifier of HTTP/2, which gRPC requires.
 pub(crate) const ALPN_H2: &[u8] = b"h2";
 
-/// Where the private key of the client certificate comes from.
-#[derive(Clone)]
-pub(crate) enum ClientKey {
-    File(PathBuf),
-    Der(Arc<Zeroizing<Vec<u8>>>),
-}
-
-impl fmt::Debug for ClientKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path) => f.debug_tuple("File").field(path).finish(),
-            Self::Der(_) => f.debug_tuple("Der").finish_non_exhaustive(),
-        }
-    }
-}
-
 /// The certificate and private key with which the client authenticates.
 pub(crate) struct ClientIdentity<'a> {
-    pub(crate) cert: &'a Path,
-    pub(crate) key: &'a ClientKey,
+    pub(crate) cert: &'a Source,
+    pub(crate) key: &'a Source,
 }
 
 /// A TLS configuration, and the certificates in it.
@@ -49,7 +32,7 @@ pub(crate) struct TlsSettings {
 /// Builds a configuration that trusts only `ca`, allows only TLS 1.3, and presents `identity`, if any, as the client
 /// certificate.
 pub(crate) fn client_config(
-    ca: &Path,
+    ca: &Source,
     identity: Option<ClientIdentity<'_>>,
 ) -> Result<TlsSettings, Error> {
     let (mut roots, trusted) = (RootCertStore::empty(), certificates(ca, "CA certificate")?);
@@ -66,13 +49,7 @@ pub(crate) fn client_config(
         None => builder.with_no_client_auth(),
         Some(identity) => {
             chain = certificates(identity.cert, "client certificate")?;
-            let key = match identity.key {
-                ClientKey::File(path) => private_key(path)?,
-                ClientKey::Der(der) => of_der(der).ok_or_else(|| {
-                    let text = "the client key is not a private key in PKCS #8, PKCS #1 or SEC 1";
-                    Error::new(Reason::InvalidArgument, text, "pass the unencrypted key in DER")
-                })?,
-            };
+            let key = private_key(identity.key)?;
             builder
                 .with_client_auth_cert(chain.clone(), key)
                 .map_err(|error| unusable(identity.cert, "client certificate", &error))?
@@ -82,28 +59,28 @@ pub(crate) fn client_config(
     Ok(TlsSettings { config: Arc::new(config), ca: trusted, chain })
 }
 
-fn certificates(path: &Path, what: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let certs = InputText::decode(&read(path, what)?).certificates();
-    let certs = certs.map_err(|error| unusable(path, what, &error))?;
+fn certificates(source: &Source, what: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let certs = InputText::decode(&read(source, what)?).certificates();
+    let certs = certs.map_err(|error| unusable(source, what, &error))?;
     Ok(certs.into_iter().map(CertificateDer::from).collect())
 }
 
-fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
+fn private_key(source: &Source) -> Result<PrivateKeyDer<'static>, Error> {
     const WHAT: &str = "client key";
-    let file = read(path, WHAT)?;
+    let file = read(source, WHAT)?;
     let error = match InputText::decode(&file).private_key() {
         Ok(der) => {
             let damaged = InputError::Damaged { what: "private key" };
-            return of_der(&der).ok_or_else(|| unusable(path, WHAT, &damaged));
+            return of_der(&der).ok_or_else(|| unusable(source, WHAT, &damaged));
         }
         Err(error) => error,
     };
     match ForeignKeyFormat::detect(&file) {
         Some(format) => {
-            let text = format!("cannot use the {WHAT} {}: this is {}", path.display(), format.name);
+            let text = format!("cannot use the {WHAT} {source}: this is {}", format.name);
             Err(Error::new(Reason::InvalidArgument, text, format.advice))
         }
-        None => of_der(&file).ok_or_else(|| unusable(path, WHAT, &error)),
+        None => of_der(&file).ok_or_else(|| unusable(source, WHAT, &error)),
     }
 }
 
@@ -111,7 +88,12 @@ fn of_der(der: &[u8]) -> Option<PrivateKeyDer<'static>> {
     PrivateKeyDer::try_from(der).ok().map(|key| key.clone_key())
 }
 
-fn read(path: &Path, what: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
+fn read(source: &Source, what: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
+    let path = match source {
+        Source::File(path) => path,
+        Source::Memory(content) => return Ok(Zeroizing::new(content.to_vec())),
+    };
+
     read_bytes(path).map_err(|error| {
         Error::new(
             Reason::LocalFile,
@@ -121,10 +103,10 @@ fn read(path: &Path, what: &str) -> Result<Zeroizing<Vec<u8>>, Error> {
     })
 }
 
-fn unusable(path: &Path, what: &str, why: &dyn std::fmt::Display) -> Error {
+fn unusable(source: &Source, what: &str, why: &dyn std::fmt::Display) -> Error {
     Error::new(
         Reason::InvalidArgument,
-        format!("cannot use the {what} {}: {why}", path.display()),
+        format!("cannot use the {what} {source}: {why}"),
         format!("pass the PEM file that holds the {what}"),
     )
 }
@@ -140,10 +122,10 @@ mod tests {
         let pair = aws_lc_rs::signature::Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
         let der = pair.to_pkcs8v1().unwrap().as_ref().to_vec();
         std::fs::write(&path, &der).unwrap();
-        assert_eq!(private_key(&path).unwrap().secret_der(), der);
-        assert_eq!(format!("{:?}", ClientKey::Der(Arc::new(der.into()))), "Der(..)");
+        assert_eq!(private_key(&Source::file(&path)).unwrap().secret_der(), der);
+        assert_eq!(format!("{:?}", Source::memory(&der)), "Memory(..)");
         std::fs::write(&path, b"\xfe\xed\xfe\xed\0\0\0\x02\0\0\0\0").unwrap();
-        let error = private_key(&path).unwrap_err();
+        let error = private_key(&Source::file(&path)).unwrap_err();
         assert!(error.message.ends_with("this is a Java keystore"), "{}", error.message);
     }
 
@@ -151,11 +133,11 @@ mod tests {
     fn wrong_files_are_named() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ca.pem");
-        let error = client_config(&path, None).unwrap_err();
+        let error = client_config(&Source::file(&path), None).unwrap_err();
         assert_eq!(error.reason, Reason::LocalFile);
         assert!(error.message.contains("ca.pem"), "{}", error.message);
         std::fs::write(&path, "hello").unwrap();
-        let error = client_config(&path, None).unwrap_err();
+        let error = client_config(&Source::file(&path), None).unwrap_err();
         assert_eq!(error.reason, Reason::InvalidArgument);
         assert!(error.message.contains("no PEM certificate"), "{}", error.message);
     }

@@ -1,4 +1,4 @@
-//! Loads the bearer token (a Conclave token or a JWT) from a file into memory that is zeroized on drop.
+//! Loads the bearer token (a Conclave token or a JWT) into memory that is zeroized on drop.
 
 use std::path::Path;
 
@@ -9,11 +9,19 @@ use http::HeaderValue;
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
 
+use super::source::Source;
 use crate::error::Error;
 use crate::error_reason::Reason;
 
-/// Reads the token in `path` as an `authorization` header value. The bytes are zeroized when the last clone is dropped.
+/// Reads the token as an `authorization` header value. The bytes are zeroized when the last clone is dropped.
 /// The value is marked sensitive, so it is neither printed by `Debug` nor stored in HTTP/2's HPACK table.
+pub(crate) fn read_bearer(source: &Source) -> Result<HeaderValue, Error> {
+    match source {
+        Source::File(path) => bearer_from_file(path),
+        Source::Memory(content) => bearer_in(&InputText::decode(content), "from memory"),
+    }
+}
+
 pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
     let text = InputText::read(path).map_err(|error| {
         Error::new(
@@ -22,25 +30,29 @@ pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
             "give the path of a token file: `token_file`",
         )
     })?;
-    let token = find_bearer(&text).map_err(|error| {
+    bearer_in(&text, &format!("file {}", path.display()))
+}
+
+fn bearer_in(text: &InputText, origin: &str) -> Result<HeaderValue, Error> {
+    let token = find_bearer(text).map_err(|error| {
         Error::new(
             Reason::Unauthenticated,
-            format!("cannot use the token file {}: {error}", path.display()),
+            format!("cannot use the token {origin}: {error}"),
             "use the file that was written when the token was created",
         )
     })?;
     if token.len() > MAX_JWT {
-        let (name, length) = (path.display(), token.len());
+        let length = token.len();
         return Err(Error::new(
             Reason::TooLarge,
-            format!("the JWT in {name} is {length} bytes long; the limit is {MAX_JWT}"),
+            format!("the JWT in the token {origin} is {length} bytes long; the limit is {MAX_JWT}"),
             "configure the identity provider to list fewer groups, such as only those assigned to the application",
         ));
     }
     bearer(token.as_bytes())
 }
 
-fn bearer(token: &[u8]) -> Result<HeaderValue, Error> {
+pub(crate) fn bearer(token: &[u8]) -> Result<HeaderValue, Error> {
     let mut text = Zeroizing::new(Vec::with_capacity(token.len() + 7));
     text.extend_from_slice(b"Bearer ");
     text.extend_from_slice(token);

@@ -180,6 +180,12 @@ pub struct PreviousTokenSecret {
 }
 
 impl TokenRecord {
+    /// Returns the time beyond which no renewal extends the token.
+    pub fn latest_expiry_ms(&self) -> u64 {
+        let longest_ms = self.created_at_ms.saturating_add(crate::limits::TOKEN_LIFE_MS);
+        self.max_expires_at_ms.map_or(longest_ms, |max_ms| max_ms.min(longest_ms))
+    }
+
     /// Whether this is an API token, with which its owner can log in anywhere: neither a session nor an access key.
     pub fn is_api_token(&self) -> bool {
         self.session.is_none() && self.access_key.is_none()

@@ -38,9 +38,7 @@ impl CommandRules for RenewToken {
         if self.shown != token.hash && is_late {
             return Err(Refusal::CredentialInvalid);
         }
-        let longest_ms = token.created_at_ms.saturating_add(limits::TOKEN_LIFE_MS);
-        let longest_ms = token.max_expires_at_ms.map_or(longest_ms, |it| it.min(longest_ms));
-        let end_ms = step.access_expiry_ms(self.ttl_ms)?.min(longest_ms);
+        let end_ms = step.access_expiry_ms(self.ttl_ms)?.min(token.latest_expiry_ms());
         let keeps_secret = self.keeps_secret == Some(true);
         // A caller that presents the previous secret never received the current one, so keep the previous one valid.
         if self.shown == token.hash && !keeps_secret {

@@ -6,7 +6,7 @@ use conclave_core::access::credentials::Credential;
 use conclave_core::access::last_use::Validity;
 use conclave_core::access::model::{PrincipalRecord, TokenRecord};
 use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
-use conclave_core::limits::{DAY_MS, DEAD_TOKEN_MS, TOKEN_LIFE_MS};
+use conclave_core::limits::{DAY_MS, DEAD_TOKEN_MS};
 use conclave_core::state::State;
 use conclave_formats::values::warning_period::warning_start_ms;
 use std::cmp::Reverse;
@@ -46,9 +46,7 @@ pub(super) fn lifetime_ms(token: &TokenRecord) -> u64 {
 
 /// Returns the time beyond which no renewal extends a token.
 pub(super) fn final_ms(token: &TokenRecord) -> u64 {
-    let longest_ms = token.created_at_ms.saturating_add(TOKEN_LIFE_MS);
-    let longest_ms = token.max_expires_at_ms.map_or(longest_ms, |it| it.min(longest_ms));
-    longest_ms.max(token.expires_at_ms.unwrap_or(0))
+    token.latest_expiry_ms().max(token.expires_at_ms.unwrap_or(0))
 }
 
 fn is_renewed(token: &TokenRecord) -> bool {

@@ -80,7 +80,7 @@ impl Site {
                 let request = v1::RenewTokenRequest {
                     request_id,
                     ttl_s: ttl_s(&mut line)?,
-                    keep_secret: false,
+                    ..Default::default()
                 };
                 let token = answer(holder.client.renew_token(node, request).await)?;
                 self.install(name, Credential::token(&self.cluster, token));

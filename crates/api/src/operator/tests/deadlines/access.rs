@@ -6,7 +6,12 @@ async fn token_for(admin: &TestCaller, name: &str, ttl_s: u64) -> (String, TestC
 }
 
 async fn renew(caller: &TestCaller, ttl_s: u64, keep_secret: bool) -> TestCaller {
-    let request = v1::RenewTokenRequest { request_id: request_id(), ttl_s, keep_secret };
+    let request = v1::RenewTokenRequest {
+        request_id: request_id(),
+        ttl_s,
+        keep_secret,
+        ..Default::default()
+    };
     let renewed = caller.renew_token(request).await.unwrap();
     if keep_secret { caller.clone() } else { caller.showing(&renewed.secret) }
 }
