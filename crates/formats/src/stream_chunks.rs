@@ -67,6 +67,13 @@ impl<R: Read> Chunks<R> {
         Ok(Some(Chunk { counter, last, bytes }))
     }
 
+    /// Returns the reader, and the most bytes that [`Self::next_chunk`] will take from it. A caller that must not block
+    /// uses a buffer as the reader, and fills it first.
+    pub fn next_read(&mut self) -> (&mut R, usize) {
+        let chunks = if self.ahead.is_some() { 1 } else { 2 };
+        (&mut self.reader, chunks * self.chunk_len)
+    }
+
     /// Takes back a chunk of this stream to reuse its buffer. Allocating and zeroizing one costs as much as encrypting it.
     pub fn recycle(&mut self, chunk: Chunk) {
         if chunk.bytes.capacity() >= self.chunk_len + TAG_LEN {

@@ -1,32 +1,45 @@
 //! Local encryption: messages are encrypted in this process, under cached branch keys that the cluster can withdraw.
 
-mod branch_key;
 pub(crate) mod cache;
-mod watcher;
-
-use std::sync::Arc;
-
-use conclave_formats::ciphertext::local::{LocalMessage, MAX_PLAINTEXT_LEN};
-use conclave_proto::{rpc, v1};
-use zeroize::Zeroizing;
+mod calls;
+mod clock;
+mod decrypt;
+mod encrypt;
+mod envelopes;
+mod errors;
+mod fetch;
+mod index;
+mod key_names;
+mod keys;
+pub(crate) mod record;
+pub(crate) mod reencrypt;
+mod request_size;
+mod rewrap;
+mod watch;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::error_reason::Reason;
-use branch_key::{BranchKey, invalid_message};
-use cache::{FetchedKey, now_ms};
+use cache::CacheStats;
+use cache::slot::{Purpose, Slot};
+use errors::at_record;
+use fetch::Fetcher;
+use key_names::KeyNames;
+use keys::BranchKeys;
 
-/// Encrypts and decrypts messages without a call for each. See [`Client::local`].
+/// Encrypts, decrypts and indexes messages without a call for each. See [`Client::local`].
+///
+/// A method that takes several records fails with the error of one, whose position is in the error's metadata as `record`.
 #[derive(Clone, Debug)]
 pub struct LocalCipher {
     client: Client,
-    key: String,
+    keys: KeyNames,
     associated_data: Vec<u8>,
+    accepts_unbound: bool,
 }
 
 impl Client {
     /// Returns a cipher that encrypts in this process, under `key` and this client's [context](Self::with_context). The key
-    /// must [allow caching](Self::set_cache_age).
+    /// should [allow caching](Self::set_cache_age). A caller who gets no branch key makes a call for each message.
     ///
     /// Creating a cipher is cheap, because a client and its clones share one cache. While that holds keys, a thread listens
     /// for their withdrawal. A forked child must use a [detached](Self::detached) client.
@@ -41,7 +54,17 @@ impl Client {
     /// ```
     #[must_use]
     pub fn local(&self, key: &str) -> LocalCipher {
-        LocalCipher { client: self.clone(), key: key.to_owned(), associated_data: Vec::new() }
+        LocalCipher {
+            client: self.clone(),
+            keys: KeyNames { current: key.to_owned(), previous: Vec::new() },
+            associated_data: Vec::new(),
+            accepts_unbound: false,
+        }
+    }
+
+    /// Returns the counters of the cache that this client and its clones use for local encryption.
+    pub fn cache_stats(&self) -> CacheStats {
+        self.inner.branch_keys.stats()
     }
 }
 
@@ -54,149 +77,87 @@ impl LocalCipher {
         Self { associated_data, ..self.clone() }
     }
 
-    /// Encrypts at most 16 MiB. The message is 139 bytes longer.
+    /// Returns a cipher that also reads, finds and re-encrypts the rows of these keys, such as the key that its alias named
+    /// before. It never encrypts under them.
+    #[must_use]
+    pub fn with_previous_keys(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let mut cipher = self.clone();
+        cipher.keys.previous = keys.into_iter().map(Into::into).collect();
+        // An empty name would admit any key.
+        cipher.keys.previous.retain(|name| !name.is_empty());
+        cipher
+    }
+
+    /// Returns a cipher that decrypts remote ciphertexts and streams even if it is given a record ID, to which they are not
+    /// bound. Use it only while a column moves to local encryption, because anyone who can write a row can then substitute
+    /// another remote ciphertext of the tenant, including a wrapped branch key.
+    #[must_use]
+    pub fn accepting_unbound(&self) -> Self {
+        Self { accepts_unbound: true, ..self.clone() }
+    }
+
+    /// Fetches the branch keys for these values of associated data ahead of their use, up to 1000 in a call. With format 2,
+    /// that covers all of their messages and index values. With format 1, it covers only new messages.
     ///
     /// # Errors
-    /// `KEY_KIND` if the key does not allow caching, and otherwise as for [`Client::encrypt`].
-    pub async fn encrypt(&self, plaintext: &[u8]) -> Result<Vec<u8>, Error> {
-        self.encrypt_record(plaintext, &[]).await
+    /// As for [`Self::encrypt`]. If some values are refused, the others are still loaded.
+    pub async fn load(&self, associated_data: &[impl AsRef<[u8]>]) -> Result<(), Error> {
+        let tenants: Vec<&[u8]> = associated_data.iter().map(AsRef::as_ref).collect();
+        self.load_tenants(&tenants).await
     }
 
-    /// Like [`Self::encrypt`], but the message decrypts only with the same `record_id`, such as a row's primary key.
-    ///
-    /// # Errors
-    /// As for [`Self::encrypt`].
-    pub async fn encrypt_record(
-        &self,
-        plaintext: &[u8],
-        record_id: &[u8],
-    ) -> Result<Vec<u8>, Error> {
-        if plaintext.len() > MAX_PLAINTEXT_LEN {
-            let message = format!(
-                "the plaintext is {} bytes long; the limit is {MAX_PLAINTEXT_LEN}",
-                plaintext.len()
-            );
-            return Err(Error::new(Reason::TooLarge, message, "encrypt it as a stream"));
+    async fn load_tenants(&self, tenants: &[&[u8]]) -> Result<(), Error> {
+        self.client.prepare_cache().await?;
+        let slots: Vec<_> = tenants.iter().map(|tenant| self.writing_slot(tenant)).collect();
+        let writers = self.fetcher().get_many(&slots).await?;
+
+        // Previous keys, and a key that has gone back to format 1, may have rows of format 2.
+        let mut further = Vec::new();
+        for (tenant, writer) in tenants.iter().zip(&writers) {
+            let current =
+                matches!(writer, Ok(BranchKeys::Wrapped(_))).then_some(&self.keys.current);
+            let names = current.into_iter().chain(&self.keys.previous);
+            further.extend(names.map(|name| self.slot(name, tenant, Purpose::Derive)));
         }
-        self.branch_key(None).await?.encrypt(plaintext, record_id)
-    }
+        self.fetcher().get_many(&further).await?;
 
-    /// Decrypts a message of this key. If the key no longer allows caching, each message takes a call.
-    ///
-    /// # Errors
-    /// As for [`Client::decrypt`].
-    pub async fn decrypt(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        self.decrypt_record(message, &[]).await
-    }
-
-    /// Decrypts a message of [`Self::encrypt_record`].
-    ///
-    /// # Errors
-    /// As for [`Client::decrypt`].
-    pub async fn decrypt_record(&self, message: &[u8], record_id: &[u8]) -> Result<Vec<u8>, Error> {
-        let message = LocalMessage::decode(message).map_err(invalid_message)?;
-        self.branch_key(Some(message.wrapped_key)).await?.decrypt(&message, record_id)
-    }
-
-    /// Decrypts one message with a plain `Decrypt` call, and caches nothing. If the cipher's key is empty, the message may be
-    /// of any key.
-    ///
-    /// # Errors
-    /// As for [`Client::decrypt`].
-    pub async fn decrypt_uncached(
-        &self,
-        message: &[u8],
-        record_id: &[u8],
-    ) -> Result<v1::DecryptAnswer, Error> {
-        let message = LocalMessage::decode(message).map_err(invalid_message)?;
-        let answer =
-            self.client.call::<rpc::Decrypt>(self.decrypt_request(message.wrapped_key)).await?;
-        let key = BranchKey::new(&Zeroizing::new(answer.plaintext), message.wrapped_key)?;
-        Ok(v1::DecryptAnswer { plaintext: key.decrypt(&message, record_id)?, ..answer })
-    }
-
-    /// Returns the branch key in `wrapped`, or else one for new messages. The two are cached apart, because they need
-    /// different permissions.
-    async fn branch_key(&self, wrapped: Option<&[u8]>) -> Result<Arc<BranchKey>, Error> {
-        let name = cache::name_of([
-            self.key.as_bytes(),
-            &self.client.context,
-            &self.associated_data,
-            wrapped.unwrap_or_default(),
-        ]);
-        match self.cached(&name)? {
-            Some(key) => Ok(key),
-            None => Box::pin(self.fetch(name, wrapped)).await,
+        for (position, writer) in writers.into_iter().enumerate() {
+            writer.map_err(at_record(position))?;
         }
+        Ok(())
     }
 
-    fn cached(&self, name: &[u8]) -> Result<Option<Arc<BranchKey>>, Error> {
-        self.client.inner.branch_keys.get(name, &self.client.inner.caller.credentials)
+    fn slot(&self, key: &str, associated_data: &[u8], purpose: Purpose<'_>) -> Slot {
+        Slot::new(key, &self.client.context, associated_data, purpose)
     }
 
-    async fn fetch(&self, name: Vec<u8>, wrapped: Option<&[u8]>) -> Result<Arc<BranchKey>, Error> {
-        let Self { client, key, associated_data } = self.clone();
-        let (cache, began) = (&client.inner.branch_keys, tokio::time::Instant::now());
-        let fetch_lock = cache.fetch_lock(&name);
-        let _turn = tokio::time::timeout(client.timeout / 2, fetch_lock.lock()).await;
-        if let Some(key) = self.cached(&name)? {
-            return Ok(key);
-        }
-        let caller = client.with_timeout(client.timeout.saturating_sub(began.elapsed()));
-        let (asked_ms, credentials) = (now_ms(), client.inner.caller.credentials.current());
-        let answer = match wrapped {
-            Some(wrapped) => {
-                caller.call::<rpc::DecryptBranchKey>(self.decrypt_request(wrapped)).await?
-            }
-            None => {
-                let request = v1::GenerateBranchKeyRequest {
-                    key: key.clone(),
-                    associated_data: associated_data.clone(),
-                    context: client.context.clone(),
-                };
-                caller.call::<rpc::GenerateBranchKey>(request).await?
-            }
-        };
-        let v1::BranchKeyAnswer {
-            plaintext,
-            key_id,
-            version,
-            max_cache_age_s,
-            seal_generation,
-            ..
-        } = answer;
-        let branch_key = Arc::new(BranchKey::new(
-            &Zeroizing::new(plaintext),
-            wrapped.unwrap_or(&answer.wrapped),
-        )?);
-        if max_cache_age_s > 0 {
-            let key = if key.is_empty() { key_id.clone() } else { key };
-            let item = v1::CachedUse {
-                key,
-                key_id,
-                version,
-                associated_data,
-                encrypts: wrapped.is_none(),
-                seal_generation,
-            };
-            let fetched = FetchedKey {
-                key: branch_key.clone(),
-                item,
-                credentials,
-                asked_ms,
-                max_cache_age_s,
-            };
-            cache.insert(name, fetched, || watcher::spawn(&client));
-        }
-        Ok(branch_key)
+    fn writing_slot(&self, associated_data: &[u8]) -> Slot {
+        self.slot(&self.keys.current, associated_data, Purpose::Encrypt)
     }
 
-    fn decrypt_request(&self, wrapped: &[u8]) -> v1::DecryptRequest {
-        v1::DecryptRequest {
-            ciphertext: wrapped.to_vec(),
-            associated_data: self.associated_data.clone(),
-            key: self.key.clone(),
-            context: self.client.context.clone(),
-        }
+    fn fetcher(&self) -> Fetcher<'_> {
+        Fetcher { client: &self.client, cache: &self.client.inner.branch_keys }
     }
+}
+
+/// A task of a multi-threaded runtime can await every operation. This does not compile otherwise.
+#[cfg(test)]
+fn _operations_can_be_spawned(client: Client, bytes: Vec<u8>) {
+    tokio::spawn(async move {
+        let local = client.local("orders");
+        let records = [record::Record::new(&bytes)];
+
+        local.load(&[&bytes]).await?;
+        local.encrypt(&bytes).await?;
+        local.encrypt_uncached(&bytes, &bytes).await?;
+        local.decrypt(&bytes).await?;
+        local.decrypt_uncached(&bytes, &bytes).await?;
+        local.decrypt_many(&records).await?;
+        local.index("email", &bytes).await?;
+        local.lookup("email", &bytes).await?;
+        local.reencrypt(&records, None).await?;
+        local.rewrap(&records).await?;
+        client.rewrap(Vec::new(), Vec::new(), None).await?;
+        client.encrypt_async_stream("orders", Vec::new(), &bytes[..], Vec::new()).await
+    });
 }

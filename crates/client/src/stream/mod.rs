@@ -5,9 +5,10 @@
 //! are bound to each chunk, and [`decrypt`] detects chunks that were modified, reordered, dropped, duplicated, added or
 //! truncated.
 
+mod asynchronous;
 mod pipeline;
 
-use std::io::{Cursor, Read, Write};
+use std::io::{Read, Write};
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_formats::Algorithm;
@@ -24,6 +25,10 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use pipeline::Parallelism;
+
+/// A decryption first reads up to the first limit, which covers a stream's header. Any other input is then read up to the
+/// second, which covers a single ciphertext.
+const START_LIMITS: [usize; 2] = [ALTERATION_SAMPLE, ciphertext::MAX_SAVED_LEN + 1];
 
 /// The result of encrypting or decrypting a whole stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,14 +68,7 @@ impl Client {
         R: Read + Send + 'static,
         W: Write + Send + 'static,
     {
-        let bytes = AES_256_GCM_SIV.key_len() as u32;
-        let answer = self.generate_data_key(key, bytes, associated_data.clone()).await?;
-        let version = answer.version;
-        let data_key = DataKey {
-            plain: Zeroizing::new(answer.plaintext),
-            wrapped: answer.wrapped,
-            key_id: key_id(&answer.key_id)?,
-        };
+        let (data_key, version) = self.new_stream_key(key, &associated_data).await?;
         blocking(move || {
             let cipher =
                 ChunkCipher::start(&data_key, &associated_data, STREAM_CHUNK, &mut writer)?;
@@ -101,59 +99,87 @@ impl Client {
         W: Write + Send + 'static,
     {
         let (start, reader) = blocking(move || Ok((read_start(&mut reader)?, reader))).await?;
+        let opened = self.open_input(key, associated_data, &start).await?;
+
+        blocking(move || {
+            let plain_bytes = match &opened.body {
+                Body::Plaintext(plain) => {
+                    writer.write_all(plain).and_then(|()| writer.flush()).map_err(write_error)?;
+                    plain.len() as u64
+                }
+                Body::Chunks { cipher, offset, altered } => {
+                    let mut reader = start[*offset..].chain(reader);
+                    let result =
+                        cipher.run_parallel(&mut reader, &mut writer, cipher.parallelism());
+                    result.map_err(|error| altered.explain(error))?
+                }
+            };
+            Ok((opened.summary(plain_bytes), writer))
+        })
+        .await
+    }
+
+    /// Returns the data key of a new stream, and the key version that wraps it.
+    async fn new_stream_key(
+        &self,
+        key: &str,
+        associated_data: &[u8],
+    ) -> Result<(DataKey, u32), Error> {
+        let bytes = AES_256_GCM_SIV.key_len() as u32;
+        let answer = self.generate_data_key(key, bytes, associated_data.to_vec()).await?;
+        let data_key = DataKey {
+            plain: Zeroizing::new(answer.plaintext),
+            wrapped: answer.wrapped,
+            key_id: key_id(&answer.key_id)?,
+        };
+        Ok((data_key, answer.version))
+    }
+
+    /// Makes the one call of a decryption. `start` is the beginning of the input, as [`START_LIMITS`] defines it.
+    async fn open_input(
+        &self,
+        key: Option<&str>,
+        associated_data: Vec<u8>,
+        start: &[u8],
+    ) -> Result<OpenedInput, Error> {
         if start.starts_with(&MAGIC) {
-            let altered = AlteredInput::of(&start, &MAGIC, start.len() < ALTERATION_SAMPLE);
-            let reader = Cursor::new(start).chain(reader);
-            let result = self.decrypt_chunks(key, associated_data, reader, writer).await;
+            let altered = AlteredInput::of(start, &MAGIC, start.len() < ALTERATION_SAMPLE);
+            let result = self.open_header(key, associated_data, start, altered).await;
             return result.map_err(|error| altered.explain(error));
         }
-        let envelope = ciphertext::find(&start).map_err(|error| match error {
+
+        let envelope = ciphertext::find(start).map_err(|error| match error {
             EnvelopeError::TooLong | EnvelopeError::NotACiphertext => {
                 stream_error(StreamError::NotAStream)
             }
             other => invalid(&other.to_string()),
         })?;
         let answer = self.decrypt(envelope.into_owned(), associated_data, key).await?;
-        let (plain, version) = (Zeroizing::new(answer.plaintext), answer.version);
-        let summary =
-            Summary { key_id: key_id(&answer.key_id)?, version, plain_bytes: plain.len() as u64 };
-        blocking(move || {
-            writer.write_all(&plain).and_then(|()| writer.flush()).map_err(write_error)?;
-            Ok((summary, writer))
-        })
-        .await
+        let body = Body::Plaintext(Zeroizing::new(answer.plaintext));
+        Ok(OpenedInput { key_id: key_id(&answer.key_id)?, version: answer.version, body })
     }
 
-    async fn decrypt_chunks<R, W>(
+    async fn open_header(
         &self,
         key: Option<&str>,
         associated_data: Vec<u8>,
-        mut reader: R,
-        mut writer: W,
-    ) -> Result<(Summary, W), Error>
-    where
-        R: Read + Send + 'static,
-        W: Write + Send + 'static,
-    {
-        let (header, mut reader) = blocking(move || {
-            let header = StreamHeader::read_from(&mut reader).map_err(stream_error)?;
-            Ok((header, reader))
-        })
-        .await?;
+        start: &[u8],
+        altered: AlteredInput,
+    ) -> Result<OpenedInput, Error> {
+        let mut rest = start;
+        let header = StreamHeader::read_from(&mut rest).map_err(stream_error)?;
+
         let wrapped = header.wrapped_data_key.clone();
         let answer = self.decrypt(wrapped, associated_data.clone(), key).await?;
         let plain = Zeroizing::new(answer.plaintext);
         if key_id(&answer.key_id)? != header.key_id {
             return Err(invalid("the key ID in the header does not match the wrapped data key"));
         }
-        let version = answer.version;
-        blocking(move || {
-            let cipher = ChunkCipher::new(Direction::Decrypt, &header, &plain, &associated_data)?;
-            let plain_bytes =
-                cipher.run_parallel(&mut reader, &mut writer, cipher.parallelism())?;
-            Ok((Summary { key_id: header.key_id, version, plain_bytes }, writer))
-        })
-        .await
+
+        let cipher = ChunkCipher::new(Direction::Decrypt, &header, &plain, &associated_data)?;
+        let offset = start.len() - rest.len();
+        let body = Body::Chunks { cipher: Box::new(cipher), offset, altered };
+        Ok(OpenedInput { key_id: header.key_id, version: answer.version, body })
     }
 }
 
@@ -187,6 +213,26 @@ pub fn decrypt(
 ) -> Result<u64, Error> {
     ChunkCipher::new(Direction::Decrypt, header, data_key, associated_data)?
         .run_serial(&mut reader, &mut writer)
+}
+
+/// An input for which the cluster has done its part.
+struct OpenedInput {
+    key_id: Uuid,
+    version: u32,
+    body: Body,
+}
+
+enum Body {
+    /// The input was a single ciphertext.
+    Plaintext(Zeroizing<Vec<u8>>),
+    /// The input is a stream, whose first chunk is at `offset`.
+    Chunks { cipher: Box<ChunkCipher>, offset: usize, altered: AlteredInput },
+}
+
+impl OpenedInput {
+    fn summary(&self, plain_bytes: u64) -> Summary {
+        Summary { key_id: self.key_id, version: self.version, plain_bytes }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -299,7 +345,7 @@ impl ChunkCipher {
 /// Reads the beginning of a stream, or all of anything else that is small enough to be a single ciphertext.
 fn read_start(reader: &mut impl Read) -> Result<Vec<u8>, Error> {
     let mut start = Vec::new();
-    for limit in [ALTERATION_SAMPLE, ciphertext::MAX_SAVED_LEN + 1] {
+    for limit in START_LIMITS {
         if !start.starts_with(&MAGIC) {
             let mut part = reader.by_ref().take((limit - start.len()) as u64);
             part.read_to_end(&mut start).map_err(|error| stream_error(error.into()))?;

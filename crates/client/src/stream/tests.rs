@@ -31,17 +31,35 @@ fn sealed(plain: &[u8]) -> Vec<u8> {
     sealed_on(THREADS[2], plain)
 }
 
-/// Decrypts on one thread, and checks that several write the same bytes and end in the same way, also after an error.
+/// Decrypts on one thread, and checks that several threads and a task write the same bytes and end in the same way, also
+/// after an error.
 fn open_with(key: &[u8], aad: &[u8], stream: &[u8]) -> Result<Vec<u8>, Error> {
     let mut reader = stream;
     let header = StreamHeader::read_from(&mut reader).map_err(stream_error)?;
     let cipher = ChunkCipher::new(Direction::Decrypt, &header, key, aad)?;
+    let chunks = reader;
     let mut out = Vec::new();
-    let result = decrypt(&header, key, aad, reader, &mut out);
+    let result = decrypt(&header, key, aad, chunks, &mut out);
     let mut again = Vec::new();
     let other = cipher.run_parallel(&mut reader, &mut again, THREADS[stream.len() % THREADS.len()]);
     assert_eq!((format!("{other:?}"), &again), (format!("{result:?}"), &out));
+
+    let (other, again) = run_async(&cipher, chunks);
+    assert_eq!((&other, &again), (&result, &out));
     result.map(|_| out)
+}
+
+/// Passes `input` through a small pipe, so that reads are short and often pending.
+fn run_async(cipher: &ChunkCipher, input: &[u8]) -> (Result<u64, Error>, Vec<u8>) {
+    let (mut source, mut reader) = tokio::io::duplex(CHUNK - 7);
+    let mut out = Vec::new();
+    let writer = &mut out;
+
+    let feed = async move { tokio::io::AsyncWriteExt::write_all(&mut source, input).await.ok() };
+    let run = async move { cipher.run_async(&mut reader, writer).await };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let (_, result) = runtime.block_on(async { tokio::join!(feed, run) });
+    (result, out)
 }
 
 fn open(stream: &[u8]) -> Result<Vec<u8>, Error> {
@@ -105,6 +123,18 @@ fn a_writer_that_fails_or_panics_stops_all_threads() {
         assert_eq!(error.reason, Reason::LocalFile);
         let panics = || cipher.run_parallel(&mut endless, &mut PanickingWriter(chunks), THREADS[2]);
         assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(panics)).is_err());
+    }
+}
+
+#[test]
+fn a_task_encrypts_as_a_thread_does() {
+    let cipher = ChunkCipher::start(&data_key(), AAD, MIN_STREAM_CHUNK, &mut Vec::new()).unwrap();
+
+    for len in (0..4).flat_map(|chunks| [0, 1, CHUNK - 1].map(|more| chunks * CHUNK + more)) {
+        let plain = pattern(len);
+        let mut expected = Vec::new();
+        cipher.run_serial(&mut &plain[..], &mut expected).unwrap();
+        assert_eq!(run_async(&cipher, &plain), (Ok(len as u64), expected));
     }
 }
 
