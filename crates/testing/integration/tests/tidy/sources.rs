@@ -122,11 +122,12 @@ pub const SYNCING: TidyRule = TidyRule {
     name: "syncing",
     why: "only storage makes bytes durable",
     applies: |path| {
-        // Exceptions: the CLI and the Kubernetes plugin sync their own files, a benchmark measures fsync latency, and
+        // Exceptions: the CLI, the SDK and the Kubernetes plugin sync their own files, a benchmark measures fsync latency, and
         // the test kit's simulated disk does not really sync.
         let elsewhere = [
             "crates/storage/",
             "crates/cli/",
+            "crates/client/src/transport/token_file.rs",
             "crates/protocols/kms-plugin/src/key_ids.rs",
             "crates/bench/src/baseline/fsync.rs",
             "crates/testing/testkit/",
