@@ -23,7 +23,8 @@ impl CryptoService {
     ) -> Result<Unaudited<v1::ComputeIndexAnswer>, ApiError> {
         draft.name_call("native:ComputeIndex");
         let plaintext = Zeroizing::new(request.plaintext);
-        within("plaintext", plaintext.len(), MAX_INDEXED_LEN)?;
+        within("plaintext", plaintext.len(), MAX_INDEXED_LEN)
+            .map_err(|error| error.with_next("index a hash of the value instead"))?;
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let selector = validate::key(&request.key)?;
         let column =
