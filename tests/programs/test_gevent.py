@@ -55,11 +55,11 @@ def test_a_preloaded_client_works_and_changes_reach_a_busy_worker(site, patch):
     with ThreadPoolExecutor(4) as pool:
         assert set(pool.map(lambda _: get(site, "/"), range(8))) == {"row"}, read(site.directory / "gunicorn.log")
 
-    assert get_during_change(site, "/export", "key", "disable", "orders", "--yes") == "KEY_STATE"
-    site.run("key", "enable", "orders")
+    assert get_during_change(site, "/reload", "key", "rotate", "orders") == "done"
     assert get(site, "/") == "row"
 
-    assert get_during_change(site, "/reload", "key", "rotate", "orders") == "done"
+    assert get_during_change(site, "/export", "key", "disable", "orders", "--yes") == "KEY_STATE"
+    site.run("key", "enable", "orders")
     assert get(site, "/") == "row"
 
     assert stop(server) == 0
