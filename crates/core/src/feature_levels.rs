@@ -207,4 +207,7 @@ pub const RECHECKS: u32 = 15;
 /// From this level on, a call that changes nothing needs no approval, and a repeated call finds its earlier request.
 pub const REPEATED_CALLS: u32 = 15;
 
+/// From this level on, a key can opt in to the second format of local messages, and records when clients have its versions.
+pub const MESSAGE_FORMATS: u32 = 15;
+
 pub use conclave_formats::feature_levels::COMPLETE_RECORDS;

@@ -306,6 +306,12 @@ pub const SYNC_COOLDOWN_MS: u64 = HOUR_MS;
 /// The longest time, in seconds, for which a client without contact to the cluster may use a cached branch key.
 pub const MAX_CACHE_AGE_S: u32 = 86_400;
 
+/// The time allowed for a rotation to commit after it was stamped, and again for a response to reach a client.
+pub const CACHE_MARGIN_MS: u64 = 2_000;
+
+/// The rotations within one cache age whose times a key records: enough for hourly ones. A further one postpones the newest.
+pub const PENDING_ROLLOUTS: usize = 32;
+
 /// Attribute values of one object. Each has an entry in an index. Storage systems set about 20.
 pub const ATTRIBUTES_PER_OBJECT: usize = 64;
 

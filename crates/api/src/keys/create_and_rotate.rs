@@ -16,6 +16,7 @@ use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
+use conclave_service::keys::row_warnings::RowRisk;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{
     AppliedMutation, Mutation, PrepareContext, unexpected_effect,
@@ -55,10 +56,12 @@ impl KeysService {
             0 => None,
             seconds => Some(parse_deletion_policy::millis("rotate_every_s", seconds)?),
         };
+        let risk = rotate_every_ms.map(|_| RowRisk::Rotation);
+        let warn = |answer| self.with_warnings(call, answer, risk.as_slice());
         let (action, on) = (Action::CreateKey, AccessTarget::Ring(&ring));
         let mutation = Mutation { call, asked, action, on };
         if let Some(done) = self.replayed_import(&mutation, given.as_ref(), None).await? {
-            return self.key_answer(call, done, None).await;
+            return self.key_answer(call, done, None).await.map(warn);
         }
         let explain = |error| self.explain_home_ring(call, &ring, error);
         let given = self.opened(call, given, action, on).await.map_err(explain)?;
@@ -141,7 +144,7 @@ impl KeysService {
                         .filter(|_| options.iter().all(|it| it.more_aliases.is_empty())),
                 )
             })?;
-        self.key_answer(call, done, Some(key)).await
+        self.key_answer(call, done, Some(key)).await.map(warn)
     }
 
     pub(super) async fn rotate_key(
@@ -162,10 +165,11 @@ impl KeysService {
         given: Option<ImportedMaterial>,
         expected: Option<u32>,
     ) -> Result<v1::KeyAnswer, ApiError> {
+        let warn = |answer| self.with_warnings(call, answer, &[RowRisk::Rotation]);
         let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
         let mutation = Mutation { call, asked, action, on };
         if let Some(done) = self.replayed_import(&mutation, given.as_ref(), expected).await? {
-            return self.key_answer(call, done, None).await;
+            return self.key_answer(call, done, None).await.map(warn);
         }
         let given = self.opened(call, given, action, on).await?;
         let done = self
@@ -207,7 +211,7 @@ impl KeysService {
                 }))
             })
             .await?;
-        self.key_answer(call, done, None).await
+        self.key_answer(call, done, None).await.map(warn)
     }
 
     /// Builds the response to a key mutation. `made` is the key id that this call generated: if the effect has that id,
@@ -227,6 +231,7 @@ impl KeysService {
             log_index: done.index,
             replayed: made.map_or(done.replayed, |made| made != id),
             key_id: id.to_string(),
+            warnings: Vec::new(),
         })
     }
 }

@@ -21,6 +21,7 @@ mod repeated_import;
 mod scan;
 mod state_and_metadata;
 mod usage;
+mod warnings;
 
 use crate::handler_macro::handlers;
 use conclave_core::ports::platform::Entropy;

@@ -82,7 +82,13 @@ impl KeysService {
         key.prune_outgoing_versions(point.now.at_ms);
         let backup = self.backups.with_key(&key);
         let object = render_object::object(&key, point.now.at_ms);
-        v1::Key { backup, object, ..render::key(state, &point.view, key) }
+        let old_versions_written_until = render::old_versions_written_until(&key, point.now);
+        v1::Key {
+            backup,
+            object,
+            old_versions_written_until,
+            ..render::key(state, &point.view, key)
+        }
     }
 
     pub(super) async fn get_key(
@@ -106,7 +112,13 @@ impl KeysService {
         let key = if call.lookup_purpose.as_ref().is_none_or(|it| it.needs_all_versions) {
             let backup = self.backups.with_key(&key);
             let object = render_object::object(&key, point.now.at_ms);
-            v1::Key { backup, object, ..render::key_with_all_versions(&state, &point.view, key) }
+            let old_versions_written_until = render::old_versions_written_until(&key, point.now);
+            v1::Key {
+                backup,
+                object,
+                old_versions_written_until,
+                ..render::key_with_all_versions(&state, &point.view, key)
+            }
         } else {
             self.shown(&state, &point, key)
         };
@@ -115,6 +127,7 @@ impl KeysService {
             key: Some(key),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
+            warnings: Vec::new(),
         })
     }
 

@@ -3,18 +3,20 @@
 use super::{KeysService, metadata, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
+use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey,
     LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, RotationChange, SetAlias,
-    SetCacheAge, SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SetVersionLimit, SyncKey, TrimKey,
-    UnregisterResource, UpdateKey, UsageLimitChange,
+    SetCacheAge, SetKeyExpiry, SetKeyPolicy, SetMessageFormat, SetVersionEnabled, SetVersionLimit,
+    SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_core::machine::outcome::Refusal;
 use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
+use conclave_service::keys::row_warnings::RowRisk;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareContext};
 use conclave_service::request::read_point::AccessTarget;
@@ -168,11 +170,13 @@ impl KeysService {
         }
 
         let action = Action::DeleteKey;
+        let risk = RowRisk::of_deletion(aliases);
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
     }
 
     pub(super) async fn replace_key(
@@ -191,6 +195,7 @@ impl KeysService {
             Ok(Command::ReplaceKey(ReplaceKey { key, successor }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, &[RowRisk::Replacement]))
     }
 
     pub(super) async fn set_key_expiry(
@@ -201,11 +206,13 @@ impl KeysService {
         let asked = call.asked::<rpc::SetKeyExpiry>(&request)?;
         let key = validate::key(&request.key)?;
         let expires_at_ms = validate::time("expires_at", request.expires_at)?;
+        let risk = expires_at_ms.map(|_| RowRisk::EndOfEncryption);
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
     }
 
     pub(super) async fn set_version_limit(
@@ -236,11 +243,31 @@ impl KeysService {
             0,
             &(0..=conclave_core::limits::MAX_CACHE_AGE_S),
         )?;
+        let risk = (max_age_s > 0).then_some(RowRisk::LocalEncryption);
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetCacheAge(SetCacheAge { key, max_age_s }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
+    }
+
+    pub(super) async fn set_message_format(
+        &self,
+        call: &CallContext,
+        request: v1::SetMessageFormatRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetMessageFormat>(&request)?;
+        let key = validate::key(&request.key)?;
+        let format = MessageFormat::from_number(request.message_format)
+            .ok_or_else(|| ApiError::field("message_format", "must be 1 or 2"))?;
+
+        let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::SetMessageFormat(SetMessageFormat { key, format }))
+        })
+        .await
+        .map(|answer| self.with_warnings(call, answer, &[RowRisk::LocalEncryption]))
     }
 
     pub(super) async fn trim_key(
@@ -271,7 +298,10 @@ impl KeysService {
         let denial = match trimmed {
             Err(error) if error.reason() == Some(Reason::PermissionDenied) => Some(error),
             _ if cancels.load(Ordering::Relaxed) => None,
-            other => return other,
+            other => {
+                let risks = [RowRisk::MinimumVersion(min_available_version)];
+                return other.map(|answer| self.with_warnings(call, answer, &risks));
+            }
         };
         let change = KeyChangeRequest { asked, key: &key, action: Action::CancelDeletion };
         let cancel = |basis: &PrepareContext<'_>, id| {
@@ -297,11 +327,13 @@ impl KeysService {
         let key = validate::key(&request.key)?;
         let (version, enabled) = (request.version, request.enabled);
         let action = if enabled { Action::EnableKey } else { Action::DisableKey };
+        let risk = (!enabled).then_some(RowRisk::DisabledVersion(version));
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
     }
 
     pub(super) async fn update_key(
@@ -380,6 +412,7 @@ impl KeysService {
             ));
         }
         let action = Action::ManageAliases;
+        let risk = (!present).then_some(RowRisk::LostAlias);
         let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|_, key| {
@@ -390,6 +423,7 @@ impl KeysService {
             Some(Reason::AlreadyExists) => error.naming(&alias),
             _ => self.explain_earlier_limit(error),
         })
+        .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
     }
 
     pub(super) async fn set_key_policy(
@@ -412,6 +446,7 @@ impl KeysService {
         let extras = request.extras.map(parse_options::extras).transpose()?;
         let transit = request.transit.map(parse_options::transit_change);
         let action = Action::SetKeyPolicy;
+        let risks = RowRisk::of_policy(rotation, usage_limit, transit);
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             let (windows, extras) = (windows.clone(), extras.clone());
@@ -425,6 +460,7 @@ impl KeysService {
             }))
         })
         .await
+        .map(|answer| self.with_warnings(call, answer, &risks))
     }
 
     pub(super) async fn register_resource(

@@ -18,6 +18,7 @@ use std::path::Path;
 pub(super) async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
     let (action, wanted, is_envelope) = match purpose(approval)? {
         Some(KeyUsePurpose::Decrypt { ciphertext }) => ("decrypting", ciphertext, true),
+        Some(KeyUsePurpose::DecryptMessage { header, .. }) => ("decrypting", header, true),
         Some(
             KeyUsePurpose::DecryptAsymmetric { ciphertext, .. }
             | KeyUsePurpose::Decapsulate { ciphertext, .. },
@@ -34,12 +35,13 @@ pub(super) async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Re
         return report(found == wanted, approval, action, path);
     }
 
-    let envelope = crypto::envelope_of(path).await?;
-    let action = match envelope.is_branch_key {
+    let envelopes = crypto::envelopes_of(path).await?;
+    let requested = envelopes.iter().find(|envelope| sha256(&envelope.bytes) == wanted);
+    let action = match requested.is_some_and(|envelope| envelope.is_branch_key) {
         true => format!("{action} every message that has the same branch key as"),
         false => action.to_owned(),
     };
-    report(sha256(&envelope.bytes) == wanted, approval, &action, path)
+    report(requested.is_some(), approval, &action, path)
 }
 
 /// Fails unless the request is for a signature or a MAC of the file at `path`.

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason};
-use conclave_formats::ciphertext::local::{self, LocalMessage};
+use conclave_formats::ciphertext::local;
+use conclave_formats::ciphertext::message::{Message, MessageHeader};
 use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::form::Form;
 use conclave_formats::limits::MAX_PLAINTEXT;
@@ -53,12 +54,7 @@ pub(crate) async fn run(args: DecryptArgs, globals: &GlobalArgs) -> CliResult {
             let cipher = client.local(key.unwrap_or_default()).with_associated_data(aad);
             cipher.decrypt_uncached(&message, args.record_id.unwrap_or_default().as_bytes()).await?
         }
-        _ if args.record_id.is_some() => {
-            return Err(CliError::usage(
-                "only a locally encrypted message has a record ID",
-                "omit --record-id, or use --aad",
-            ));
-        }
+        _ if args.record_id.is_some() => return Err(no_record_id()),
         CiphertextInput::Stream(start, rest) => {
             let (stream, _cancel) = rest.stream(start);
             return decrypt_stream(&client, key, aad, stream, target, globals).await;
@@ -116,17 +112,23 @@ impl CiphertextInput {
     }
 }
 
-/// Returns the part of an encrypted file that the cluster decrypts: the envelope, or a stream's wrapped data key.
-pub(crate) async fn envelope_of(path: &Path) -> Result<FileEnvelope, CliError> {
-    let input = CiphertextInput::read(Input::open(Some(path))?).await?;
-    let is_branch_key = matches!(input, CiphertextInput::Local(_));
+/// Returns the parts of an encrypted file that a client can send to the cluster: the envelope, a stream's wrapped data key,
+/// or a local message's header and wrapped branch key.
+pub(crate) async fn envelopes_of(path: &Path) -> Result<Vec<FileEnvelope>, CliError> {
+    let own = |bytes| FileEnvelope { bytes, is_branch_key: false };
 
-    let bytes = match input {
-        CiphertextInput::Envelope(envelope, _) => envelope,
-        CiphertextInput::Stream(start, _) => header_of(&start)?.wrapped_data_key,
-        CiphertextInput::Local(message) => local_message(&message)?.wrapped_key.to_vec(),
-    };
-    Ok(FileEnvelope { bytes, is_branch_key })
+    Ok(match CiphertextInput::read(Input::open(Some(path))?).await? {
+        CiphertextInput::Envelope(envelope, _) => vec![own(envelope)],
+        CiphertextInput::Stream(start, _) => vec![own(header_of(&start)?.wrapped_data_key)],
+        CiphertextInput::Local(bytes) => {
+            let message = local_message(&bytes)?;
+            let mut parts = vec![own(message.header_bytes.to_vec())];
+            if let MessageHeader::Wrapped { wrapped_key, .. } = message.header {
+                parts.push(FileEnvelope { bytes: wrapped_key.to_vec(), is_branch_key: true });
+            }
+            parts
+        }
+    })
 }
 
 /// The part of an encrypted file that the cluster decrypts.
@@ -136,8 +138,8 @@ pub(crate) struct FileEnvelope {
     pub(crate) is_branch_key: bool,
 }
 
-pub(super) fn local_message(bytes: &[u8]) -> Result<LocalMessage<'_>, CliError> {
-    LocalMessage::decode(bytes).map_err(|error| invalid(&error.to_string()))
+pub(super) fn local_message(bytes: &[u8]) -> Result<Message<'_>, CliError> {
+    Message::decode(bytes).map_err(|error| invalid(&error.to_string()))
 }
 
 /// Parses the header that precedes the chunks of a streaming ciphertext.
@@ -181,6 +183,13 @@ fn done(of_file: bool, key_id: &str, version: u32) -> CommandOutput {
 
 fn shape(plaintext: Value, key_id: &str, version: u32) -> Value {
     json!({"plaintext": plaintext, "key_id": key_id, "version": version})
+}
+
+pub(super) fn no_record_id() -> CliError {
+    CliError::usage(
+        "only a locally encrypted message has a record ID",
+        "omit --record-id, or use --aad",
+    )
 }
 
 fn invalid(why: &str) -> CliError {

@@ -31,6 +31,9 @@ pub struct EncryptArgs {
     /// `conclave:v1:…`; binary has no length limit
     #[arg(long, value_parser = choice::variant::<CiphertextEncoding>())]
     format: Option<CiphertextEncoding>,
+    /// Version of an aes-256-siv key, to search for rows from before a rotation [default: the primary version]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    version: Option<u32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -49,8 +52,15 @@ pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
             if plain.is_empty() {
                 output::warn("the input is empty");
             }
-            let answer = client.encrypt(&args.key, take(plain), aad).await?;
+            let version = args.version.unwrap_or_default();
+            let answer = client.encrypt_with_version(&args.key, version, take(plain), aad).await?;
             return put_text(&answer, target, globals);
+        }
+        _ if args.version.is_some() => {
+            return Err(CliError::usage(
+                "a binary stream is never deterministic, so it takes no version",
+                "omit --version, or encrypt at most 64 KiB in the text format",
+            ));
         }
         InputPrefix::Whole(plain) => (plain, Input::empty()),
         InputPrefix::Partial(..) if args.format == Some(CiphertextEncoding::Text) => {

@@ -13,7 +13,7 @@ mod secrets;
 mod sign;
 mod verify;
 
-pub(crate) use decrypt::envelope_of;
+pub(crate) use decrypt::envelopes_of;
 
 use std::fs::File;
 use std::io::Write;

@@ -1,6 +1,7 @@
 //! The few lines that report a change to a key: what the command did, and what follows from it.
 
 use conclave_client::v1::{self, KeyState};
+use conclave_core::keys::client_cache::MessageFormat;
 
 use super::deletion_policy::windows_text;
 use super::{publication, text};
@@ -24,6 +25,7 @@ pub(super) enum KeyChange {
     ExpiryChanged,
     VersionLimitChanged,
     CacheAgeChanged,
+    MessageFormatChanged(MessageFormat),
     PublicationChanged,
     CertificateStored,
     CertificateRemoved(u32),
@@ -82,10 +84,16 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
             Some(age) => format!(
                 "Key {name} allows local encryption. A client without contact to the cluster stops after {age}."
             ),
+            None if key.message_format == MessageFormat::Derived.number() => {
+                format!("Key {name} does not allow caching. Each local message now takes a call.")
+            }
             None => format!(
                 "Key {name} does not allow local encryption. Existing messages still decrypt, with a call for each."
             ),
         },
+        C::MessageFormatChanged(format) => {
+            format!("New local messages of key {name} have format {}.", format.number())
+        }
         C::ExpiryChanged => match time_text(key.expires_at) {
             Some(at) => format!("Key {name} expires at {at}."),
             None => format!("Key {name} does not expire."),
@@ -131,12 +139,24 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             key.primary_version,
             argument(key)
         ),
+        C::Rotated | C::VersionImported(_) if key.old_versions_written_until.is_some() => format!(
+            "Version {} is now the primary version. Clients that encrypt locally may write earlier versions until {}.",
+            key.primary_version,
+            time_text(key.old_versions_written_until).unwrap_or_default()
+        ),
         C::Rotated | C::VersionImported(_) => format!(
             "Version {} is now the primary version. Earlier versions are kept for existing data.",
             key.primary_version
         ),
         C::Enabled if key.state() == KeyState::Enabled => String::new(),
         C::Enabled | C::Disabled | C::Deleted | C::DeletionCancelled | C::Restored => state(key),
+        C::VersionDisabled(version) if key.message_format == MessageFormat::Derived.number() => {
+            format!(
+                "Nothing can be decrypted with this version, and lookups miss the rows that are indexed under it, \
+                 until you run: conclave key version-enable {} {version}",
+                argument(key)
+            )
+        }
         C::VersionDisabled(version) => format!(
             "Nothing can be decrypted or verified with this version until you run: \
              conclave key version-enable {} {version}",
@@ -151,6 +171,7 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         C::PublicationChanged => table::fields(&publication::fields(key)),
         C::CertificateStored => format!("Certificates: {}", publication::certificates(key)),
         C::CacheAgeChanged => Default::default(),
+        C::MessageFormatChanged(format) => message_format(*format, key),
         C::VersionLimitChanged => key
             .rotation
             .as_ref()
@@ -166,6 +187,25 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         | C::Updated
         | C::ExpiryChanged
         | C::Unregistered { .. } => String::new(),
+    }
+}
+
+fn message_format(format: MessageFormat, key: &v1::Key) -> String {
+    let (effect, without_cache) = match format {
+        MessageFormat::Wrapped => {
+            ("Messages of format 2 still decrypt.", "No client can write format 1")
+        }
+        MessageFormat::Derived => {
+            ("The SDKs of release 0.2.0 cannot read them.", "Each message takes a call")
+        }
+    };
+
+    match key.max_cache_age_s {
+        0 => format!(
+            "{effect} {without_cache} until you run: conclave key policy {} --max-cache-age 5m",
+            argument(key)
+        ),
+        _ => effect.to_owned(),
     }
 }
 

@@ -82,6 +82,8 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "exportable": key.exportable,
         "export_locked": key.export_locked,
         "max_cache_age_s": key.max_cache_age_s,
+        "message_format": (key.message_format > 0).then_some(key.message_format),
+        "old_versions_written_until": time_json(key.old_versions_written_until),
         "versions": versions(key),
         "version_count": version_count(key),
         "max_versions": (key.max_versions > 0).then_some(key.max_versions),
@@ -152,6 +154,7 @@ mod tests {
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin",
                 "updated_at": null, "expires_at": null, "exportable": false, "export_locked": false,
                 "transit": null, "publication": null, "version_count": 2, "max_versions": null, "max_cache_age_s": 0,
+                "message_format": null, "old_versions_written_until": null,
                 "versions": [
                     {"version": 1, "enabled": true, "usable": false,
                      "created_at": "2026-11-21T10:00:00Z", "uses": null, "material": "present",
@@ -201,6 +204,7 @@ mod tests {
             log_index: 12,
             replayed: true,
             key_id: "0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10".to_owned(),
+            ..Default::default()
         };
         assert_eq!(
             answer(&gone),

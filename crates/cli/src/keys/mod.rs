@@ -265,6 +265,10 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
 
 /// Builds the output of a command that changed a key: the whole record as JSON, a short summary as text.
 fn change_output(change: &KeyChange, answer: &v1::KeyAnswer) -> CommandOutput {
+    for warning in &answer.warnings {
+        crate::io::output::warn(warning);
+    }
+
     CommandOutput::new(answer_json(answer), change_summary::summary(change, answer))
 }
 

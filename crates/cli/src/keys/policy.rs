@@ -12,12 +12,13 @@ use crate::io::output::CliResult;
 use crate::io::value_formats::{parse_duration, parse_seconds, parse_time};
 use clap::Args;
 use conclave_client::{Client, v1};
+use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::limits::{MAX_CACHE_AGE_S, MAX_VERSIONS_PER_KEY};
 
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age"]).args(WINDOW_FLAGS).args(PUBLICATION_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age", "message_format"]).args(WINDOW_FLAGS).args(PUBLICATION_FLAGS))]
 #[command(override_usage = "conclave key policy [OPTIONS] <KEY>")]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
@@ -56,6 +57,12 @@ pub struct PolicyArgs {
     #[arg(long, value_name = "DURATION|off", value_parser = parse_cache_age,
         conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions"], conflicts_with_all = WINDOW_FLAGS)]
     max_cache_age: Option<u32>,
+    /// The format in which the SDKs write local messages. Format 2 supports lookups and needs fewer branch keys, but the SDKs
+    /// of release 0.2.0 cannot read it. Cannot be combined with other changes
+    #[arg(long, value_name = "1|2", value_parser = parse_message_format,
+        conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age"],
+        conflicts_with_all = WINDOW_FLAGS)]
+    message_format: Option<MessageFormat>,
     #[command(flatten)]
     publication: PublicationArgs,
     /// Do not ask for confirmation
@@ -107,6 +114,15 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
             &KeyChange::CacheAgeChanged,
             &client.set_cache_age(request).await?,
         ));
+    }
+    if let Some(format) = args.message_format {
+        let request = v1::SetMessageFormatRequest {
+            request_id: globals.request_id(),
+            key: args.key,
+            message_format: format.number(),
+        };
+        let answer = client.set_message_format(request).await?;
+        return Ok(change_output(&KeyChange::MessageFormatChanged(format), &answer));
     }
     if let Some(request) = args.publication.request() {
         let request = v1::SetPublicationRequest {
@@ -172,6 +188,10 @@ fn parse_cache_age(text: &str) -> Result<u32, String> {
         .ok()
         .filter(|it| *it <= MAX_CACHE_AGE_S)
         .ok_or_else(|| "expected at most 24h, or `off`".to_owned())
+}
+
+fn parse_message_format(text: &str) -> Result<MessageFormat, &'static str> {
+    text.trim().parse().ok().and_then(MessageFormat::from_number).ok_or("expected 1 or 2")
 }
 
 /// Parses a positive number of uses, or `off` as 0.

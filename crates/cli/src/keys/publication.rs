@@ -14,7 +14,7 @@ pub(super) const PUBLICATION_FLAGS: [&str; 3] = ["publish_ahead", "public_jwks",
 
 /// Options of `key policy` for signing keys.
 #[derive(Debug, Args)]
-#[group(conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age"],
+#[group(conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires", "lock_export", "max_versions", "max_cache_age", "message_format"],
     conflicts_with_all = WINDOW_FLAGS)]
 pub(super) struct PublicationArgs {
     /// Publish each new version of a signing key for this time, at most 30d, before it signs; with `off`, the newest version

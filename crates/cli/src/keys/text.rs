@@ -120,7 +120,9 @@ fn key(key: &v1::Key) -> String {
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
         ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
         ("max cache age", cache_age(key).unwrap_or_default()),
+        ("message format", message_format(key).unwrap_or_default()),
         ("primary version", key.primary_version.to_string()),
+        ("old versions", old_versions(key).unwrap_or_default()),
     ]);
     fields.extend(super::publication::fields(key));
     fields.extend(key.object.iter().flat_map(super::object::fields));
@@ -208,6 +210,16 @@ pub(super) fn rotation(rotation: &v1::Rotation) -> String {
         (true, None) => every,
         (false, _) => format!("{every}, stopped: the key has reached its version limit"),
     }
+}
+
+fn message_format(key: &v1::Key) -> Option<String> {
+    (key.message_format > 0).then(|| key.message_format.to_string())
+}
+
+fn old_versions(key: &v1::Key) -> Option<String> {
+    let until = time_or_empty(Some(key.old_versions_written_until?));
+
+    Some(format!("clients may write them until {until}"))
 }
 
 pub(super) fn cache_age(key: &v1::Key) -> Option<String> {

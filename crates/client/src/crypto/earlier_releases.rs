@@ -34,6 +34,14 @@ pub(super) fn check_mac(
     move |answer: v1::MacAnswer| check_version(version, answer.version).map(|()| answer)
 }
 
+/// Such a node ignores `version`.
+pub(super) fn check_encrypt(
+    request: &v1::EncryptRequest,
+) -> impl FnOnce(v1::EncryptAnswer) -> Result<v1::EncryptAnswer, Error> + use<> {
+    let version = request.version;
+    move |answer: v1::EncryptAnswer| check_version(version, answer.version).map(|()| answer)
+}
+
 fn check_version(requested: u32, used: u32) -> Result<(), Error> {
     if requested == 0 || requested == used {
         return Ok(());
@@ -85,47 +93,15 @@ pub(super) fn unchecked<R, A>(_: &R) -> fn(A) -> Result<A, Error> {
 mod tests {
     use super::*;
 
+    /// `tests/conformance/test_key_pairs.py` has the cases for signatures.
     #[test]
-    fn a_mismatch_is_an_error_only_if_the_node_left_versions_untried() {
-        for (named, valid, version, versions_tried, is_error) in [
-            (0, false, 2, 0, true),
-            (0, true, 2, 0, false),
-            (0, false, 1, 0, false),
-            (2, false, 2, 0, false),
-            (0, false, 2, 2, false),
-        ] {
-            let check = check_verify(&v1::VerifyRequest { version: named, ..Default::default() });
-            let answer = v1::VerifyAnswer { valid, version, versions_tried, ..Default::default() };
-            assert_eq!(check(answer.clone()).is_err(), is_error, "{named} {answer:?}");
-        }
-    }
-
-    #[test]
-    fn a_signature_in_hex_is_not_called_invalid_by_a_node_that_cannot_decode_it() {
-        let request = v1::VerifyRequest { signature: "5a".repeat(64).into(), ..Default::default() };
-        let answer = |versions_tried| v1::VerifyAnswer { versions_tried, ..Default::default() };
-        assert_eq!(check_verify(&request)(answer(0)).unwrap_err().reason, Reason::FeatureLevel);
-        assert!(!check_verify(&request)(answer(1)).unwrap().valid);
-    }
-
-    #[test]
-    fn an_ignored_version_or_salt_length_is_an_error() {
-        let request = v1::SignRequest { version: 1, salt_length: Some(0), ..Default::default() };
-        for (version, salt_length, is_ok) in
-            [(1, Some(0), true), (2, Some(0), false), (1, None, false)]
-        {
-            let answer = v1::SignAnswer { version, salt_length, ..Default::default() };
-            assert_eq!(check_sign(&request)(answer).is_ok(), is_ok);
-        }
+    fn an_ignored_version_is_an_error() {
         let request = v1::MacRequest { version: 1, ..Default::default() };
         assert!(check_mac(&request)(v1::MacAnswer { version: 2, ..Default::default() }).is_err());
-    }
 
-    #[test]
-    fn der_is_not_accepted_in_place_of_jws() {
-        let request = v1::SignRequest { jws: true, ..Default::default() };
-        let refused = check_sign(&request)(v1::SignAnswer::default()).unwrap_err();
-        assert_eq!(refused.reason, Reason::FeatureLevel);
-        assert!(check_sign(&request)(v1::SignAnswer { jws: true, ..Default::default() }).is_ok());
+        let request = v1::EncryptRequest { version: 1, ..Default::default() };
+        let answer = |version| v1::EncryptAnswer { version, ..Default::default() };
+        assert_eq!(check_encrypt(&request)(answer(2)).unwrap_err().reason, Reason::FeatureLevel);
+        assert!(check_encrypt(&request)(answer(1)).is_ok());
     }
 }

@@ -45,13 +45,32 @@ impl Client {
         plaintext: Vec<u8>,
         associated_data: Vec<u8>,
     ) -> Result<v1::EncryptAnswer, Error> {
+        self.encrypt_with_version(key, 0, plaintext, associated_data).await
+    }
+
+    /// Like [`Client::encrypt`], under one version of an `aes-256-siv` key, to search for rows from before a rotation. The
+    /// version 0 is the primary one.
+    ///
+    /// # Errors
+    /// As for [`Client::encrypt`], and `VERSION_STATE`, `KEY_KIND` for another cipher, or `FEATURE_LEVEL` if the node cannot
+    /// select a version.
+    pub async fn encrypt_with_version(
+        &self,
+        key: &str,
+        version: u32,
+        plaintext: Vec<u8>,
+        associated_data: Vec<u8>,
+    ) -> Result<v1::EncryptAnswer, Error> {
         let request = v1::EncryptRequest {
             key: key.to_owned(),
             plaintext,
             associated_data,
             context: self.context.clone(),
+            version,
         };
-        let answer = self.call::<rpc::Encrypt>(request).await?;
+
+        let check = earlier_releases::check_encrypt(&request);
+        let answer = check(self.call::<rpc::Encrypt>(request).await?)?;
         self.check_derived(answer.derived).map(|()| answer)
     }
 
@@ -74,7 +93,8 @@ impl Client {
         self.call::<rpc::Decrypt>(request).await.map_err(|error| altered.explain(error))
     }
 
-    /// Re-encrypts a ciphertext under the newest version of its key.
+    /// Re-encrypts a ciphertext under the newest version of its key. In a local message of format 1, it replaces the
+    /// wrapped branch key.
     ///
     /// # Errors
     /// As for [`Client::decrypt`].
@@ -88,6 +108,9 @@ impl Client {
         let altered = AlteredInput::of(&ciphertext, &MAGIC, true);
         let request =
             v1::RewrapRequest { ciphertext, associated_data, key, context: self.context.clone() };
+        if let Some(answer) = Box::pin(self.rewrap_local_message(&request)).await? {
+            return Ok(answer);
+        }
         self.call::<rpc::Rewrap>(request).await.map_err(|error| altered.explain(error))
     }
 

@@ -147,6 +147,12 @@ impl Client {
         /// [common error](crate#common-errors).
         fn set_cache_age(SetCacheAgeRequest) -> KeyAnswer = change(SetCacheAge);
 
+        /// Selects the format in which [local encryption](Client::local) writes messages. Both formats always decrypt.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is no cipher, or a [common error](crate#common-errors).
+        fn set_message_format(SetMessageFormatRequest) -> KeyAnswer = change(SetMessageFormat);
+
         /// Deletes a key's oldest versions, after the key's grace period and restore window.
         ///
         /// # Errors

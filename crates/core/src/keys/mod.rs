@@ -20,6 +20,7 @@ mod public_only;
 pub mod publication;
 mod repeated_import;
 pub mod result_form;
+pub mod rollout;
 pub(crate) mod rotation;
 mod store;
 pub mod timers;
@@ -38,6 +39,7 @@ pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::attributes::AuditFacts;
+use crate::feature_levels;
 use crate::instances::check_open;
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
@@ -114,6 +116,9 @@ pub(crate) fn changed(
         |key: &KeyRecord| (key.state, key.registrations, key.protecting, key.approvals.clone());
     if rests_on(before) != rests_on(&after) {
         after.turned_at = step.since();
+    }
+    if step.machine.feature_level() >= feature_levels::MESSAGE_FORMATS {
+        after.track_rollout(before, step.time);
     }
     let mut entry = step.history(name);
     (entry.from, entry.to) = (Some(before.state), Some(after.state));

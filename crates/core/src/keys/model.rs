@@ -151,6 +151,12 @@ pub struct KeyRecord {
     /// Set if the key is an [object](super::object).
     #[n(45)]
     pub object: Option<Box<super::object::ObjectRecord>>,
+    /// Set once the key has opted in to format 2. Read it with [`KeyRecord::message_format`].
+    #[n(46)]
+    pub message_format: Option<super::client_cache::MessageFormat>,
+    /// The versions that client caches may still lack; see [`super::rollout`].
+    #[n(47)]
+    pub rollout: Option<Box<super::rollout::Rollout>>,
 }
 
 /// When an alias was created, and when it was given to its present key, in milliseconds since the Unix epoch.
@@ -259,12 +265,20 @@ impl KeyRecord {
             outgoing_versions: None,
             max_cache_age_s: None,
             object: None,
+            message_format: None,
+            rollout: None,
         }
     }
 
     /// Returns when the restore window would end if the key were deleted at `now_ms`.
     pub(crate) fn restorable_until_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_add(self.policy.grace_ms).saturating_add(self.policy.restore_window_ms)
+    }
+
+    /// Whether equal plaintexts have equal ciphertexts under one version, so that applications may search for them.
+    pub fn is_deterministic(&self) -> bool {
+        self.algorithm == Algorithm::Aes256Siv
+            || self.transit().features.is_some_and(|features| features.convergent)
     }
 
     /// Whether nobody can be given a role on the key at present.

@@ -176,6 +176,7 @@ commands! {
     104 = ContinueKeyChanges since 15,
     105 = SetSuspension since 15,
     106 = OnboardPrincipal since 15,
+    107 = SetMessageFormat since 15,
 }
 
 encodable_compiled_once!(Command);

@@ -151,6 +151,7 @@ command_names! {
     SetSite
     SetCacheAge
     SetCertificate
+    SetMessageFormat
     SetPublication
     SetVersionEnabled
     SetVersionLimit

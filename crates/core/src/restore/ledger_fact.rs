@@ -15,6 +15,7 @@ use crate::instances::model::{
     ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, Quota,
 };
 use crate::instances::rules::InstanceRules;
+use crate::keys::client_cache::MessageFormat;
 use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::lost_versions::LostVersion;
@@ -195,6 +196,8 @@ pub(super) struct KeyLedgerFact {
     pub(super) max_cache_age_s: Option<u32>,
     #[n(19)]
     pub(super) object: Option<ObjectStatus>,
+    #[n(20)]
+    pub(super) message_format: Option<MessageFormat>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -443,6 +446,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         max_versions,
         publication,
         max_cache_age_s,
+        message_format,
         // A move is lost, but a key that left a ring with role bindings is disabled.
         ring,
         // Recorded as `last_version`, so that no version number is used twice.
@@ -467,6 +471,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         holds_copy: _,
         outgoing_versions: _,
         rotated_at_ms: _,
+        rollout: _,
         // Lost. It only starts the cooldown before a permitted caller can enable the key.
         disabled_at_ms: _,
         // Lost. They neither grant rights nor protect the key.
@@ -514,6 +519,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         material_expires: *material_expires,
         publication: publication.clone(),
         max_cache_age_s: *max_cache_age_s,
+        message_format: *message_format,
         object: key.object_status(),
         max_versions: *max_versions,
         settings: Some(KeySettings {

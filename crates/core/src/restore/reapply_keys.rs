@@ -6,6 +6,7 @@ use super::context::RestoreContext;
 use super::key_problems::RestoredKey;
 use super::ledger::v1::V1KeyOutcome;
 use super::ledger_fact::{KeyLedgerFact, LedgerFact};
+use crate::keys::client_cache::MessageFormat;
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
 use crate::keys::publication::Publication;
@@ -53,6 +54,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         version_limit(step, merge, &mut key, later);
         publication(step, merge, &mut key, later);
         cache_age(merge, &mut key, later);
+        message_format(merge, &mut key, later);
         object_status(merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
@@ -256,6 +258,13 @@ fn cache_age(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerF
     if later.max_cache_age_s.is_some() && later.max_cache_age_s < key.max_cache_age_s {
         key.max_cache_age_s = later.max_cache_age_s;
         merge.count(ReappliedChange::KeyPolicies);
+    }
+}
+
+/// Reapplies a return to format 1. Opting in to format 2 is a grant, and is lost; its messages still decrypt.
+fn message_format(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
+    if key.derives_branch_keys() && later.message_format == Some(MessageFormat::Wrapped) {
+        merge.set(ReappliedChange::KeyPolicies, &mut key.message_format, later.message_format);
     }
 }
 

@@ -324,14 +324,14 @@ impl FrontEnd for Transit {
                 };
                 if permit.is_none() {
                     let reply = self.respond(&path, &mut request, &body).await?;
-                    return Ok(reply.into_http(&id, request.warnings));
+                    return Ok(reply.into_http(&id, request.into_warnings()));
                 }
                 // This future is dropped when the client disconnects, which would leave the change half done.
                 let transit = self.clone();
                 let task = tokio::spawn(async move {
                     let (_permit, path) = (permit, without_version(&segments));
                     let reply = transit.respond(&path, &mut request, &body).await?;
-                    Ok(reply.into_http(&id, request.warnings))
+                    Ok(reply.into_http(&id, request.into_warnings()))
                 });
                 let problem = "the request was interrupted; check its result before you repeat it";
                 task.await.map_err(|_| Failure::internal(problem))?

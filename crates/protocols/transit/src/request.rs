@@ -18,6 +18,7 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use serde_json::{Map, Value};
 use std::ops::Deref;
+use std::sync::OnceLock;
 use zeroize::Zeroizing;
 
 /// Makes API calls with the credential of a request.
@@ -45,6 +46,8 @@ pub(crate) struct TransitRequest {
     params: Map<String, Value>,
     /// What a successful response warns of.
     pub(crate) warnings: Vec<String>,
+    /// The warnings of the change that the request has made to a key.
+    key_warnings: OnceLock<Vec<String>>,
     client: Client,
 }
 
@@ -94,6 +97,7 @@ impl TransitRequest {
             namespace,
             params,
             warnings: Vec::new(),
+            key_warnings: OnceLock::new(),
             client: client.with_errors(Failure::from),
         })
     }
@@ -119,6 +123,16 @@ impl TransitRequest {
         }
         self.params = self.parse_json(body, MAX_JSON_VALUES, malformed).await?;
         Ok(())
+    }
+
+    /// Keeps the warnings of a change for the response, and returns the changed key.
+    pub(crate) fn changed_key(&self, answer: v1::KeyAnswer) -> v1::Key {
+        self.key_warnings.get_or_init(|| answer.warnings);
+        answer.key.unwrap_or_default()
+    }
+
+    pub(crate) fn into_warnings(self) -> Vec<String> {
+        [self.warnings, self.key_warnings.into_inner().unwrap_or_default()].concat()
     }
 
     pub(crate) fn has_token(&self) -> bool {
@@ -158,9 +172,9 @@ impl TransitRequest {
     }
 
     pub(crate) fn without_token(&self) -> Self {
-        let (client, (token, instance, namespace, params, warnings)) =
+        let (client, (token, instance, namespace, params, warnings, key_warnings)) =
             (self.client.clone().without_token(), Default::default());
-        Self { token, client, instance, namespace, params, warnings, verb: self.verb }
+        Self { token, client, instance, namespace, params, warnings, key_warnings, verb: self.verb }
     }
 
     /// Returns a client whose mutations are checked and see each other's effects, but change nothing.

@@ -110,9 +110,10 @@ fn of_command(command: CommandName, change: &Change) -> Class {
         // Other changes of keys and instances.
         AddAlias | RemoveAlias | DisableKey | EnableKey | RotateKey | ImportVersion | UpdateKey
         | SyncKey | CreateImportParams | TakeImportParams | LockKeyExport | RegisterResource
-        | UnregisterResource | SetKeyExpiry | SetCacheAge | SetCertificate | SetPublication
-        | SetVersionEnabled | SetVersionLimit | ActivateObject | ReinstateObject | RevokeObject
-        | UpdateObject | CreateRing | SetQuota | SetDeletionFloor => Class::Routine,
+        | UnregisterResource | SetKeyExpiry | SetCacheAge | SetMessageFormat | SetCertificate
+        | SetPublication | SetVersionEnabled | SetVersionLimit | ActivateObject
+        | ReinstateObject | RevokeObject | UpdateObject | CreateRing | SetQuota
+        | SetDeletionFloor => Class::Routine,
 
         // Operating the cluster.
         InviteMember | InviteWitness | SetSite | PreferSite | ScheduleBackups

@@ -1,7 +1,7 @@
 //! Converts approval policies and approval requests to API messages.
 
 use super::access_context;
-use super::command_description::{description, irreversible};
+use super::command_description::{description, irreversible, row_warnings};
 use crate::access::render::{hex, scope_text};
 use crate::keys::impact_report::impact;
 use crate::keys::render::name_of;
@@ -86,7 +86,12 @@ pub fn approval(
         command: record.name.clone(),
         by_access_key: !record.credential.can_vote(state),
         target: scope_text(state, view, record.scope),
-        description: description(state, record, instance),
+        description: match now {
+            ApprovalState::Open => {
+                description(state, record, instance) + &row_warnings(state, record, point.now)
+            }
+            _ => description(state, record, instance),
+        },
         irreversible: match now {
             ApprovalState::Open => {
                 irreversible(state, record, instance, point.now.at_ms).unwrap_or_default()

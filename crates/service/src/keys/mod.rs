@@ -4,6 +4,7 @@ pub mod impact_report;
 pub mod public_jwks;
 pub mod render;
 pub mod render_object;
+pub mod row_warnings;
 pub mod scheduled_rotation;
 pub mod usage_counters;
 pub mod usage_gaps;

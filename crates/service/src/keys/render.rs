@@ -1,5 +1,6 @@
 //! Converts keys and key versions to API messages.
 
+use super::row_warnings::{rotation_warning, written_by_all_at_ms};
 use crate::limits::VERSIONS_IN_RESPONSE;
 use crate::time::timestamp;
 use conclave_core::access::AccessLookup;
@@ -15,6 +16,7 @@ use conclave_core::keys::model::{
 };
 use conclave_core::keys::timers::DeletionTimes;
 use conclave_core::keys::transit::TransitFeatures;
+use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::outcome::Effect;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
@@ -58,6 +60,14 @@ pub fn key(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
 pub fn key_with_all_versions(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
     let versions = state.versions(record.id);
     key_of(state, view, record, versions)
+}
+
+/// Returns until when clients may write under a version older than the primary one.
+pub fn old_versions_written_until(
+    key: &KeyRecord,
+    now: EntryTime,
+) -> Option<prost_types::Timestamp> {
+    written_by_all_at_ms(key, key.primary_version, now).map(timestamp)
 }
 
 /// Converts a key's lifecycle state to the protobuf enum.
@@ -106,6 +116,12 @@ fn key_of(
         export_locked: record.is_export_locked(),
         max_versions: record.version_limit(),
         max_cache_age_s: record.max_cache_age_s.unwrap_or(0),
+        message_format: match record.has_local_messages() {
+            true => record.message_format().number(),
+            false => 0,
+        },
+        old_versions_written_until: old_versions_written_until(&record, view.time()),
+        rotation_warning: rotation_warning(&record).unwrap_or_default(),
         object: super::render_object::object(&record, view.time().at_ms),
         version_count: record.version_count(),
         awaits_import: record.awaits_import.is_some() || has_expired_material,

@@ -152,6 +152,9 @@ pub(super) async fn run(
         note_requested_rotations(&mut keys, client).await?;
     }
     selection.apply_limit(&mut keys);
+    if let BulkChange::Rotate { .. } = change {
+        report::warn_of_rotations(&keys);
+    }
     if selection.dry_run {
         return Ok(report::output(change, &keys, true, &[]));
     }

@@ -42,6 +42,7 @@ pub(super) struct SelectedKey {
     pub(super) instance: String,
     pub(super) ring: String,
     pub(super) aliases: Vec<String>,
+    pub(super) rotation_warning: String,
     pub(super) result: KeyResult,
 }
 
@@ -133,6 +134,7 @@ impl KeySelection {
                 instance: key.instance,
                 ring: key.ring,
                 aliases: key.aliases,
+                rotation_warning: key.rotation_warning,
                 result,
             }
         };

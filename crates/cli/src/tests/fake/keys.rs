@@ -29,7 +29,7 @@ impl FakeGrpcNode {
         change(key)?;
         key.revision += 1;
         let (key_id, key) = (key.id.clone(), Some(key.clone()));
-        Ok(Response::new(v1::KeyAnswer { key, log_index: 9, replayed: false, key_id }))
+        Ok(Response::new(v1::KeyAnswer { key, log_index: 9, key_id, ..Default::default() }))
     }
 
     fn becomes(&self, r: Request<v1::KeyRequest>, state: KeyState) -> RpcResult<v1::KeyAnswer> {
@@ -71,7 +71,7 @@ impl FakeGrpcNode {
         };
         state.keys.push(key.clone());
         let key = Some(key);
-        Ok(Response::new(v1::KeyAnswer { key, log_index: 8, replayed: false, key_id }))
+        Ok(Response::new(v1::KeyAnswer { key, log_index: 8, key_id, ..Default::default() }))
     }
     async fn get_key(&self, r: Request<v1::GetKeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.change(&r.into_inner().key, |_| ())
@@ -152,7 +152,7 @@ impl FakeGrpcNode {
         let mut state = self.called();
         let key_id = find(&mut state.keys, &r.into_inner().key)?.id.clone();
         state.keys.retain(|key| key.id != key_id);
-        Ok(Response::new(v1::KeyAnswer { key: None, log_index: 12, replayed: false, key_id }))
+        Ok(Response::new(v1::KeyAnswer { key: None, log_index: 12, key_id, ..Default::default() }))
     }
     async fn add_alias(&self, r: Request<v1::AliasRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();

@@ -1,9 +1,10 @@
 //! Finds the changes of a key that open it to others or substitute its material.
 
+use crate::keys::client_cache::MessageFormat;
 use crate::keys::model::KeyRecord;
 use crate::limits::DAY_MS;
 use crate::machine::command::{
-    CreateKey, RotateKey, SetCacheAge, SetKeyPolicy, SetPublication, UpdateKey,
+    CreateKey, RotateKey, SetCacheAge, SetKeyPolicy, SetMessageFormat, SetPublication, UpdateKey,
 };
 use crate::machine::context::ApplyContext;
 
@@ -58,6 +59,12 @@ pub(super) fn loosens_transit(step: &ApplyContext, set: &SetKeyPolicy) -> bool {
 /// Whether clients may keep branch keys for longer, which delays every stop.
 pub(super) fn extends_caching(step: &ApplyContext, set: &SetCacheAge) -> bool {
     step.key.as_ref().is_some_and(|key| set.max_age_s > key.max_cache_age_s.unwrap_or(0))
+}
+
+/// Whether new messages come under derived branch keys, which a client can keep after it has lost its role.
+pub(super) fn selects_derived_keys(step: &ApplyContext, set: &SetMessageFormat) -> bool {
+    set.format == MessageFormat::Derived
+        && step.key.as_ref().is_some_and(|key| key.message_format() != set.format)
 }
 
 /// Whether the public keys become readable without a credential.

@@ -81,6 +81,7 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         Command::UpdateKey(update) => keys::moves(step, update),
         Command::SetKeyPolicy(set) => keys::loosens_transit(step, set) || has_guarded_effect(),
         Command::SetCacheAge(set) => keys::extends_caching(step, set),
+        Command::SetMessageFormat(set) => keys::selects_derived_keys(step, set),
         Command::SetPublication(set) => keys::publishes(step, set),
         Command::UseKey(_) => has_guarded_effect() && !objects::is_by_owner(step, who),
         Command::UpdateObject(update) => {

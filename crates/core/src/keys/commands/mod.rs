@@ -24,6 +24,7 @@ mod set_cache_age;
 mod set_certificate;
 mod set_key_expiry;
 pub(crate) mod set_key_policy;
+mod set_message_format;
 mod set_publication;
 mod set_version_enabled;
 mod set_version_limit;
@@ -35,6 +36,7 @@ mod update_key;
 mod update_object;
 mod use_declaration;
 
+use super::client_cache::MessageFormat;
 use super::lifecycle::DeletionPolicyChange;
 use super::model::ImportExportFlags;
 use super::object::Revocation;
@@ -631,6 +633,17 @@ pub struct SetCacheAge {
     /// The maximum cache age in seconds, or 0 to forbid caching.
     #[n(1)]
     pub max_age_s: u32,
+}
+
+/// Selects the format in which clients write a key's local messages.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetMessageFormat {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The format of new messages.
+    #[n(1)]
+    pub format: MessageFormat,
 }
 
 /// Changes an [object](crate::keys::object).

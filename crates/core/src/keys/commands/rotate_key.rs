@@ -165,7 +165,11 @@ let Self { key, version, part, material: _, imported, wrapped_import: _, terms }
 
     fn on_restore(&self) -> RestoreRule {
         if self.terms.is_some() {
-            RestoreRule::Holds(&[ReappliedChange::SkippedVersions, ReappliedChange::KeyPolicies])
+            RestoreRule::Holds(&[
+                ReappliedChange::SkippedVersions,
+                ReappliedChange::KeyPolicies,
+                ReappliedChange::EnabledKeys,
+            ])
         } else {
             RestoreRule::Holds(&[ReappliedChange::SkippedVersions])
         }

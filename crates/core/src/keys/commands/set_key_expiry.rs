@@ -81,6 +81,7 @@ impl CommandRules for SetKeyExpiry {
     }
 
     fn on_restore(&self) -> RestoreRule {
-        RestoreRule::Holds(&[ReappliedChange::KeyPolicies])
+        // A new date enables a key whose imported material has expired.
+        RestoreRule::Holds(&[ReappliedChange::KeyPolicies, ReappliedChange::EnabledKeys])
     }
 }

@@ -49,6 +49,7 @@ impl KeyUsePurpose {
             }
             Self::Encapsulate => {}
             Self::DecryptMessage { header, branch_key } => {
+                record.flag("local_message", true);
                 record.fact(DIGEST, header);
                 record.fact("wrapped_key_sha256", branch_key);
             }

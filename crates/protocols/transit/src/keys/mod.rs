@@ -321,7 +321,7 @@ impl<'a> NamedKey<'a> {
                 );
                 Err(Failure { message, ..failure })
             }
-            created => Ok(created?.key),
+            created => Ok(Some(self.request.changed_key(created?))),
         }
     }
 
@@ -332,7 +332,7 @@ impl<'a> NamedKey<'a> {
             .request
             .change::<R>(v1::KeyRequest { key: self.alias.clone(), ..Default::default() })
             .await?;
-        self.changed(&answer.key.unwrap_or_default()).await
+        self.changed(&self.request.changed_key(answer)).await
     }
 
     async fn configure(&self) -> TransitResult {
@@ -361,10 +361,8 @@ impl<'a> NamedKey<'a> {
             rotate_every_s,
             ..Default::default()
         };
-        self.changed(
-            &self.request.change::<rpc::SetKeyPolicy>(change).await?.key.unwrap_or_default(),
-        )
-        .await
+        let answer = self.request.change::<rpc::SetKeyPolicy>(change).await?;
+        self.changed(&self.request.changed_key(answer)).await
     }
 
     async fn trim(&self) -> TransitResult {
@@ -376,8 +374,8 @@ impl<'a> NamedKey<'a> {
             min_available_version,
             ..Default::default()
         };
-        self.changed(&self.request.change::<rpc::TrimKey>(trim).await?.key.unwrap_or_default())
-            .await
+        let answer = self.request.change::<rpc::TrimKey>(trim).await?;
+        self.changed(&self.request.changed_key(answer)).await
     }
 
     async fn delete(&self) -> TransitResult {

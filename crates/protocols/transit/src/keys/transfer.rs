@@ -292,10 +292,10 @@ async fn give_name(
     id: &str,
     alias: &str,
     replaced: Option<&v1::Key>,
-) -> TransitResult<()> {
+) -> TransitResult<v1::KeyAnswer> {
     let Some(replaced) = replaced else {
         let alias = v1::AliasRequest { key: id.into(), alias: alias.into(), ..Default::default() };
-        return client.change::<rpc::AddAlias>(alias).await.map(drop);
+        return client.change::<rpc::AddAlias>(alias).await;
     };
     let (key, successor) = (replaced.id.clone(), id.to_owned());
     let replacement = v1::ReplaceKeyRequest { key: key.clone(), successor, ..Default::default() };
@@ -304,7 +304,7 @@ async fn give_name(
         Err(failure) if failure.reason == Some(Reason::FeatureLevel) => {
             let deletion =
                 v1::DeleteKeyRequest { key, move_aliases_to: id.to_owned(), ..Default::default() };
-            client.change::<rpc::DeleteKey>(deletion).await.map(drop)
+            client.change::<rpc::DeleteKey>(deletion).await
         }
         Err(failure)
             if matches!(failure.reason, Some(Reason::PermissionDenied | Reason::SamePrincipal)) =>
@@ -315,7 +315,7 @@ async fn give_name(
             );
             Err(Failure { status: StatusCode::FORBIDDEN, message, ..failure })
         }
-        answer => answer.map(drop),
+        answer => answer,
     }
 }
 
@@ -353,7 +353,7 @@ async fn check_restore(
         Err(failure) if failure.reason == Some(Reason::ApprovalRequired) => {
             check_no_restore_waits(named, replaced).await
         }
-        result => result,
+        result => result.map(drop),
     }
 }
 
@@ -454,7 +454,10 @@ pub(super) async fn restore(
         give_name(request, &id, &named.alias, replaced.as_ref()).await
     };
     let failure = match restored.await {
-        Ok(()) => return Ok(Reply::Empty),
+        Ok(answer) if answer.warnings.is_empty() => return Ok(Reply::Empty),
+        Ok(answer) => {
+            return Ok(Reply::DataWithWarning(json!(null), answer.warnings.join("; ")));
+        }
         Err(failure) => failure,
     };
     if is_complete && failure.reason == Some(Reason::ApprovalRequired) {

@@ -26,7 +26,7 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         PurgeKey | DeleteInstance => &[Action::PurgeKey],
         AddAlias | RemoveAlias => &[Action::ManageAliases],
         SetKeyPolicy | SetKeyExpiry | LockKeyExport | SetVersionLimit | SetCacheAge
-        | SetPublication => &[Action::SetKeyPolicy],
+        | SetMessageFormat | SetPublication => &[Action::SetKeyPolicy],
         RegisterResource | UnregisterResource => &[Action::RegisterResource],
         SyncKey => &[Action::SyncKey],
         CreateRing | DeleteRing => &[Action::ManageRings],

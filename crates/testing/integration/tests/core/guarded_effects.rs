@@ -224,10 +224,14 @@ impl Snapshot {
                 && settings(old) == settings(new)
         });
 
+        let has_only_run_timers = matches!(step.outcome, Outcome::Done(Effect::Key { .. }))
+            && old.zip(new).is_some_and(|(old, new)| is_result_of_timers(old, new, after.now_ms));
+
         match proposal.command {
             Command::CreateImportParams(_) | Command::TakeImportParams(_) => true,
             Command::SetKeyPolicy(_) if is_first_schedule => true,
             Command::UseKey(_) | Command::Approve(_) => false,
+            _ if has_only_run_timers => self.settings == after.settings,
             _ => {
                 self.settings == after.settings
                     && step.touched.iter().all(|record| is_bookkeeping(record.table, &record.key))
@@ -285,6 +289,18 @@ impl Snapshot {
         }
         changes
     }
+}
+
+/// Whether due timers, which run before any command, explain the whole difference. A command would add a revision.
+fn is_result_of_timers(old: &KeyRecord, new: &KeyRecord, now_ms: u64) -> bool {
+    let mut expected = old.clone();
+    while timers::run_next(&mut expected, now_ms).is_some() {
+        expected.revision += 1;
+        expected.history += 1;
+        expected.changed_at = new.changed_at;
+    }
+
+    expected != *old && expected == *new
 }
 
 /// Whether a record is one of those that note that a call was made.

@@ -11,6 +11,7 @@ mod approver_removal;
 mod audit;
 mod backups;
 pub mod bulk_requests;
+mod client_caches;
 mod closed_requests;
 pub mod command_signatures;
 mod complete_records;

@@ -159,6 +159,21 @@ async fn the_overview_lists_what_runs_out_with_the_command_that_prevents_it() {
 }
 
 #[tokio::test]
+async fn a_key_page_shows_the_message_format_and_warns_before_rotating_a_deterministic_key() {
+    let node = node().await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    let key = node.admin.key_of("aes-256-siv").await.unwrap();
+    let request = v1::SetMessageFormatRequest { request_id: request_id(), key, message_format: 2 };
+    node.admin.set_message_format(request).await.unwrap();
+    node.admin.key("plain").await;
+
+    let warning = "The key is deterministic";
+    browser.get("/keys/aes-256-siv").await.has(warning).has("message format 2, no caching");
+    browser.get("/keys/aes-256-siv/edit").await.has(warning);
+    browser.get("/keys/plain").await.is(200).lacks(warning).lacks("message format");
+}
+
+#[tokio::test]
 async fn text_from_users_is_escaped() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;

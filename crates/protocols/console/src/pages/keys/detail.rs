@@ -213,6 +213,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         (CommandName::SetVersionLimit.as_str(), "Version limit changed"),
         (CommandName::SetPublication.as_str(), "Publication changed"),
         (CommandName::SetCacheAge.as_str(), "Cache age changed"),
+        (CommandName::SetMessageFormat.as_str(), "Message format changed"),
         (CommandName::UpdateObject.as_str(), "Attribute changed"),
         (CommandName::ActivateObject.as_str(), "Activated"),
         (CommandName::RevokeObject.as_str(), "Revoked"),
@@ -261,6 +262,16 @@ fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionR
     }
 }
 
+fn local_encryption(key: &v1::Key) -> String {
+    match (key.message_format, key.max_cache_age_s) {
+        (0, _) => String::new(),
+        (format, 0) => format!("message format {format}, no caching"),
+        (format, age_s) => {
+            format!("message format {format}, cached for at most {}", span(age_s.into()))
+        }
+    }
+}
+
 fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
     let rotation = match key.rotation {
         None => "manual".to_owned(),
@@ -291,6 +302,7 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
         ("Public JWK set", if is_public { jwks_path(&key.id) } else { String::new() }),
         ("Versions", format!("{} of at most {}", key.version_count, key.max_versions)),
         ("Rotation", rotation),
+        ("Local encryption", local_encryption(key)),
         ("Key material", format!("{origin}{export}")),
         ("Labels", labels_of(key).join(", ")),
         ("Created by", key.created_by.clone()),

@@ -315,6 +315,7 @@ pub fn commands() -> Vec<Command> {
         }),
         suspend("bob"),
         Command::OnboardPrincipal(crate::core::onboarding::newcomer("nora", Scope::Cluster)),
+        set_message_format("orders", 2),
     ]
 }
 
@@ -494,6 +495,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::ContinueKeyChanges(_) => 104,
         Command::SetSuspension(_) => 105,
         Command::OnboardPrincipal(_) => 106,
+        Command::SetMessageFormat(_) => 107,
     }
 }
 

@@ -130,6 +130,11 @@ impl Snapshot {
             ),
             (GuardedEffect::Exportability, cache_age(&new) > cache_age(&old)),
             (
+                GuardedEffect::Exportability,
+                new.message_format().number() > old.message_format().number()
+                    || (new.derives_branch_keys() && !old.derives_branch_keys()),
+            ),
+            (
                 GuardedEffect::FreedName,
                 old.aliases.iter().any(|alias| !new.aliases.contains(alias)),
             ),

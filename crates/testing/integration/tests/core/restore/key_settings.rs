@@ -389,6 +389,21 @@ fn a_restore_keeps_the_shorter_cache_age() {
 }
 
 #[test]
+fn a_restore_keeps_a_return_to_message_format_1_and_loses_an_opt_in() {
+    for (in_backup, later, expected) in [(2, 2, 2), (2, 1, 1), (1, 2, 1)] {
+        let mut backup = company();
+        backup.admin().create_key("fields").unwrap();
+        backup.admin().send(set_message_format("fields", in_backup)).unwrap();
+        let mut lost = backup.clone();
+        lost.admin().send(set_message_format("fields", later)).unwrap();
+
+        let key = restored(&backup, Some(&lost)).0.key("fields");
+        assert_eq!(key.message_format().number(), expected);
+        assert_eq!(key.derives_branch_keys(), in_backup == 2);
+    }
+}
+
+#[test]
 fn an_object_whose_destroy_awaits_approval_stays_hidden_and_is_named() {
     use crate::core::dual_control_objects::{destroy, with_client};
 

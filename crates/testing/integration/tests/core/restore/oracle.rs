@@ -117,6 +117,10 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     );
     assert!(key.publication().ahead_ms >= later.publication().ahead_ms, "{key:?}");
     assert!(key.max_cache_age_s <= later.max_cache_age_s, "a longer cache age is back: {key:?}");
+    assert!(
+        key.message_format().number() <= later.message_format().number(),
+        "format 2 is back: {key:?}"
+    );
     let status = |key: &KeyRecord| {
         key.object_status().map(|it| (it.active_from_ms, it.revoked, it.is_hidden))
     };

@@ -2,6 +2,7 @@
 
 use super::*;
 use conclave_core::keys::certificates::{CertificateChain, Validity};
+use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::keys::object::NewObject;
 use conclave_core::keys::object::attributes::{Attribute, AttributeValue};
@@ -173,6 +174,15 @@ pub fn lock_export(alias: &str) -> Command {
 pub fn certificate_chain(name: &str) -> CertificateChain {
     let validity = Validity { not_before_ms: 1_000, not_after_ms: 2_000 };
     CertificateChain { certificates: vec![name.as_bytes().to_vec().into()], validity }
+}
+
+pub fn set_cache_age(alias: &str, max_age_s: u32) -> Command {
+    Command::SetCacheAge(SetCacheAge { key: key_id(alias), max_age_s })
+}
+
+pub fn set_message_format(alias: &str, number: u32) -> Command {
+    let format = MessageFormat::from_number(number).unwrap();
+    Command::SetMessageFormat(SetMessageFormat { key: key_id(alias), format })
 }
 
 pub fn set_version_limit(alias: &str, max_versions: u32) -> Command {

@@ -35,6 +35,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::SetVersionLimit => (8, Workload::set_version_limit),
         K::SetPublication => (8, Workload::set_publication),
         K::SetCacheAge => (8, Workload::set_cache_age),
+        K::SetMessageFormat => (8, Workload::set_message_format),
         K::UpdateObject => (22, Workload::update_object),
         K::SetCertificate => (8, Workload::set_certificate),
         K::LockKeyExport => (8, Workload::lock_key_export),

@@ -5,6 +5,7 @@ use super::*;
 use conclave_core::access::last_use::CredentialUse;
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::ids::MemberId;
+use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::keys::lifecycle::{self, KeyAction};
 use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
@@ -383,6 +384,16 @@ impl Workload {
         let key = with_key!(self, self.key_for(KeyAction::SetPolicy));
         let max_age_s = *self.rng.pick(&[0, 60, 300]);
         self.by_staff(Command::SetCacheAge(SetCacheAge { key: key.id, max_age_s }))
+    }
+
+    pub(super) fn set_message_format(&mut self) -> (Caller, Command) {
+        let format = *self.rng.pick(&[MessageFormat::Wrapped, MessageFormat::Derived]);
+        let key = with_key!(
+            self,
+            self.key_where(KeyAction::SetPolicy, |key| key.message_format() != format)
+        );
+
+        self.by_staff(Command::SetMessageFormat(SetMessageFormat { key: key.id, format }))
     }
 
     pub(super) fn set_publication(&mut self) -> (Caller, Command) {
