@@ -152,6 +152,18 @@ crate::named_enum::named_enum! {
     StaleObjectIndex => "stale_object_index",
     /// Only the first check of a `WatchKeys` stream waits for a read barrier.
     WatchSkipsBarrier => "watch_skips_barrier",
+    /// A watch does not notice that a key or a version has changed.
+    WatchMissesKeys => "watch_misses_keys",
+    /// A watch does not notice that a binding of its caller was removed or narrowed.
+    WatchMissesBindings => "watch_misses_bindings",
+    /// A watch does not notice that a binding of its caller has expired.
+    WatchMissesExpiry => "watch_misses_expiry",
+    /// A watch confirms branch keys as long as the primary version has the same number.
+    WatchIgnoresFingerprint => "watch_ignores_fingerprint",
+    /// A caller that may only encrypt gets derived branch keys.
+    DerivesWithoutDecrypt => "derives_without_decrypt",
+    /// Writers index under a new version before every client can have it.
+    IndexesAtOnce => "indexes_at_once",
     /// A leader outside the preferred site never transfers its leadership there.
     IgnoresPreferredSite => "ignores_preferred_site",
     /// The forecast for the loss of a site counts on voters that are down.

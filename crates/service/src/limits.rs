@@ -169,14 +169,22 @@ pub const CACHE_ENTRIES_DEFAULT: usize = 262_144;
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// The lifetime of such a stream. It bounds the drift between the two clocks, and lets connections close.
 pub(crate) const WATCH_LIFETIME_MS: u64 = 30_000;
-/// A stream counts against the limits once for each so many items, since each check takes time for each.
-pub(crate) const WATCH_UNIT_ITEMS: usize = 50;
+/// The same if an item has a basis. Opening a large stream costs more than a minute of its checks.
+pub(crate) const WATCH_LONG_LIFETIME_MS: u64 = 300_000;
+/// The time that a check may spend on authorizing items again. Its response then arrives before a client gives up on the node.
+pub(crate) const WATCH_RECHECK_MS: u64 = 400;
+/// The items that a check authorizes before it lets other tasks run.
+pub(crate) const WATCH_STEP_ITEMS: usize = 32;
+/// The writes to keys that a node remembers for its watches, in 400 KB. A watch that has missed more authorizes all its items.
+pub(crate) const KEY_CHANGES_KEPT: usize = 16_384;
+/// A stream counts against the limits once for each so many items, which take about 60 KB of memory.
+pub(crate) const WATCH_UNIT_ITEMS: usize = 250;
 /// The same for bytes of associated data, which the node holds in memory.
 pub(crate) const WATCH_UNIT_BYTES: usize = 16 * 1_024;
-/// The default limit on the streams of one principal at one node.
-pub const WATCHES_PER_PRINCIPAL_DEFAULT: u32 = 1_024;
+/// The default limit on the streams of one principal at one node. It admits 100 processes that watch 10,000 items each.
+pub const WATCHES_PER_PRINCIPAL_DEFAULT: u32 = 4_096;
 /// The default limit on the streams at one node.
-pub const WATCHES_PER_NODE_DEFAULT: u32 = 4_096;
+pub const WATCHES_PER_NODE_DEFAULT: u32 = 8_192;
 /// The pairs of key and holder of a cached branch key that a node remembers, in about 15 MB.
 pub(crate) const CACHE_HOLDERS: usize = 100_000;
 /// The holders that an impact report lists.

@@ -41,6 +41,8 @@ pub struct Metrics {
     pub(crate) keyring_hits: Counter,
     /// Uses of a key version that was not cached and had to be unwrapped.
     pub(crate) keyring_misses: Counter,
+    /// Items of `WatchKeys` streams that were authorized.
+    pub(crate) watch_authorizations: Counter,
     pub(crate) rotations_failed: Counter,
     /// Key uses that are in the audit log but were dropped from the usage counters for lack of space.
     pub(crate) uses_uncounted: Counter,
@@ -66,6 +68,7 @@ impl Default for Metrics {
             barriers: times(),
             keyring_hits: Counter::default(),
             keyring_misses: Counter::default(),
+            watch_authorizations: Counter::default(),
             rotations_failed: Counter::default(),
             uses_uncounted: Counter::default(),
             notices_failed: Counter::default(),
@@ -86,6 +89,8 @@ impl Default for Metrics {
         counted.register("keyring_hits", help, metrics.keyring_hits.clone());
         let help = "Uses of a key version that had to be unwrapped first";
         counted.register("keyring_misses", help, metrics.keyring_misses.clone());
+        let help = "Authorizations of keys that clients cache: one when a client starts to watch a key, and one after each change that may affect it";
+        counted.register("watch_authorizations", help, metrics.watch_authorizations.clone());
         let help = "Failed attempts at scheduled key rotations on this node";
         counted.register("rotations_failed", help, metrics.rotations_failed.clone());
         let help = "Key uses that are in the audit log but not in the usage counts, because too many counts were waiting to be reported";

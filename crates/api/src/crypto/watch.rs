@@ -1,16 +1,15 @@
 //! The service `conclave.v1.Watch`.
 
 use super::within;
-use conclave_core::ids::KeyId;
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_MESSAGE};
 use conclave_proto::codec::UntypedCodec;
 use conclave_proto::dispatch::{self, MAX_ITEMS};
 use conclave_proto::{rpc, v1};
-use conclave_service::client_caches::watch::{CachedUse, KeyWatch};
+use conclave_service::client_caches::cached_use::CachedUse;
+use conclave_service::client_caches::watch::KeyWatch;
 use conclave_service::error::ApiError;
 use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::validate;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use prost::Message;
 use std::convert::Infallible;
@@ -60,14 +59,11 @@ fn cached_uses(items: Vec<v1::CachedUse>) -> Result<Vec<CachedUse>, ApiError> {
             format!("expected 1 to {MAX_ITEMS} items, got {}", items.len()),
         ));
     }
-    let parse =
-        |v1::CachedUse { key, key_id, version, associated_data, encrypts, seal_generation }| {
-            within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
-            let selector = validate::key(&key)?;
-            let key =
-                KeyId(key_id.parse().map_err(|_| ApiError::field("key_id", "expected a UUID"))?);
-            Ok(CachedUse { selector, key, version, associated_data, encrypts, seal_generation })
-        };
+
+    let parse = |item: v1::CachedUse| {
+        within("associated_data", item.associated_data.len(), MAX_ASSOCIATED_DATA)?;
+        CachedUse::parse(item)
+    };
     items.into_iter().map(parse).collect()
 }
 

@@ -112,7 +112,10 @@ pub fn authorize_in_context(
 }
 
 /// A principal and its groups.
-fn subjects(principal: PrincipalId, groups: &BTreeSet<String>) -> impl Iterator<Item = Subject> {
+pub(super) fn subjects(
+    principal: PrincipalId,
+    groups: &BTreeSet<String>,
+) -> impl Iterator<Item = Subject> {
     [Subject::Principal(principal)].into_iter().chain(groups.iter().cloned().map(Subject::Group))
 }
 

@@ -24,6 +24,7 @@ pub(crate) mod principal_helpers;
 pub mod request_charges;
 mod resource;
 pub mod restriction;
+pub mod rights_tracker;
 pub mod roles;
 pub(crate) mod shared_logins;
 pub mod subject_patterns;
@@ -115,7 +116,7 @@ impl AccessLookup for State<'_> {
 }
 
 /// A caller whose credential has been verified by [`authenticate`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authenticated {
     caller: Caller,
     /// The console session, if the caller presented a session token.

@@ -3,7 +3,7 @@
 
 use super::digest::TouchedRecordKey;
 use super::record_store::{RecordsRead, Table};
-use crate::access::grant::Subject;
+use crate::access::grant::{Scope, Subject};
 use crate::access::issuers::IssuerRecord;
 use crate::access::login::{Login, LoginRevocations};
 use crate::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
@@ -17,6 +17,7 @@ use crate::seal::model::SealRecord;
 use crate::state::{self, State};
 use crate::time::EntryTime;
 use rpds::RedBlackTreeMapSync;
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -125,6 +126,51 @@ impl StateView {
     /// All role bindings, in order of their subjects.
     pub fn bindings(&self) -> impl Iterator<Item = &BindingRecord> {
         self.access.bindings.values().flatten()
+    }
+
+    /// The role bindings of one subject, in order of their scopes.
+    pub(crate) fn bindings_of(&self, subject: &Subject) -> &[BindingRecord] {
+        self.access.bindings.get(subject).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the scopes in which the rules for key use may differ from those in `earlier`, for the same caller with the
+    /// same bindings. Watches depend on it, so the patterns make each new field of the view need a decision here.
+    pub(crate) fn scopes_with_other_rules(&self, earlier: &Self) -> BTreeSet<Scope> {
+        // Besides the bindings and the log position, the ignored fields only serve to authenticate a caller.
+        let Self {
+            feature_level,
+            seal,
+            approvals,
+            instances,
+            access,
+            members: _,
+            index: _,
+            time: _,
+        } = self;
+        let AccessIndex {
+            bindings: _,
+            principals: _,
+            names: _,
+            credentials: _,
+            issuers: _,
+            tokens: _,
+            revoked_logins: _,
+        } = &**access;
+        // An instance's record has its name too.
+        let InstanceIndex { by_id, names: _ } = &**instances;
+
+        if *feature_level != earlier.feature_level
+            || *approvals != earlier.approvals
+            || seal.as_ref().map_or(0, |seal| seal.generation) != earlier.generation()
+        {
+            return BTreeSet::from([Scope::Cluster]);
+        }
+        if Arc::ptr_eq(instances, &earlier.instances) {
+            return BTreeSet::new();
+        }
+
+        let changed = earlier.instances().filter(|record| by_id.get(&record.id) != Some(*record));
+        changed.map(|record| Scope::Instance(record.id)).collect()
     }
 
     /// All tokens, ascending by id.

@@ -101,7 +101,10 @@ pub(crate) fn operator_of(
 
 /// Fails if the client certificate has expired. A connection can outlive its certificate, so expiry is checked on every
 /// call, not only in the TLS handshake.
-fn check_certificate_expiry(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
+pub(crate) fn check_certificate_expiry(
+    peer: &PeerIdentity,
+    clock: &dyn Clock,
+) -> Result<(), ApiError> {
     match &peer.certificate {
         Some(certificate) if clock.wall_ms() >= certificate.over_ms => Err(ApiError::new(
             Reason::TokenExpired,

@@ -3,51 +3,57 @@
 use super::holder_table::{Confirmation, Holder, HolderReport};
 use crate::audit::search::ask_others_within;
 use crate::keys::render::name_of;
-use crate::limits::{CACHE_HOLDERS, CACHE_HOLDERS_LISTED, REPORT_TIMEOUT};
+use crate::limits::{CACHE_HOLDERS_LISTED, REPORT_TIMEOUT};
 use crate::peer::messages::{SealPeerReply, SealPeerRequest};
 use crate::request::call_context::CallContext;
 use crate::request::node_context::NodeContext;
 use crate::time::timestamp;
-use conclave_core::ids::{KeyId, PrincipalId};
+use conclave_core::ids::KeyId;
 use conclave_core::keys::model::KeyRecord;
 use conclave_proto::v1;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// The interval at which expired holders are removed.
-const SWEEP_INTERVAL_MS: u64 = 10_000;
+/// Lists the caller of a stream as a holder of the keys that the stream confirms.
+pub(super) struct WatchingHolder {
+    ctx: Arc<NodeContext>,
+    stream: u64,
+}
+
+impl WatchingHolder {
+    pub(super) fn new(ctx: Arc<NodeContext>, holder: Holder) -> Self {
+        let stream = ctx.cache_holders.0.lock().open_stream(holder);
+        Self { ctx, stream }
+    }
+
+    /// Records a check. `new_ages_s` is `None` if it has confirmed the same as the previous one.
+    pub(super) fn confirm(&self, new_ages_s: Option<BTreeMap<KeyId, u32>>) {
+        let now_ms = self.ctx.clock.wall_ms();
+        self.ctx.cache_holders.0.lock().confirm_stream(self.stream, new_ages_s, now_ms);
+    }
+}
+
+impl Drop for WatchingHolder {
+    fn drop(&mut self) {
+        let now_ms = self.ctx.clock.wall_ms();
+        self.ctx.cache_holders.0.lock().close_stream(self.stream, now_ms);
+    }
+}
 
 impl NodeContext {
     /// Notes that the caller may use a branch key of `key` for `age_s` seconds from now.
     pub fn note_cache_holder(&self, call: &CallContext, key: KeyId, age_s: u32) {
         let Some(principal) = call.principal().filter(|_| age_s > 0) else { return };
-        let (at_ms, id) = (self.clock.wall_ms(), (key, (principal, call.peer.address())));
-        let mut table = self.cache_holders.0.lock();
-        if at_ms.abs_diff(table.swept_at_ms) > SWEEP_INTERVAL_MS {
-            table.holders.retain(|_, it| it.expires_at_ms > at_ms);
-            table.swept_at_ms = at_ms;
-        }
-        if table.holders.len() >= CACHE_HOLDERS && !table.holders.contains_key(&id) {
-            table.complete_since_ms = at_ms;
-            return;
-        }
-        let expires_at_ms = at_ms + 1_000 * u64::from(age_s);
-        table.holders.entry(id).or_default().extend(Confirmation { at_ms, expires_at_ms });
+
+        let now_ms = self.clock.wall_ms();
+        let holder = (principal, call.peer.address());
+        self.cache_holders.0.lock().insert(key, holder, Confirmation::new(now_ms, age_s), now_ms);
     }
 
     pub(crate) fn own_cache_holders(&self, key: KeyId) -> HolderReport {
-        let (now_ms, table) = (self.clock.wall_ms(), self.cache_holders.0.lock());
-        let mut all = table
-            .holders
-            .range((key, (PrincipalId::NOBODY, None))..)
-            .take_while(|((of, _), _)| *of == key)
-            .filter(|(_, it)| it.expires_at_ms > now_ms)
-            .map(|((_, holder), it)| (*holder, *it));
-        let holders = all.by_ref().take(CACHE_HOLDERS_LISTED).collect();
-        HolderReport {
-            holders,
-            complete_since_ms: all.next().map_or(table.complete_since_ms, |_| now_ms),
-        }
+        let now_ms = self.clock.wall_ms();
+        self.cache_holders.0.lock().report(key, CACHE_HOLDERS_LISTED, now_ms)
     }
 
     /// Asks all nodes for the holders of `key`, and adds them to its impact report.

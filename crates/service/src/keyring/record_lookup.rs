@@ -1,5 +1,6 @@
 //! Reads key, version and alias records through the caches, exactly as they are at a read point.
 
+use super::changed_keys::ChangedKeys;
 use super::record_cache::RecordCache;
 use super::{KeyUseAuthorizer, KeyUseBlocker};
 use crate::error::ApiError;
@@ -18,6 +19,7 @@ pub struct KeyRecordCaches {
     pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
     /// The SubjectPublicKeyInfo of each version, which is derived from its record.
     pub(crate) public_keys: RecordCache<(KeyId, u32), Vec<u8>>,
+    pub(crate) changed_keys: ChangedKeys,
 }
 
 impl KeyRecordCaches {
@@ -27,6 +29,7 @@ impl KeyRecordCaches {
             versions: RecordCache::new(capacity),
             aliases: RecordCache::new(capacity),
             public_keys: RecordCache::new(capacity),
+            changed_keys: ChangedKeys::default(),
         }
     }
 
@@ -36,6 +39,7 @@ impl KeyRecordCaches {
         self.versions.clear(index);
         self.aliases.clear(index);
         self.public_keys.clear(index);
+        self.changed_keys.clear(index);
     }
 }
 

@@ -78,6 +78,7 @@ impl NodeApplyObserver {
 
     fn forget_key(&self, touched: &TouchedRecordKey, key: KeyId, index: u64) {
         self.key_use.unwrapped.evict(key, index);
+        self.key_use.tables.changed_keys.record(key, index);
         let version = touched.key.get(16..).and_then(|rest| <[u8; 4]>::try_from(rest).ok());
         match version {
             Some(version) => {
