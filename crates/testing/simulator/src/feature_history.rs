@@ -1,4 +1,4 @@
-//! What the clients of narrowed bindings, grants, logins, objects and `WatchKeys` have changed and observed.
+//! What the clients of narrowed bindings, grants, logins, objects, derived keys and `WatchKeys` have changed and observed.
 
 use std::ops::RangeInclusive;
 
@@ -12,6 +12,10 @@ pub const WRONG_DATA: &str = "WRONG_DATA";
 pub const NO_MATCH: &str = "NO_MATCH";
 /// The outcome of a check in which `WatchKeys` has withdrawn an item.
 pub const WITHDRAWN: &str = "WITHDRAWN";
+/// The outcome of a check that has withdrawn an item and asked the client to fetch its keys again.
+pub const OUTDATED: &str = "OUTDATED";
+/// The outcome of a request for branch keys that was referred to message keys.
+pub const MESSAGE_KEYS: &str = "MESSAGE_KEYS";
 
 /// The history of each feature.
 #[derive(Debug, Default)]
@@ -26,6 +30,8 @@ pub struct FeatureHistories {
     pub objects: FeatureHistory<(usize, ObjectChange), (usize, ObjectCall)>,
     /// One key whose branch keys a client caches.
     pub watches: FeatureHistory<WatchedChange, WatchedUse>,
+    /// One key whose derived branch keys a client fetches and watches.
+    pub derived_keys: FeatureHistory<DerivedKeyChange, DerivedKeyCall>,
 }
 
 /// The changes that one client has made, and the probes that have observed their effects.
@@ -197,4 +203,53 @@ pub struct BranchKey {
     pub version: u32,
     /// The seal generation under which it was issued.
     pub seal_generation: u64,
+}
+
+/// A change that concerns derived branch keys.
+#[derive(Clone, Copy, Debug)]
+pub enum DerivedKeyChange {
+    /// Replaces the client's binding.
+    Bind(Rights),
+    /// Rotates the key.
+    Rotate,
+    /// Enables or disables version 1, which is never the primary.
+    SetFirstVersionEnabled(bool),
+    /// Sets the message format.
+    SetFormat(u32),
+    /// Allows or forbids caching.
+    SetCaching(bool),
+}
+
+/// A call that concerns the derived branch keys of a tenant.
+#[derive(Clone, Copy, Debug)]
+pub enum DerivedKeyCall {
+    /// An item of `GetBranchKeys`.
+    Fetch {
+        /// The tenant in the encryption context.
+        tenant: Option<&'static str>,
+        /// The keys that the node has returned, if any.
+        keys: Option<DerivedKeySet>,
+    },
+    /// One check of the use that came with the keys.
+    Watch {
+        /// The tenant, or `None` if the use stands for all.
+        tenant: Option<&'static str>,
+        /// The keys that the client holds.
+        keys: DerivedKeySet,
+        /// The seal generation under which they were issued.
+        seal_generation: u64,
+        /// Whether an earlier check of the same stream has withdrawn the item.
+        was_withdrawn: bool,
+    },
+}
+
+/// The derived branch keys of a range of versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DerivedKeySet {
+    /// The first version of the range.
+    pub oldest_version: u32,
+    /// The last version of the range.
+    pub primary_version: u32,
+    /// The format of new messages.
+    pub message_format: u32,
 }

@@ -48,7 +48,7 @@ use conclave_checker::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 32] = [
+pub const ALL: [(&str, InvariantCheck); 33] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -75,6 +75,7 @@ pub const ALL: [(&str, InvariantCheck); 32] = [
     (features::logins::NAME, features::logins::check),
     (features::objects::NAME, features::objects::check),
     (features::watch_keys::NAME, features::watch_keys::check),
+    (features::derived_keys::NAME, features::derived_keys::check),
     (sites::NAME, sites::check),
     (witnesses::NAME, witnesses::check),
     (join_tokens::NAME, join_tokens::check),

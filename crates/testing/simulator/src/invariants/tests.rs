@@ -66,7 +66,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 32] = [
+    let breaks: [(&str, EvidenceCorruption); 33] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -148,6 +148,9 @@ fn every_invariant_is_asked() {
         }),
         (features::watch_keys::NAME, |evidence| {
             evidence.features.watches.refusal = Some("a valid change".to_owned());
+        }),
+        (features::derived_keys::NAME, |evidence| {
+            evidence.features.derived_keys.refusal = Some("a valid change".to_owned());
         }),
         (sites::NAME, |evidence| {
             evidence.sites.outages.push(SiteOutage { has_served: true, ..SiteOutage::default() });

@@ -22,7 +22,7 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
 /// unless named on the command line.
-const UNREACHABLE_MUTANTS: [(Mutant, &str); 18] = [
+const UNREACHABLE_MUTANTS: [(Mutant, &str); 19] = [
     (Mutant::OneIssuesTokens, "no client tries to gain access alone under dual-control"),
     (Mutant::OneWidensBindings, "no client tries to gain access alone under dual-control"),
     (
@@ -48,6 +48,7 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 18] = [
     ),
     (Mutant::IntentUnsigned, "nobody in a run reuses the signature of a share for another intent"),
     (Mutant::RewriteMissesChanges, "states are small here, so a sync rarely falls into a rewrite"),
+    (Mutant::WatchMissesExpiry, "no binding of a client that watches keys expires in a run"),
     (Mutant::SubjectVetoes, "no client resists its own removal"),
     (Mutant::RecoversAtOnce, "no recovery in a run gets a threshold of shares"),
 ];

@@ -1,4 +1,4 @@
-//! The invariants of narrowed bindings, grants, logins, objects and `WatchKeys`. Each replays the changes of its client on a
+//! The invariants of narrowed bindings, grants, logins, objects, derived keys and `WatchKeys`. Each replays the changes of its client on a
 //! model that is written from the manual.
 //!
 //! From docs/ARCHITECTURE.md, invariants 9 and 10: a probe sees every change that was acknowledged before it began, and none
@@ -6,6 +6,7 @@
 //!
 //! Not detected: two probes that see a pending change in the wrong order, and what a restore does to these features.
 
+pub mod derived_keys;
 pub mod grants;
 pub mod logins;
 pub mod narrowed_bindings;

@@ -56,22 +56,32 @@ impl Model for WatchedKey {
             return vec![WITHDRAWN];
         }
 
-        // The initialization starts generation 1, so the nth seal ends generation n.
-        let mut certain_seals = 0;
-        let mut possible_seals = 0;
-        for seal in run.history.operations.iter().filter(|op| matches!(op.action, Action::Seal)) {
-            certain_seals += u64::from(seal.done().is_some() && seal.returned < probe.invoked);
-            possible_seals += u64::from(seal.invoked <= probe.returned);
-        }
-
-        if certain_seals >= branch_key.seal_generation {
-            vec![WITHDRAWN]
-        } else if possible_seals >= branch_key.seal_generation {
-            vec![OK, WITHDRAWN]
-        } else {
-            vec![OK]
-        }
+        unless_sealed(vec![OK], branch_key.seal_generation, probe, run)
     }
+}
+
+/// Returns the correct outcomes of a check, given those that it would have if no seal had ended `generation`.
+pub(super) fn unless_sealed<P>(
+    mut outcomes: Vec<&'static str>,
+    generation: u64,
+    probe: &ProbeRecord<P>,
+    run: &RunEvidence,
+) -> Vec<&'static str> {
+    // The initialization starts generation 1, so the nth seal ends generation n.
+    let mut certain_seals = 0;
+    let mut possible_seals = 0;
+    for seal in run.history.operations.iter().filter(|op| matches!(op.action, Action::Seal)) {
+        certain_seals += u64::from(seal.done().is_some() && seal.returned < probe.invoked);
+        possible_seals += u64::from(seal.invoked <= probe.returned);
+    }
+
+    if certain_seals >= generation {
+        return vec![WITHDRAWN];
+    }
+    if possible_seals >= generation {
+        outcomes.push(WITHDRAWN);
+    }
+    outcomes
 }
 
 #[cfg(test)]

@@ -65,8 +65,11 @@ pub(super) fn row(call: Call) -> Row {
         BatchEncrypt | RotateKey | Rewrap | BatchRewrap | BatchDecrypt => {
             generated!(crypto::rewrap)
         }
-        GenerateDataKey | GenerateDataKeyPair | Decrypt | SetCacheAge | GenerateBranchKey
-        | DecryptBranchKey => generated!(crypto::data_keys),
+        GenerateDataKey | GenerateDataKeyPair | Decrypt | SetCacheAge | SetMessageFormat
+        | GenerateBranchKey | DecryptBranchKey => generated!(crypto::data_keys),
+        GetBranchKeys | GenerateMessageKey | DecryptMessageKey | ComputeIndex => {
+            generated!(crypto::local_messages)
+        }
         Sign | BatchSign | GetPublicKey | ImportPublicKey | BatchVerify => {
             generated!(crypto::signatures)
         }

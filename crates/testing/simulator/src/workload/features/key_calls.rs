@@ -99,6 +99,6 @@ fn encryption(key: &str, tenant: Option<&str>) -> v1::EncryptRequest {
 }
 
 /// The pair `row` is in no condition, and must not matter.
-fn associated_data(tenant: Option<&str>) -> Vec<u8> {
+pub(super) fn associated_data(tenant: Option<&str>) -> Vec<u8> {
     tenant.map_or_else(Vec::new, |tenant| format!(r#"{{"row":"7","tenant":"{tenant}"}}"#).into())
 }

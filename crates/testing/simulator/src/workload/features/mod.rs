@@ -1,6 +1,7 @@
-//! The clients of narrowed bindings, grants, logins, objects and `WatchKeys`. Each repeats a script of changes with random
+//! The clients of narrowed bindings, grants, logins, objects, derived keys and `WatchKeys`. Each repeats a script of changes with random
 //! parameters, and probes the effect of every change on all nodes.
 
+mod derived_keys;
 mod driver;
 mod grants;
 mod key_calls;
@@ -9,11 +10,13 @@ mod narrowed_bindings;
 mod objects;
 mod observer;
 mod watch_keys;
+mod watch_stream;
 
 use conclave_testkit::SeededRng;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use self::derived_keys::DerivedKeyClient;
 use self::driver::{Driver, FeatureClient};
 use self::grants::GrantClient;
 use self::logins::LoginClient;
@@ -33,7 +36,7 @@ const CLIENT: u32 = 800;
 /// XORed into the seed to give these clients their own RNG stream.
 const STREAM: u64 = 0x6665_6174_7572_6573;
 
-/// The running clients of all five features.
+/// The running clients of all features.
 pub(crate) struct FeatureClients {
     tasks: ClientTasks,
     bindings: Observer<BindingClient>,
@@ -41,6 +44,7 @@ pub(crate) struct FeatureClients {
     logins: Observer<LoginClient>,
     objects: Observer<ObjectClient>,
     watches: Observer<WatchingClient>,
+    derived_keys: Observer<DerivedKeyClient>,
 }
 
 impl FeatureClients {
@@ -53,6 +57,7 @@ impl FeatureClients {
         let logins = LoginClient::prepare(&mut setup).await;
         let objects = ObjectClient::new(&workload.worker);
         let watches = WatchingClient::prepare(&mut setup).await;
+        let derived_keys = DerivedKeyClient::prepare(&mut setup).await;
 
         let mut tasks = ClientTasks {
             workload: workload.clone(),
@@ -67,6 +72,7 @@ impl FeatureClients {
             logins: tasks.spawn(logins),
             objects: tasks.spawn(objects),
             watches: tasks.spawn(watches),
+            derived_keys: tasks.spawn(derived_keys),
             tasks,
         }
     }
@@ -89,6 +95,7 @@ impl FeatureClients {
             logins: self.logins.take(),
             objects: self.objects.take(),
             watches: self.watches.take(),
+            derived_keys: self.derived_keys.take(),
         };
         (histories, progress)
     }

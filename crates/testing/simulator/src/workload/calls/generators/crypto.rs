@@ -1,5 +1,6 @@
 //! Generators for cryptographic operations. Each result is checked with a second request or a known answer.
 
+use conclave_core::limits::CACHE_MARGIN_MS;
 use serde_json::{Value, json};
 
 use super::{create_key, fixtures};
@@ -32,6 +33,12 @@ pub async fn data_keys(client: &mut CallClient) -> Step {
     let age_s = 1 + client.dice().below(3_600);
     client.send(Manager, SetCacheAge, json!({"key": key, "maxCacheAgeS": age_s})).await?;
 
+    // The calls of the first format work under either setting.
+    let format = 1 + client.dice().below(2);
+    let request = json!({"key": key, "messageFormat": format});
+    let changed = client.send(Manager, SetMessageFormat, request).await?;
+    client.check("the message format", &changed["key"]["messageFormat"], format);
+
     for (generate, request, decrypt) in [
         (GenerateBranchKey, json!({"key": key}), DecryptBranchKey),
         (GenerateDataKey, json!({"key": key}), Decrypt),
@@ -45,6 +52,38 @@ pub async fn data_keys(client: &mut CallClient) -> Step {
         let request = json!({"ciphertext": generated["wrapped"]});
         let decrypted = client.send(Manager, decrypt, request).await?;
         client.check("the data key", &decrypted["plaintext"], generated["plaintext"].clone());
+    }
+    Ok(())
+}
+
+pub async fn local_messages(client: &mut CallClient) -> Step {
+    let key = create_key(client, json!({})).await?;
+    client.send(Manager, SetCacheAge, json!({"key": key, "maxCacheAgeS": 86_400})).await?;
+
+    let item = json!({"key": key, "purpose": "BRANCH_KEY_PURPOSE_ENCRYPT"});
+    let fetched = client.send(Manager, GetBranchKeys, json!({"items": [item]})).await?;
+    client.check("the wrapping version", &fetched["results"][0]["wrapped"]["version"], 1);
+
+    let of_format_1 = client.send(Manager, GenerateMessageKey, json!({"key": key})).await?;
+    client.send(Manager, SetMessageFormat, json!({"key": key, "messageFormat": 2})).await?;
+    let of_format_2 = client.send(Manager, GenerateMessageKey, json!({"key": key})).await?;
+
+    let value = json!({"key": key, "column": "email", "plaintext": client.random_bytes(24)});
+    let stored = client.send(Manager, ComputeIndex, value.clone()).await?["indexValue"].take();
+    client.send(Manager, RotateKey, json!({"key": key})).await?;
+
+    let index = client.send(Manager, ComputeIndex, value).await?;
+    client.check_length("lookup values after a rotation", &index["lookupValues"], 2);
+    client.check("the oldest lookup value", &index["lookupValues"][0], stored.clone());
+    // A jump of the clocks can end the cache age.
+    if index["reencryptAfterMs"].as_u64() > Some(CACHE_MARGIN_MS) {
+        client.check("the index value within the cache age", &index["indexValue"], stored);
+    }
+
+    for generated in [of_format_1, of_format_2] {
+        let request = json!({"header": generated["header"]});
+        let decrypted = client.send(Manager, DecryptMessageKey, request).await?;
+        client.check("the message key", &decrypted["plaintext"], generated["plaintext"].clone());
     }
     Ok(())
 }
