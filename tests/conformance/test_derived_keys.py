@@ -58,6 +58,20 @@ def test_a_refused_tenant_does_not_keep_the_others_from_loading(kms, sdk):
     assert client.cache_stats().entries == 2
 
 
+def test_a_batch_whose_items_are_all_unauthenticated_reads_the_token_file_again(kms, sdk):
+    key = kms.key(message_format=2)
+    name, token_file = kms.user(f"key:{key}", "Reader")
+    writer, reader = (sdk.connect(kms, token_file=token_file).local(key) for _ in range(2))
+    rows = [kms.admin.encrypt(key, TEXT)] * 2
+
+    kms.admin.access.revoke_token(token_id=writer.client.call("Access/GetCaller").token.id)
+    assert outcome(writer.encrypt, TEXT) == outcome(reader.decrypt_many, rows) == "UNAUTHENTICATED"
+
+    token_file.write_text(kms.admin.access.create_token(principal=name).secret)
+    assert writer.decrypt(writer.encrypt(TEXT)) == TEXT
+    assert reader.decrypt_many(rows) == [TEXT] * 2
+
+
 def test_a_batch_may_have_more_tenants_than_the_cache(kms, sdk):
     key = kms.key(message_format=2)
     rows = [(kms.admin.local(key).encrypt(tenant, tenant), tenant) for tenant in TENANTS]

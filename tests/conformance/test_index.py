@@ -51,7 +51,8 @@ def insert():
 def test_an_index_value_is_the_same_everywhere_and_depends_on_every_input(kms, sdks):
     key = kms.key(message_format=2)
     other_key = kms.key(message_format=2)
-    _, token_file = kms.user("instance:default", "Decrypter")
+    name, token_file = kms.user(f"key:{key}", "Decrypter")
+    kms.admin.bind_role("Decrypter", principal=name, scope=f"key:{other_key}")
 
     def values(client):
         local = client.local(key)

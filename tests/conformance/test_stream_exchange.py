@@ -23,8 +23,14 @@ def test_streams_are_exchanged_with_the_command_line(kms, sdks, tmp_path):
             assert decrypt_with_cli(kms, client.encrypt_stream("orders", data, b"label"), "--aad", "label") == data
             assert client.decrypt_stream((tmp_path / str(size)).read_bytes(), b"label") == data
 
+            if size <= 2 * CHUNK:
+                stream = client.encrypt_stream("orders", data, b"label", asynchronous=True)
+                assert client.decrypt_stream(stream, b"label") == data
+                assert client.decrypt_stream((tmp_path / str(size)).read_bytes(), b"label", asynchronous=True) == data
 
-def test_a_damaged_stream_is_refused(kms, sdk):
+
+@pytest.mark.parametrize("asynchronous", [False, True])
+def test_a_damaged_stream_is_refused(kms, sdk, asynchronous):
     client = sdk.connect(kms)
     whole = client.encrypt_stream("orders", bytes(2 * CHUNK + 1))
     first = 35 + int.from_bytes(whole[33:35])
@@ -38,4 +44,4 @@ def test_a_damaged_stream_is_refused(kms, sdk):
         "changed header": whole[:12] + bytes([whole[12] ^ 1]) + whole[13:],
     }
     for damage, content in damaged.items():
-        assert outcome(client.decrypt_stream, content) == "CIPHERTEXT_INVALID", damage
+        assert outcome(client.decrypt_stream, content, asynchronous=asynchronous) == "CIPHERTEXT_INVALID", damage

@@ -1,11 +1,11 @@
-"""Sends the items of a batch again that a rate limit has refused."""
+"""Sends the items of a batch again that were refused for a rate limit or a replaced credential."""
 
 import time
 from collections.abc import Callable
 from typing import Any
 
 from ._error import ConclaveError
-from .errors import RateLimitedError
+from .errors import RateLimitedError, TokenExpiredError, UnauthenticatedError
 
 Json = dict[str, Any]
 
@@ -35,6 +35,12 @@ def retry_limited_items(items: list[Json], results: list[Json], send: Callable[[
         before = len(limited)
         limited = [position for position in limited if _is_limited(results[position])]
         accepted = before - len(limited)
+
+
+def refuses_credentials(results: list[Json]) -> bool:
+    """A node authenticates each item, so the batch itself succeeds even with an invalid credential."""
+    reasons = (UnauthenticatedError.reason, TokenExpiredError.reason)
+    return bool(results) and all(result.get("refused", {}).get("reason") in reasons for result in results)
 
 
 def _is_limited(result: Json) -> bool:

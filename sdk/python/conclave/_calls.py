@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
 from . import _codec, _settings, _token_file, errors
-from ._batch_retry import BATCH_CALLS, retry_limited_items
+from ._batch_retry import BATCH_CALLS, refuses_credentials, retry_limited_items
 from ._codec import Message
 from ._connections import Connection
 from ._error import ConclaveError, UnreachableError
@@ -277,11 +277,18 @@ class Call:
                 pause = min(2 * pause, MAX_PAUSE_S)
                 continue
             except CREDENTIAL_ERRORS:
-                if time.monotonic() < self._deadline and self._cluster.reread_credentials(token, context):
+                if self._has_new_credentials(token, context):
                     continue
                 raise
+
+            is_refused = self._items and refuses_credentials(response.body.get("results", []))
+            if is_refused and self._has_new_credentials(token, context):
+                continue
             self._cluster.index = response.index or self._cluster.index
             return response
+
+    def _has_new_credentials(self, token: str | None, context: ssl.SSLContext) -> bool:
+        return time.monotonic() < self._deadline and self._cluster.reread_credentials(token, context)
 
     def _post(self, node: Node, method: str, body: bytes, headers: dict[str, str], shares: int) -> Response:
         waited = self._caller.timeout - self._time_left()

@@ -1,4 +1,4 @@
-//! Sends the items of a batch again that a rate limit has refused.
+//! Sends the items of a batch again that were refused for a rate limit, a replaced credential or a restore.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
 use tokio::time::{Instant, sleep};
 
+use super::retry::is_ahead_of_cluster;
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -20,7 +21,11 @@ pub(crate) trait Batch: Rpc {
     /// Returns a request with the items at `positions`.
     fn select(request: &Self::Request, positions: &[usize]) -> Self::Request;
     fn results(answer: &mut Self::Answer) -> &mut Vec<Self::ItemResult>;
-    fn is_limited(result: &Self::ItemResult) -> bool;
+    fn refusal(result: &Self::ItemResult) -> Option<&v1::ItemRefusal>;
+
+    fn is_limited(result: &Self::ItemResult) -> bool {
+        Self::refusal(result).is_some_and(|refusal| refusal.reason == Reason::RateLimited.as_str())
+    }
 }
 
 macro_rules! batches {
@@ -37,11 +42,11 @@ macro_rules! batches {
                 &mut answer.results
             }
 
-            fn is_limited(result: &v1::$result) -> bool {
-                matches!(
-                    &result.result,
-                    Some(v1::$module::Result::Refused(refusal)) if refusal.reason == Reason::RateLimited.as_str()
-                )
+            fn refusal(result: &v1::$result) -> Option<&v1::ItemRefusal> {
+                match &result.result {
+                    Some(v1::$module::Result::Refused(refusal)) => Some(refusal),
+                    _ => None,
+                }
             }
         }
     )*};
@@ -64,7 +69,7 @@ impl Client {
         request: R::Request,
     ) -> Result<R::Answer, Error> {
         let end = Instant::now() + self.timeout;
-        let mut answer = self.call::<R>(request.clone()).await?;
+        let mut answer = self.call_with_current_headers::<R>(&request, end).await?;
         let results = R::results(&mut answer);
 
         let mut limited: Vec<usize> =
@@ -90,5 +95,29 @@ impl Client {
             accepted = before - limited.len();
         }
         Ok(answer)
+    }
+
+    /// A node checks the credential and the log index for each item, so the batch itself succeeds even if they are stale.
+    async fn call_with_current_headers<R: Batch>(
+        &self,
+        request: &R::Request,
+        end: Instant,
+    ) -> Result<R::Answer, Error> {
+        let caller = &self.inner.caller;
+        let credentials = caller.credentials.current();
+        let mut answer = self.call::<R>(request.clone()).await?;
+
+        let refusals: Option<Vec<_>> = R::results(&mut answer).iter().map(R::refusal).collect();
+        let Some(first) = refusals.and_then(|all| all.first().copied()) else { return Ok(answer) };
+        let error = Error::of_item(first.clone());
+        match error.reason {
+            Reason::Unauthenticated | Reason::TokenExpired
+                if caller.credentials.renew(&credentials) => {}
+            _ if is_ahead_of_cluster(&error) => caller.forget_index(),
+            _ => return Ok(answer),
+        }
+
+        let client = self.with_timeout(end.saturating_duration_since(Instant::now()));
+        client.call::<R>(request.clone()).await
     }
 }

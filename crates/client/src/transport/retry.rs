@@ -403,7 +403,7 @@ impl Client {
 }
 
 /// Whether the client has seen a higher log index than the cluster has, as it does after a restore from a backup.
-fn is_ahead_of_cluster(error: &Error) -> bool {
+pub(super) fn is_ahead_of_cluster(error: &Error) -> bool {
     error.metadata.get("field").is_some_and(|field| field == MIN_INDEX)
 }
 
