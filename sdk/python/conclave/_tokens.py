@@ -1,7 +1,9 @@
 """Finds the one API token, login token or JWT in a text. This follows `conclave_formats::token`."""
 
 import base64
+import hashlib
 import re
+import secrets
 
 from blake3 import blake3
 
@@ -9,6 +11,8 @@ from . import _text
 
 PREFIX, LOGIN_PREFIX, JWT_START = "cnclv_", "cncls_", "eyJ"
 CHARACTERS, MIN_LOGIN_CHARACTERS, CHECK_BYTES = 84, 48, 4
+ID_BYTES = 16
+SECRET_BYTES = 32
 
 
 def find(text: str) -> str:
@@ -19,6 +23,28 @@ def find(text: str) -> str:
         if re.fullmatch(r"[A-Za-z0-9_.=-]+", text.strip()):
             return text.strip()
         raise
+
+
+def api_token_id(token: str) -> bytes | None:
+    """Returns `None` for anything but an API token."""
+    return _content(token)[:ID_BYTES] if _checked(token.removeprefix(PREFIX)) == token else None
+
+
+def with_new_secret(token: str) -> str:
+    content = _content(token)[:ID_BYTES] + secrets.token_bytes(SECRET_BYTES)
+    return PREFIX + base64.b32encode(content + _check(content)).decode().rstrip("=").lower()
+
+
+def secret_sha256(token: str) -> bytes:
+    return hashlib.sha256(_content(token)[ID_BYTES:-CHECK_BYTES]).digest()
+
+
+def _content(token: str) -> bytes:
+    return base64.b32decode(token.removeprefix(PREFIX).upper() + "====")
+
+
+def _check(content: bytes) -> bytes:
+    return blake3(content, derive_key_context="conclave token v1: check").digest(CHECK_BYTES)
 
 
 def _find(text: str) -> str:
@@ -53,8 +79,8 @@ def _api_tokens(text: str) -> set[str]:
 def _checked(body: str) -> str | None:
     if not re.fullmatch(f"[A-Za-z2-7]{{{CHARACTERS}}}", body):
         return None
-    content = base64.b32decode(body.upper() + "====")
-    check = blake3(content[:-CHECK_BYTES], derive_key_context="conclave token v1: check").digest(CHECK_BYTES)
+    content = _content(body)
+    check = _check(content[:-CHECK_BYTES])
     return PREFIX + body.lower() if check == content[-CHECK_BYTES:] else None
 
 

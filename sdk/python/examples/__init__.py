@@ -1,0 +1,1 @@
+"""Example programs. They are not part of the wheel."""
