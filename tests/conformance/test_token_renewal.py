@@ -181,6 +181,16 @@ def test_a_held_lock_keeps_the_secret_but_does_not_let_the_token_expire(kms, sdk
     assert file.secret() == file.first
 
 
+def test_a_refused_renewal_leaves_no_saved_secret(kms, sdk):
+    file = TokenFile(kms)
+    session = file.access(file.first).sign_in().secret
+    file.path.write_text(session)
+
+    with refused("UNAUTHENTICATED"):
+        sdk.connect(kms, token_file=file.path).renew_token_file()
+    assert file.secret() == session and file.files() == ["token"]
+
+
 def test_renewal_needs_an_api_token_in_a_file(kms, sdk):
     file = TokenFile(kms)
     with refused(sdk.reasons["bad_setting"], match="regular file"):

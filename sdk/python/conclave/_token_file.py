@@ -61,6 +61,11 @@ class LockedTokenFile:
     def install_successor(self) -> None:
         self._replace_with(_successor_path(self.path))
 
+    def discard_successor(self) -> None:
+        # A successor that remains is used by the next renewal.
+        with contextlib.suppress(OSError):
+            _successor_path(self.path).unlink()
+
     def _replace_with(self, new: Path) -> None:
         # A lock belongs to the file and not to its name, so the new file is locked before it gets the name.
         content = self._locks.enter_context(_locked(new))

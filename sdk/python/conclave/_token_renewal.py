@@ -113,11 +113,27 @@ class TokenRenewer:
             if not is_due(caller) and not successor(file.path):
                 return caller.token
 
-            if caller.feature_level >= CHOSEN_SECRETS_LEVEL and (new := _prepare(file, token)):
-                access.renew_token(new_secret_sha256=_tokens.secret_sha256(new))
-                if renewed := self._install_if_accepted(file):
-                    return renewed
-            return access.renew_token(keep_secret=True).token
+            can_choose = caller.feature_level >= CHOSEN_SECRETS_LEVEL
+            renewed = self._replace_secret(file, token, access) if can_choose else None
+            return renewed or access.renew_token(keep_secret=True).token
+
+    def _replace_secret(self, file: LockedTokenFile, token: str, access: services.Access) -> v1.Token | None:
+        # An earlier request with a saved secret may still arrive, so only a new one can be discarded.
+        is_new = not successor(file.path)
+        if not (new := _prepare(file, token)):
+            return None
+
+        try:
+            access.renew_token(new_secret_sha256=_tokens.secret_sha256(new))
+        except (*CREDENTIAL_ERRORS, errors.InvalidArgumentError):
+            if is_new:
+                file.discard_successor()
+            raise
+
+        renewed = self._install_if_accepted(file)
+        if is_new and not renewed:
+            file.discard_successor()
+        return renewed
 
     def _install_if_accepted(self, file: LockedTokenFile) -> v1.Token | None:
         """Puts the saved successor in place if there is one and it authenticates."""
