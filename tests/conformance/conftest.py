@@ -35,11 +35,6 @@ def pytest_collection_modifyitems(items):
     items[:] = [item for item in items if HERE not in item.path.parents or selected_sdks(item)]
 
 
-def pytest_sessionfinish():
-    for sdk in SDKS:
-        sdk.stop()
-
-
 def selected_sdks(test):
     needed = [capability for marker in test.iter_markers("needs") for capability in marker.args]
     assert Sdks(SDKS).having(*needed), f"no SDK has the capabilities {needed}"
@@ -52,6 +47,14 @@ def selected_sdks(test):
 @pytest.fixture
 def sdks(request):
     return selected_sdks(request.node)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def stop_drivers():
+    with contextlib.ExitStack() as cleanup:
+        for sdk in SDKS:
+            cleanup.callback(sdk.stop)
+        yield
 
 
 @pytest.fixture(autouse=True)

@@ -4,12 +4,14 @@ import contextlib
 import itertools
 import json
 import os
+import signal
 import subprocess
 import threading
 from concurrent.futures import Future
 
 # Calls have deadlines of their own, so this one only ends a test whose driver hangs.
 RESPONSE_TIMEOUT_S = 300
+EXIT_TIMEOUT_S = 60
 
 
 class SdkError(Exception):
@@ -53,11 +55,18 @@ class Driver:
             raise error
         return response["result"]
 
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+    def stop(self, may_be_killed=False):
+        """Ends the input, and fails unless the driver exits cleanly. A race detector reports through the status."""
+        self.process.send_signal(signal.SIGCONT)
         with contextlib.suppress(BrokenPipeError):
             self.process.stdin.close()
+
+        try:
+            status = self.process.wait(EXIT_TIMEOUT_S)
+        finally:
+            self.process.kill()
+        if status and not (may_be_killed and status == -signal.SIGKILL):
+            raise ChildProcessError(f"the {self._name} driver has exited with {status}")
 
     def _read_responses(self):
         try:
@@ -66,9 +75,8 @@ class Driver:
                     response = json.loads(line, object_hook=_decode)
                     self._pending.pop(response["id"]).set_result(response)
         finally:
-            self.process.kill()
             for future in list(self._pending.values()):
-                future.set_result({"crash": f"it exited with {self.process.wait()}"})
+                future.set_result({"crash": "its output has ended or is invalid"})
 
 
 def _encode(value):

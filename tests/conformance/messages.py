@@ -17,6 +17,13 @@ def ciphers_of(clients, keys, **options):
     ]
 
 
+def encrypts_from_cache(cipher, aad=b""):
+    """Encrypts a message, and returns whether that has needed no call."""
+    misses = cipher.client.cache_stats().misses
+    cipher.encrypt(TEXT, aad)
+    return cipher.client.cache_stats().misses == misses
+
+
 def format_of(message):
     assert message.startswith(b"CNCB"), message
     return message[4]

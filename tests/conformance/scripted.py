@@ -23,10 +23,12 @@ class ScriptedNode:
     """A step is a `Respond`, a `Refuse`, `HANG`, or a function that returns one of them for a call.
 
     `then` repeats after the last step. Without it, a further call fails the test. Probes report `index`.
+    Each `WatchKeys` call gets the attribute `watch`, which is `HANG` or a `Refuse`.
     """
 
     def __init__(self, tls, host, steps, port=0, index=0, **last):
         self.index = index
+        self.watch = HANG
         self.seen = []
         self.unexpected = []
         self.handshake_errors = []
@@ -88,7 +90,7 @@ class ScriptedNode:
         if call.method == "/readyz":
             return Refuse("SEALED")
         if call.method == "Watch/WatchKeys":
-            return HANG
+            return self.watch
 
         with self._lock:
             self.seen.append(call)

@@ -4,6 +4,8 @@ import base64
 import contextlib
 import http.client
 import json
+import select
+import threading
 from dataclasses import dataclass, field
 
 import h2.config
@@ -15,6 +17,9 @@ from schema import method_descriptor
 
 from conclave import _codec
 
+HELD_POLL_S = 0.02
+CONNECT_STREAM = "application/connect+json"
+END_OF_STREAM = b"\2"
 # The number in gRPC, and the HTTP status in Connect.
 CODES = {
     "resource_exhausted": (8, 429),
@@ -41,9 +46,13 @@ class Call:
 
 
 class Respond:
-    """A successful response at the log index `index`. Fields take the values of `conclave.v1`, or JSON."""
+    """A successful response at the log index `index`. Fields take the values of `conclave.v1`, or JSON.
 
-    def __init__(self, index=0, **fields):
+    With the event `after`, the node holds the response back until that is set, and serves other calls meanwhile.
+    """
+
+    def __init__(self, index=0, after=None, **fields):
+        self.after = after
         self.index = index
         self.body = {_json_name(name): _codec.encode(value) for name, value in fields.items()}
 
@@ -54,6 +63,7 @@ class Refuse:
     retry_after: float | None = None
     index: int = 0
     details: dict = field(default_factory=dict)
+    after: threading.Event | None = None
 
     @property
     def code(self):
@@ -80,7 +90,9 @@ def serve_connect(channel, react):
             body = json.loads(data) if headers.get("content-type") == "application/json" else {}
 
             if step := react(Call(_method(request_line.split()[1]), headers, body)):
-                channel.sendall(_connect_response(step))
+                if step.after:
+                    step.after.wait()
+                channel.sendall(_connect_response(step, headers.get("content-type") == CONNECT_STREAM))
 
 
 def serve_grpc(channel, react):
@@ -88,43 +100,61 @@ def serve_grpc(channel, react):
     connection = h2.connection.H2Connection(h2.config.H2Configuration(client_side=False, header_encoding="utf-8"))
     connection.initiate_connection()
     requests = {}
+    responses = {}
 
-    while data := channel.recv(65_536):
-        try:
-            events = connection.receive_data(data)
-        except h2.exceptions.ProtocolError:
-            return
-
-        for event in events:
-            if isinstance(event, h2.events.RequestReceived):
-                requests[event.stream_id] = _combined(event.headers), bytearray()
-            elif isinstance(event, h2.events.DataReceived):
-                requests[event.stream_id][1].extend(event.data)
-                connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
-            elif isinstance(event, h2.events.StreamEnded):
-                call = _grpc_call(*requests.pop(event.stream_id))
+    while True:
+        if select.select([channel], [], [], HELD_POLL_S if responses else None)[0]:
+            if not (data := channel.recv(65_536)):
+                return
+            for stream, call in _received_calls(connection, requests, data):
                 if step := react(call):
-                    # The client may have reset the stream or ended the connection in the same packet.
-                    with contextlib.suppress(h2.exceptions.ProtocolError):
-                        _send_grpc_response(connection, event.stream_id, call.method, step)
+                    responses[stream] = call.method, step
+
+        for stream in [stream for stream, (_, step) in responses.items() if not step.after or step.after.is_set()]:
+            # The client may already have reset the stream or ended the connection.
+            with contextlib.suppress(h2.exceptions.ProtocolError):
+                _send_grpc_response(connection, stream, *responses.pop(stream))
         channel.sendall(connection.data_to_send())
 
 
-def _connect_response(step):
+def _received_calls(connection, requests, data):
+    """Adds `data` to the partial `requests`, and yields the stream and the call of each that is complete."""
+    try:
+        events = connection.receive_data(data)
+    except h2.exceptions.ProtocolError as error:
+        raise ConnectionError from error
+
+    for event in events:
+        if isinstance(event, h2.events.RequestReceived):
+            requests[event.stream_id] = _combined(event.headers), bytearray()
+        elif isinstance(event, h2.events.DataReceived):
+            requests[event.stream_id][1].extend(event.data)
+            connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
+        elif isinstance(event, h2.events.StreamEnded):
+            yield event.stream_id, _grpc_call(*requests.pop(event.stream_id))
+
+
+def _connect_response(step, is_stream):
     if isinstance(step, Refuse):
         _, status = CODES[step.code]
         details = [
             {"type": name, "value": base64.b64encode(encoded).decode().rstrip("="), "debug": debug}
             for name, encoded, debug in step.error_details()
         ]
-        body = json.dumps({"code": step.code, "message": "scripted", "details": details})
+        body = {"code": step.code, "message": "scripted", "details": details}
     else:
         status = 200
-        body = json.dumps(step.body)
+        body = step.body
 
-    headers = [("content-type", "application/json"), ("content-length", len(body)), *_index_header(step)]
-    lines = [f"HTTP/1.1 {status} Scripted", *(f"{name}: {value}" for name, value in headers), "", body]
-    return "\r\n".join(lines).encode()
+    data = json.dumps({"error": body} if is_stream else body).encode()
+    if is_stream:
+        status = 200
+        data = END_OF_STREAM + len(data).to_bytes(4) + data
+
+    content_type = CONNECT_STREAM if is_stream else "application/json"
+    headers = [("content-type", content_type), ("content-length", len(data)), *_index_header(step)]
+    lines = [f"HTTP/1.1 {status} Scripted", *(f"{name}: {value}" for name, value in headers), "", ""]
+    return "\r\n".join(lines).encode() + data
 
 
 def _grpc_call(headers, frame):

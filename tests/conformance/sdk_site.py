@@ -64,10 +64,16 @@ class SdkSite(Site):
                 return uses
             cursor = page.next
 
-    def cache_holders(self, key):
-        return self.admin.keys.get_impact(key=key).cache_holders
-
     def wait_for_confirmation(self, key):
-        """Waits until a node has confirmed the cached branch keys of this key once more."""
-        before = self.cache_holders(key)
-        wait("the keys are confirmed again", lambda: self.cache_holders(key) != before)
+        """Waits until the cached branch keys of each holder are confirmed again or expire.
+
+        A node reports the clients of one principal as one holder. To wait for each client, give each a principal.
+        """
+
+        def confirmations():
+            holders = self.admin.keys.get_impact(key=key).cache_holders
+            return {(holder.principal, holder.confirmed_at) for holder in holders}
+
+        before = confirmations()
+        assert before, f"no client holds a branch key of {key}"
+        wait("the keys are confirmed again", lambda: before.isdisjoint(confirmations()))

@@ -32,6 +32,13 @@ CAPABILITIES = {
     "certificate_alerts": "reports a TLS alert about its certificate as UNAUTHENTICATED instead of UNREACHABLE",
     "log_indexes": "reports the log indexes that it has seen, and sends the highest with each read",
 }
+# The reasons of the errors that an SDK finds by itself. A new SDK uses these; Python's were released with others.
+STANDARD_REASONS = {
+    "timeout": "DEADLINE_EXCEEDED",
+    "bad_setting": "INVALID_ARGUMENT",
+    "bad_token": "UNAUTHENTICATED",
+    "bad_file": "LOCAL_FILE",
+}
 # Left open by the current test. `conftest.py` closes them, so that no client outlives its test on a shared cluster.
 open_clients = contextlib.ExitStack()
 
@@ -42,8 +49,7 @@ class Sdk:
     command: list
     capabilities: set
     user_agent: str
-    reasons: dict
-    """The reasons of the errors that an SDK finds by itself, where the released SDKs differ."""
+    reasons: dict = field(default_factory=STANDARD_REASONS.copy)
     environment: dict = field(default_factory=dict)
 
     def __post_init__(self):
@@ -70,19 +76,26 @@ class Sdk:
 
         if own_process or environment is not None:
             driver = self._start_driver(environment or {}, site.directory)
-            open_clients.callback(driver.kill)
+            open_clients.callback(driver.stop, may_be_killed=True)
             return Client(self, driver, options)
 
         with self._lock:
-            if not self._shared_driver or self._shared_driver.process.poll() is not None:
-                self._shared_driver = self._start_driver({})
-        client = Client(self, self._shared_driver, options)
+            driver = self._shared_driver = self._shared_driver or self._start_driver({})
+        open_clients.callback(self._check_shared_driver)
+        client = Client(self, driver, options)
         open_clients.callback(client.close)
         return client
 
     def stop(self):
-        if self._shared_driver:
-            self._shared_driver.kill()
+        """Ends the shared driver. The next client starts another."""
+        if driver := self._shared_driver:
+            self._shared_driver = None
+            driver.stop()
+
+    def _check_shared_driver(self):
+        if self._shared_driver and (status := self._shared_driver.process.poll()) is not None:
+            self._shared_driver = None
+            raise ChildProcessError(f"the {self.name} driver has exited with {status}")
 
     def _start_driver(self, variables, directory=None):
         return Driver(self.name, self.command, ENVIRONMENT | self.environment | variables, directory)
@@ -91,6 +104,10 @@ class Sdk:
 class Sdks(list):
     def having(self, *capabilities):
         return Sdks(sdk for sdk in self if sdk.has(*capabilities))
+
+    def runs_costly_inputs(self, sdk):
+        """The largest inputs, and forms that only a node decodes, go through one SDK. The full run uses all."""
+        return FULL or sdk is self[0]
 
     def connect(self, site, **options):
         """Returns one client of each SDK."""
@@ -125,12 +142,6 @@ SDKS = [
             "log_indexes",
         },
         user_agent="conclave-client",
-        reasons={
-            "timeout": "DEADLINE_EXCEEDED",
-            "bad_setting": "INVALID_ARGUMENT",
-            "bad_token": "UNAUTHENTICATED",
-            "bad_file": "LOCAL_FILE",
-        },
     ),
 ]
 

@@ -84,14 +84,16 @@ def test_a_batch_may_have_more_tenants_than_the_cache(kms, sdk):
 
 def test_a_withdrawal_stops_a_loop_that_never_yields(kms, sdk):
     key = kms.key(message_format=2)
-    client = sdk.connect(kms, idle_event_loop=True)
+    client = sdk.connect(kms, own_process=True, idle_event_loop=True)
 
     with ThreadPoolExecutor(1) as pool:
         loop = pool.submit(outcome, client.local(key).encrypt, TEXT, times=10**8)
-        wait("the loop uses the cache", lambda: client.cache_stats().hits)
-
-        kms.admin.keys.disable_key(key=key)
-        soon("withdrawal", loop.done)
+        try:
+            wait("the loop uses the cache", lambda: client.cache_stats().hits)
+            kms.admin.keys.disable_key(key=key)
+            soon("withdrawal", loop.done)
+        finally:
+            client.process.kill()
     assert loop.result() == "KEY_STATE"
 
 

@@ -12,11 +12,12 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from messages import TEXT, branch_key_of, ciphers_of, keys_of_both_formats, version_of
+from messages import TEXT, branch_key_of, ciphers_of, encrypts_from_cache, keys_of_both_formats, version_of
 from sdks import WITHDRAWAL_S, concurrently, refused
 from support import wait
 
 WRITERS = 4
+MAX_LEAD = 30
 WORKERS = 4
 LOST = "response-is-lost"
 
@@ -37,16 +38,19 @@ def check_changes_survive(site, clients, fault, meanwhile=lambda: None):
     def create(client):
         while not done.is_set():
             created[client].append(client.call("Keys/CreateKey").key_id)
+            # An SDK that is ahead must not fill the cluster while another waits for the lost node.
+            if len(created[client]) > MAX_LEAD + min(map(len, created.values())):
+                done.wait(0.5)
 
     def wait_for_keys(count):
-        targets = {client: len(keys) + count for client, keys in created.items()}
+        targets = {client: len(keys) + count // len(clients) for client, keys in created.items()}
 
         def is_reached():
             meanwhile()
             has_failed = any(writer.done() for writer in writers)
             return has_failed or all(len(created[client]) > targets[client] for client in clients)
 
-        wait(f"{count} more keys of each SDK", is_reached)
+        wait(f"{count} more keys, from all SDKs", is_reached)
 
     with ThreadPoolExecutor(WRITERS * len(clients)) as pool:
         writers = [pool.submit(create, client) for client in clients * WRITERS]
@@ -72,6 +76,7 @@ def test_a_silent_leader_fails_no_call_and_delays_no_revocation(site, sdks):
     site.wait_for_confirmation(keys[2])
 
     def check_cached_keys():
+        assert all(map(encrypts_from_cache, ciphers))
         assert [branch_key_of(cipher.encrypt(TEXT)) for cipher in ciphers] == branch_keys
 
     writers = sdks.connect(site, addrs=addrs)
@@ -98,12 +103,8 @@ def test_concurrent_calls_use_every_node_and_worker_and_survive_a_killed_leader(
         wait(f"{client} spreads its calls", lambda client=client: is_spread(site, client), 30)
 
     leader, addrs = leader_first(site)
-
-    def kill_leader():
-        site.nodes[leader].kill()
-        assert all(concurrently(lambda client: client.encrypt("orders", TEXT, callers=64, times=5), clients))
-
-    check_changes_survive(site, sdks.connect(site, addrs=addrs), kill_leader)
+    check_changes_survive(site, sdks.connect(site, addrs=addrs), site.nodes[leader].kill)
+    assert all(concurrently(lambda client: client.encrypt("orders", TEXT, callers=64, times=5), clients))
 
 
 def is_spread(site, client):

@@ -48,8 +48,9 @@ def test_many_messages_of_format_2_take_one_call(kms, sdk):
     message = local.encrypt(TEXT, times=12_500 if FULL else 100, callers=8)
     assert local.decrypt(message, times=100, callers=8) == TEXT
 
-    actions = [record.action for record in wait("the audit records", lambda: kms.calls(key))]
-    assert len(actions) == len(set(actions))
+    # One call for derived keys is recorded under both actions.
+    wait("the audit records", lambda: len(kms.calls(key)) >= 2)
+    assert sorted(record.action for record in kms.calls(key)) == ["Decrypt", "GenerateDataKey"]
 
 
 @pytest.mark.needs("fork")
@@ -60,8 +61,11 @@ def test_a_fork_repeats_no_salt_and_inherits_no_key(kms, sdk):
         assert len({salt_of(message)[:12] for message in messages}) == len(messages)
         assert {local.decrypt(message) for message in messages} == {TEXT}
 
-        if format_of(messages[0]) == 1:
-            assert len(set(map(branch_key_of, messages))) == 3, "each child must fetch and watch a key of its own"
+        def fetches(key=local.key):
+            return sum(record.action == "GenerateDataKey" for record in kms.calls(key))
+
+        wait("the parent and each child fetch a branch key", lambda: fetches() == 3)
+        assert len(set(map(branch_key_of, messages))) == (3 if format_of(messages[0]) == 1 else 1)
 
 
 @pytest.mark.parametrize("message_format", [1, 2])

@@ -156,15 +156,16 @@ def test_the_sdks_work_at_every_stage_of_an_upgrade(site, sdks, old_sdk):
         site.unseal_all()
         use_running_clients()
 
-    # Clients that began with the released calls take up the new format without a restart.
+    # Running clients take up the new format with their next branch key.
     opt_in(sdks[0].connect(site), key)
+    assert len({cipher.index("email", TEXT) for cipher in running[1:]}) == 1
+    site.admin.keys.rotate_key(key=key)
     old, *new = running
     concurrently(lambda cipher: soon(f"{cipher} switches", lambda: format_of(cipher.encrypt(TEXT)) == 2), new)
 
     stored.extend(cipher.encrypt(TEXT) for cipher in running)
     assert format_of(old.encrypt(TEXT)) == 1
     assert all(cipher.decrypt_many(stored) == [TEXT] * len(stored) for cipher in new)
-    assert len({cipher.index("email", TEXT) for cipher in new}) == 1
 
 
 def check_new_methods_before_the_upgrade(site, client):
@@ -179,7 +180,8 @@ def check_new_methods_before_the_upgrade(site, client):
         assert local.decrypt_many(zip(renewed, (b"a", b"b"), strict=True)) == [TEXT] * 2
 
     opted_in = outcome(client.call, "Keys/SetMessageFormat", key=local.key, message_format=2)
-    assert opted_in in ("FEATURE_LEVEL", "UNIMPLEMENTED")
+    # The release does not know the call, which it reports differently in gRPC and in Connect.
+    assert opted_in in ("FEATURE_LEVEL", "UNIMPLEMENTED", "NOT_FOUND")
 
     client.call("Keys/SetCacheAge", key=local.key, max_cache_age_s=0)
     assert local.decrypt_many(records) == [TEXT] * 2

@@ -1,15 +1,19 @@
 """Cached branch keys stop working when the cluster withdraws them, or when their age ends."""
 
 import signal
+import threading
 import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
-from messages import TEXT, branch_key_of, ciphers_of, keys_of_both_formats
-from sdks import WITHDRAWAL_S, concurrently, outcome, soon
+from messages import TEXT, branch_key_of, ciphers_of, encrypts_from_cache, keys_of_both_formats
+from scripted import Refuse, Respond
+from sdks import WITHDRAWAL_S, concurrently, outcome, refused, soon
 from support import wait
 
-from conclave import errors
+from conclave import errors, v1
 
 # The operation succeeds, but takes a call.
 UNCACHED = "uncached"
@@ -102,40 +106,45 @@ def test_an_approver_is_warned_of_a_request_for_a_branch_key(kms, tmp_path):
 
 
 @pytest.mark.parametrize("message_format", [1, 2])
-def test_an_approver_checks_that_a_request_opens_one_message(kms, tmp_path, message_format):
+def test_an_approver_checks_that_a_request_opens_one_message(kms, sdks, tmp_path, message_format):
     key = kms.key(message_format=message_format)
+    kms.user(f"key:{key}", "Manager")
     kms.user(f"key:{key}", "Manager")
     for name in ("requested", "other"):
         (tmp_path / name).write_bytes(kms.admin.local(key).encrypt(TEXT))
     kms.run("policy", "set", f"key:{key}", "--operations", "Decrypt", "--approvers", "2", "--yes")
 
-    # The message without its body and its tag.
-    header = (tmp_path / "requested").read_bytes()[: -len(TEXT) - 16]
-    with pytest.raises(errors.ApprovalRequiredError) as caught:
-        kms.admin.crypto.decrypt_message_key(header=header)
+    approvals = set()
+    for client in sdks.connect(kms):
+        with refused("APPROVAL_REQUIRED") as caught:
+            client.local(key).decrypt((tmp_path / "requested").read_bytes())
+        approvals.add(caught.value.details["approval"])
+    [approval] = approvals
 
-    show = ("approval", "show", caught.value.details["approval"], "--ciphertext")
+    show = ("approval", "show", approval, "--ciphertext")
     shown = kms.run(*show, tmp_path / "requested")
     assert "decrypt one local message" in shown.stdout
     assert "every message" not in shown.stdout + shown.stderr
     assert "is not for decrypting" in kms.run(*show, tmp_path / "other", check=False).stderr
 
 
-@pytest.mark.needs("format_1")
-def test_a_cached_key_serves_only_its_own_credential_context_and_action(kms, sdks):
-    key = kms.key()
+def test_a_cached_key_serves_only_its_own_credential_context_and_action(kms, sdk, cached_format):
+    key = kms.key(message_format=cached_format)
     user, token_file = kms.user(f"key:{key}")
-    kms.admin.bind_role("Encrypter", principal=user, scope=f"key:{key}", context={"tenant": "a"})
+    # A branch key of format 2 always serves both actions, so it requires both.
+    for role in ["Encrypter"] if cached_format == 1 else ["Encrypter", "Decrypter"]:
+        kms.admin.bind_role(role, principal=user, scope=f"key:{key}", context={"tenant": "a"})
     own = b'{"tenant":"a"}'
 
-    ciphers = ciphers_of(sdks.connect(kms, token_file=token_file), {1: key})
-    messages = [cipher.encrypt(TEXT, own) for cipher in ciphers]
+    cipher = sdk.connect(kms, token_file=token_file).local(key)
+    message = cipher.encrypt(TEXT, own)
     kms.wait_for_confirmation(key)
-    for cipher, message in zip(ciphers, messages, strict=True):
-        assert branch_key_of(cipher.encrypt(TEXT, own)) == branch_key_of(message)
-        assert outcome(cipher.encrypt, TEXT, b'{"tenant":"b"}') == DENIED
-        assert outcome(cipher.encrypt, TEXT) == DENIED
-        assert outcome(cipher.decrypt, message, own) == DENIED
+    assert encrypts_from_cache(cipher, own)
+    assert branch_key_of(cipher.encrypt(TEXT, own)) == branch_key_of(message)
+
+    assert outcome(cipher.encrypt, TEXT, b'{"tenant":"b"}') == DENIED
+    assert outcome(cipher.encrypt, TEXT) == DENIED
+    assert outcome(cipher.decrypt, message, own) == (DENIED if cached_format == 1 else TEXT)
 
     assert [holder["principal"] for holder in kms.json("key", "impact", key)["cache_holders"]] == [user]
     assert "CACHED BY" in kms.run("key", "impact", key).stdout
@@ -143,24 +152,53 @@ def test_a_cached_key_serves_only_its_own_credential_context_and_action(kms, sdk
     _, guest = kms.user(f"key:{key}", "Viewer")
     token_file.write_text(guest.read_text())
     kms.admin.access.disable_principal(principal=user)
-    for cipher in ciphers:
-        # The refused call makes the client read the other token.
-        assert outcome(cipher.client.encrypt, key, TEXT) == DENIED
-        assert outcome(cipher.encrypt, TEXT, own) == DENIED, cipher
+    # The refused call makes the client read the other token.
+    assert outcome(cipher.client.encrypt, key, TEXT) == DENIED
+    assert outcome(cipher.encrypt, TEXT, own) == DENIED
+
+
+def test_a_key_that_was_in_flight_during_an_own_change_is_not_used_from_the_cache(scripted, sdk):
+    key_id = str(uuid.UUID(int=1))
+    derived = v1.DerivedBranchKeys(
+        key_id=key_id,
+        versions=[v1.DerivedBranchKey(version=1, plaintext=bytes(32))],
+        primary_version=1,
+        message_format=2,
+        max_cache_age_s=3_600,
+        cached_use=v1.CachedUse(key="orders", key_id=key_id, basis=b"opaque"),
+    )
+    disabled = threading.Event()
+    late = Respond(results=[v1.BranchKeyResult(derived=derived)], after=disabled)
+    node = scripted(late, Respond(key_id=key_id, key=v1.Key(id=key_id)), then=Refuse("KEY_STATE"))
+    local = scripted.connect(sdk, node).local("orders")
+
+    with ThreadPoolExecutor() as pool:
+        overlapping = pool.submit(outcome, local.encrypt, TEXT)
+        wait("the fetch arrives", lambda: node.seen)
+        local.client.call("Keys/DisableKey", key="orders")
+        disabled.set()
+    assert isinstance(overlapping.result(), bytes) or overlapping.result() == "KEY_STATE"
+    assert outcome(local.encrypt, TEXT) == "KEY_STATE"
 
 
 def test_clients_that_are_paused_or_cut_off_stop_at_the_age_limit(site, sdks):
     site.cluster()
     keys = keys_of_both_formats(site, cache_age="3s")
-    paused = ciphers_of(sdks.connect(site, own_process=True, timeout=3), keys)
-    cut_off = ciphers_of(sdks.connect(site, timeout=3), keys)
+
+    def connect(**options):
+        tokens = {sdk: site.user("instance:default", "Reader")[1] for sdk in sdks}
+        return ciphers_of([sdk.connect(site, token_file=tokens[sdk], **options) for sdk in sdks], keys)
+
+    paused = connect(own_process=True)
+    cut_off = connect()
     assert all(cipher.encrypt(TEXT) for cipher in paused + cut_off)
 
-    site.wait_for_confirmation(keys[2])
+    cached = {cipher.key for cipher in paused}
+    concurrently(site.wait_for_confirmation, cached)
     for cipher in paused:
         cipher.client.process.send_signal(signal.SIGSTOP)
     # Confirmations pile up in the sockets of the paused clients, and must not count when they wake.
-    site.wait_for_confirmation(keys[2])
+    concurrently(site.wait_for_confirmation, cached)
 
     site.nodes[1].kill()
     site.nodes[1].wait()
@@ -175,18 +213,18 @@ def test_clients_that_are_paused_or_cut_off_stop_at_the_age_limit(site, sdks):
     concurrently(wake, paused + cut_off)
 
 
-@pytest.mark.needs("format_1")
 @pytest.mark.parametrize("limit", ["watches_per_principal", "watches_per_node"])
 def test_a_client_beyond_the_limit_of_streams_keeps_no_key(site, sdks, limit):
     site.cluster(extra=f"[limits]\n{limit} = 1")
-    key = site.key()
-    first = sdks[-1].connect(site).local(key)
-    kept = branch_key_of(first.encrypt(TEXT))
-    site.wait_for_confirmation(key)
+    keys = keys_of_both_formats(site)
+    first = sdks[-1].connect(site).local(keys[2])
+    first.encrypt(TEXT)
+    site.wait_for_confirmation(first.key)
 
     def check_dropped(cipher):
-        dropped = branch_key_of(cipher.encrypt(TEXT))
-        soon(f"the refusal of the {cipher}", lambda: branch_key_of(cipher.encrypt(TEXT)) != dropped)
+        cipher.encrypt(TEXT)
+        soon(f"the refusal of the {cipher}", lambda: not encrypts_from_cache(cipher))
 
-    concurrently(check_dropped, ciphers_of(sdks.connect(site), {1: key}))
-    assert branch_key_of(first.encrypt(TEXT)) == kept
+    for message_format, key in keys.items():
+        concurrently(check_dropped, ciphers_of(sdks.connect(site), {message_format: key}))
+    assert encrypts_from_cache(first)

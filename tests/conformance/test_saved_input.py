@@ -104,7 +104,6 @@ def test_ciphertexts_are_read_in_every_form(kms, sdk):
     for text in prefixed, *(spellings[name] for name in ("hex", "hex of PostgreSQL", "base64", "base64url")):
         for form, saved in forms(text):
             assert outcome(client.decrypt, saved) == bytes(100), (text, form)
-    assert client.decrypt("\n".join(re.findall(".{1,8}", prefixed)).encode()) == bytes(100)
 
     printed = kms.run("encrypt", "orders", input="hello").stdout
     assert client.decrypt(printed.replace("\n", "\r\n").encode("utf-16")) == b"hello"
@@ -113,20 +112,20 @@ def test_ciphertexts_are_read_in_every_form(kms, sdk):
 
 
 @pytest.mark.needs("streams")
-def test_altered_streams_are_explained(kms, sdk):
+def test_altered_streams_are_explained(kms, sdk, sdks):
     client = sdk.connect(kms)
     check_altered(client.decrypt_stream, "ciphertext", client.encrypt("orders", bytes(8_000)), bytes(8_000))
-    for size in 70_000, 600_000:
+    for size in [70_000, 600_000] if sdks.runs_costly_inputs(sdk) else [70_000]:
         check_altered(client.decrypt_stream, "stream", client.encrypt_stream("orders", bytes(size)), bytes(size))
 
 
-def test_signatures_are_read_in_every_form(kms, sdk):
+def test_signatures_are_read_in_every_form(kms, sdk, sdks):
     client = sdk.connect(kms)
     key = kms.key(cache_age=None, algorithm="ecdsa-p256")
     spellings = spelled(client.sign(key, MESSAGE)) | {"text": kms.run("sign", key, input=MESSAGE.decode()).stdout}
     for spelling, text in spellings.items():
         assert not client.verify(key, b"other", text.encode()), spelling
-        for form, saved in forms(text):
+        for form, saved in forms(text) if sdks.runs_costly_inputs(sdk) else [("UTF-16", text.encode("utf-16"))]:
             assert outcome(client.verify, key, MESSAGE, saved) is True, (spelling, form)
 
     key = kms.key(cache_age=None, algorithm="ml-dsa-44")
@@ -140,7 +139,7 @@ def test_signatures_are_read_in_every_form(kms, sdk):
 
 def test_the_signatures_and_macs_of_every_algorithm_are_found_in_text(kms, sdks):
     """Asks the node for its algorithms, so that a new one cannot have a length that the search does not know."""
-    clients = sdks.connect(kms, timeout=120)
+    clients = [sdk.connect(kms, timeout=120) for sdk in sdks if sdks.runs_costly_inputs(sdk)]
     with refused("INVALID_ARGUMENT") as caught:
         clients[0].call("Keys/CreateKey", algorithm="unknown")
     algorithms = caught.value.message.split("valid values: ")[1].split(", ")

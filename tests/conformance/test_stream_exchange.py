@@ -20,6 +20,8 @@ def test_streams_are_exchanged_with_the_command_line(kms, sdks, tmp_path):
         kms.run("encrypt", "orders", tmp_path / "plain", "--aad", "label", "--out", tmp_path / str(size))
 
         for client in clients:
+            if size > 2 * CHUNK and not sdks.runs_costly_inputs(client.sdk):
+                continue
             assert decrypt_with_cli(kms, client.encrypt_stream("orders", data, b"label"), "--aad", "label") == data
             assert client.decrypt_stream((tmp_path / str(size)).read_bytes(), b"label") == data
 

@@ -211,7 +211,8 @@ def test_saved_values_may_be_strings(kms):
     for algorithm in "ecdsa-p256", "ml-kem-768", "x25519":
         client.keys.create_key(alias=algorithm, algorithm=algorithm)
 
-    assert client.decrypt(kms.run("encrypt", "orders", input="hello").stdout) == b"hello"
+    text = kms.run("encrypt", "orders", input="hello").stdout
+    assert client.decrypt(text) == client.decrypt("\n".join(re.findall(".{1,8}", text))) == b"hello"
 
     signature = client.sign("ecdsa-p256", b"v1").signature.hex()
     assert client.verify("ecdsa-p256", b"v1", signature) and not client.verify("ecdsa-p256", b"v2", signature)

@@ -23,6 +23,9 @@ def main():
         request = json.loads(line, object_hook=lambda value: bytes.fromhex(value["$hex"]) if "$hex" in value else value)
         threading.Thread(target=serve, args=[request], daemon=True).start()
 
+    # Requests that still run must not delay the exit.
+    os._exit(0)
+
 
 def serve(request):
     line = respond_in_child(request) if request.pop("fork", False) else respond(request)

@@ -42,15 +42,25 @@ impl<'a> Operation<'a> {
         // Boxed, because unoptimized futures of this many calls would overflow a thread's stack.
         match self.name {
             "call" => calls::call(&self.client, self.request).await,
-            "local.encrypt" => {
-                self.local.encrypt_record(&self.data, &self.record_id).await.map(encode_bytes)
-            }
-            "local.decrypt" => {
-                self.local.decrypt_record(&self.data, &self.record_id).await.map(encode_bytes)
-            }
+            "local.encrypt" | "local.decrypt" => self.message().await.map(encode_bytes),
             "encrypt_stream" | "decrypt_stream" => Box::pin(self.stream()).await.map(encode_bytes),
             name if name.starts_with("local.") => Box::pin(self.column()).await,
             _ => Box::pin(self.remote()).await,
+        }
+    }
+
+    /// Encoding a local message would take longer than encrypting it.
+    pub async fn run_without_result(&self) -> Result<(), Error> {
+        match self.name {
+            "local.encrypt" | "local.decrypt" => self.message().await.map(drop),
+            _ => self.run().await.map(drop),
+        }
+    }
+
+    async fn message(&self) -> Result<Vec<u8>, Error> {
+        match self.name {
+            "local.encrypt" => self.local.encrypt_record(&self.data, &self.record_id).await,
+            _ => self.local.decrypt_record(&self.data, &self.record_id).await,
         }
     }
 

@@ -97,7 +97,7 @@ async fn repeat(client: &Client, request: Fields<'_>) -> Result<Value, Error> {
     let operation = operations::Operation::new(client, request)?;
     let caller = async |_| {
         for _ in 1..request.number("times").unwrap_or(1) {
-            operation.run().await?;
+            operation.run_without_result().await?;
         }
         operation.run().await
     };
