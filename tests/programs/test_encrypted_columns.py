@@ -18,8 +18,10 @@ from types import SimpleNamespace
 from unittest import mock
 
 import pytest
+import sqlalchemy as sa
 from postgres_support import start_postgres
 from sqlalchemy import ForeignKey, create_engine, event, func, insert, lambda_stmt, orm, select, text, update
+from sqlalchemy.dialects import postgresql
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, aliased, mapped_column, relationship
 from support import FULL, Site, listens, read, stop, wait
@@ -81,6 +83,24 @@ def new_model(shop, cipher):
     return Person
 
 
+def small_model(cipher, table="small", columns=None, **options):
+    class Base(DeclarativeBase):
+        pass
+
+    attributes = {
+        "__tablename__": table,
+        "id": mapped_column(sa.Integer, primary_key=True),
+        "tenant": mapped_column(sa.String),
+        "email": EncryptedString("email", cipher, nullable=True, **options),
+    }
+    return type("Small", (Base,), attributes | (columns or {}))
+
+
+@pytest.fixture(scope="module")
+def cipher(shop):
+    return shop.admin.local(new_key(shop, cache_age_s=3_600))
+
+
 def save(shop, *rows):
     with Session(shop.engine) as session, session.begin():
         for row in rows:
@@ -139,6 +159,161 @@ def test_an_update_of_a_stale_object_keeps_the_index_with_its_value(shop):
         session.rollback()
         assert stale.email == "first"
     assert scalars(shop, select(Person.id).where(Person.email.matches("first", tenant="a"))) == [1]
+
+
+@pytest.mark.parametrize("order", [1, -1], ids=["move first", "write first"])
+@pytest.mark.parametrize("database", ["postgresql", "sqlite"])
+def test_a_write_that_races_with_a_change_of_tenant_is_rolled_back(shop, cipher, database, order):
+    Person = new_model(shop, cipher)
+    if database == "sqlite":
+        shop = SimpleNamespace(engine=create_engine("sqlite://"))
+        Person.metadata.create_all(shop.engine)
+    save(shop, Person(id=1, tenant="a", email="e"))
+    first, second = [{"tenant": "b", "email": "e"}, {"note": "n"}][::order]
+
+    with Session(shop.engine) as session:
+        stale = session.get(Person, 1)
+        save(shop, Person(id=1, **first))
+        for key, value in second.items():
+            setattr(stale, key, value)
+        with pytest.raises(orm.exc.StaleDataError, match="id=1"):
+            session.commit()
+
+        session.rollback()
+        assert (stale.tenant, stale.email, stale.note) == (first.get("tenant", "a"), "e", first.get("note"))
+
+
+def test_no_statement_changes_a_tenant_or_record_id(shop, cipher):
+    Person = new_model(shop, cipher)
+    move = update(Person).values(tenant="b")
+    upsert = postgresql.insert(Person).values(id=1, tenant="b")
+
+    for operation in [
+        lambda session: session.execute(move),
+        lambda session: session.connection().execute(move),
+        lambda session: session.execute(lambda_stmt(lambda: move)),
+        lambda session: session.execute(select(Person).from_statement(move.returning(Person))),
+        lambda session: session.execute(update(aliased(Person)).values(tenant="b")),
+        lambda session: session.execute(update(Person).ordered_values((Person.id, Person.id + 1))),
+        lambda session: session.execute(update(Person), [{"id": 1, "tenant": "b"}]),
+        lambda session: session.execute(update(Person.__table__), {"tenant": "b"}),
+        lambda session: session.execute(upsert.on_conflict_do_update(index_elements=["id"], set_={"tenant": "b"})),
+        lambda session: session.query(Person).update({"tenant": "b"}),
+        lambda session: session.bulk_update_mappings(Person, [{"id": 1, "tenant": "b"}]),
+    ]:
+        with Session(shop.engine) as session:
+            session.add(Person(id=1, tenant="a", email="e"))
+            session.execute(update(Person), [{"id": 1, "edits": 5}])
+            with pytest.raises(IntegrityError), session.begin_nested():
+                session.add(Person(id=2, tenant="a", email="e"))
+            with pytest.raises(UnsupportedOperationError, match="a statement cannot change"):
+                operation(session)
+
+
+def test_a_tenant_in_a_parent_table_changes_only_together_with_the_value(shop, cipher):
+    Parent = small_model(cipher, "parents")
+
+    class Child(Parent):
+        __tablename__ = "children"
+        id = mapped_column(ForeignKey("parents.id"), primary_key=True)
+        note = EncryptedString("note", cipher, tenant="tenant", record_id="id")
+
+    Parent.metadata.create_all(shop.engine)
+    for tenant in "ab":
+        save(shop, Parent(id=1, tenant=tenant), Child(id=2, tenant=tenant, note="n"))
+    for model in Parent, Child:
+        with Session(shop.engine) as session, pytest.raises(UnsupportedOperationError):
+            session.execute(update(model), [{"id": 2, "tenant": "c"}])
+    assert [(child.tenant, child.note) for child in scalars(shop, select(Child))] == [("b", "n")]
+
+
+class Lowercase(sa.TypeDecorator):
+    impl = sa.String
+    cache_ok = True
+
+    def process_bind_param(self, value, dialect):
+        return value.lower()
+
+
+@pytest.mark.parametrize(
+    ("column", "cause"),
+    [
+        (mapped_column(Lowercase), "converts values"),
+        (mapped_column(sa.String, ForeignKey("small.id", onupdate="cascade")), "automatic change"),
+        (mapped_column(sa.String, ForeignKey("small.id", ondelete="SET NULL")), "automatic change"),
+        (mapped_column(sa.String, onupdate="b"), "automatic change"),
+        (None, "no such column"),
+    ],
+)
+def test_a_tenant_column_that_would_not_keep_its_value_is_refused(cipher, column, cause):
+    with Session(create_engine("sqlite://")) as session, pytest.raises(UnsupportedOperationError, match=cause):
+        Small = small_model(cipher, columns={"tenant": column}, tenant="tenant")
+        Small.metadata.create_all(session.bind)
+        session.add(Small(tenant="Acme", email="e"))
+        session.flush()
+
+
+@pytest.mark.parametrize("include_removes", [False, True])
+def test_a_validator_sees_and_replaces_the_plaintext(cipher, include_removes):
+    validator = orm.validates("email", include_removes=include_removes)(lambda _row, *arguments: repr(arguments))
+    Small = small_model(cipher, columns={"validator": validator})
+    assert Small(email="e").email == ("('email', 'e', False)" if include_removes else "('email', 'e')")
+
+
+def test_the_stored_type_prints_as_one_that_a_migration_knows(cipher):
+    kind = small_model(cipher).email_ciphertext.type.copy()
+    assert f"{kind.__module__}.{kind!r}" == "sa.LargeBinary()"
+
+
+def test_errors_name_the_next_step(shop, cipher):
+    Person = new_model(shop, cipher)
+    save(shop, Person(id=1, tenant="a", email="e"))
+    asynchronous = small_model(mock.NonCallableMock(conclave.AsyncLocalCipher))
+    autocommit = SimpleNamespace(engine=shop.engine.execution_options(isolation_level="AUTOCOMMIT"))
+
+    for advice, operation in {
+        "read the value before": lambda session: session.merge(Person(id=1, tenant="b")).email,
+        r"matches\(\*values\)": lambda _: Person.email.matches(["x", "y"], tenant="a"),
+        "takes str, not int$": lambda _: Person.email.matches("x", tenant=1),
+        "assign the value to an object": lambda session: session.execute(update(Person).values(photo=None)),
+        "synchronous driver": Person.email.reencrypt,
+        "synchronous Client": lambda _: asynchronous.email.load([None]),
+        "turn AUTOCOMMIT off": lambda _: save(autocommit, Person(id=1, note="n")),
+    }.items():
+        with Session(shop.engine) as session, pytest.raises(UnsupportedOperationError, match=advice):
+            operation(session)
+    with pytest.warns(UserWarning, match="no values for the tenant 'A'"):
+        Person.email.reencrypt(shop.engine, tenant="A")
+
+
+def test_reencryption_repairs_what_a_model_without_the_index_has_written_and_names_duplicates(shop, cipher):
+    Old = small_model(cipher, "deployed")
+    New = small_model(cipher, "deployed", unique=True)
+    New.metadata.create_all(shop.engine)
+
+    def owners(emails):
+        return [scalars(shop, select(New.id).where(New.email == email)) for email in emails]
+
+    save(shop, *(New(id=number, email=email) for number, email in enumerate("abcde")))
+    save(shop, *(Old(id=number, email=email) for number, email in enumerate(["b", "a", "f", None])))
+    assert New.email.reencrypt(shop.engine) == 4
+    assert owners("abcdef") == [[1], [0], [], [], [4], [2]]
+
+    save(shop, Old(id=5, email="e"), Old(id=6, email="g"))
+    with pytest.raises(IntegrityError, match=r"id=5\.\nThe row with id=4 has the same value"):
+        New.email.reencrypt(shop.engine)
+    assert owners("eg") == [[4], [6]]
+
+
+def test_reads_and_reencryption_report_a_record_id_that_was_added_late(shop, cipher):
+    Old = small_model(cipher, "rebound")
+    New = small_model(cipher, "rebound", record_id="id")
+    Old.metadata.create_all(shop.engine)
+    save(shop, Old(id=7, email="e"))
+
+    for operation in lambda: New.email.reencrypt(shop.engine), lambda: scalars(shop, select(New))[0].email:
+        with pytest.raises(conclave.errors.CiphertextInvalidError, match=r"id=7\.\n.*change that back"):
+            operation()
 
 
 def test_wrong_operations_are_refused_and_no_error_or_log_has_a_plaintext(shop, caplog):
@@ -287,6 +462,27 @@ def test_two_workers_that_index_under_different_versions_cannot_insert_one_value
     with Session(engine) as session, pytest.raises(IntegrityError):
         session.scalar(select(Person).order_by(Person.id)).email = email
         session.flush()
+
+
+def test_two_workers_whose_lookups_have_opposite_orders_do_not_deadlock(shop):
+    keys = [new_key(shop), new_key(shop)]
+    ours, theirs = (shop.admin.local(key, previous_keys=keys) for key in keys)
+    theirs = mock.NonCallableMock(wraps=theirs, lookup=lambda *arguments: ours.lookup(*arguments)[::-1])
+    First = small_model(ours, "moving", unique=True)
+    Second = small_model(lambda _: theirs, "moving", unique=True)
+    First.metadata.create_all(shop.engine)
+    engine = shop.engine.execution_options()
+    racing = []
+
+    @event.listens_for(engine, "after_execute")
+    def race_after_the_first_claim(_connection, statement, *_):
+        if statement.is_insert:
+            racing.append(pool.submit(save, shop, Second(id=2, email="e")))
+            wait("the second worker waits", lambda: racing[0].done() or scalars(shop, WAITING) != [0])
+
+    with ThreadPoolExecutor() as pool:
+        save(SimpleNamespace(engine=engine), First(id=1, email="e"))
+    assert isinstance(racing[0].exception(), IntegrityError)
 
 
 class Service:

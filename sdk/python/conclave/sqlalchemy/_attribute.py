@@ -32,6 +32,8 @@ class EncryptedAttribute(ColumnOperators, Generic[Value]):
             raise UnsupportedOperationError(f"{layout.name} has no index; declare it with searchable=True")
         if layout.tenant_key and tenant is None:
             raise UnsupportedOperationError(f"{layout.name} is indexed for each tenant; use matches(value, tenant=…)")
+        if any(isinstance(value, list | tuple | set | frozenset) for value in values):
+            raise UnsupportedOperationError(f"to search {layout.name} for several values, use matches(*values)")
 
         plaintexts = [self._encode(value) for value in values]
         name = layout.tenant(inspect(self._model).mapper, tenant)
@@ -56,7 +58,11 @@ class EncryptedAttribute(ColumnOperators, Generic[Value]):
 
         This first waits until every writer uses that version, which takes up to the key's maximum cache age. It commits
         each row by itself and never overwrites a concurrent change, so you can interrupt it and run it again.
+        It also checks that every row decrypts, and repairs index values that are missing or wrong.
         """
+        if not isinstance(engine, Engine) or engine.dialect.is_async:
+            raise UnsupportedOperationError("reencrypt needs an Engine from create_engine(), with a synchronous driver")
+
         return Reencryption(engine, inspect(self._model).mapper, self._layout, tenant).run()
 
     def operate(self, op: Any, *other: Any, **kwargs: Any) -> Any:

@@ -5,16 +5,20 @@ A `TypeDecorator` alone cannot do this. It sees neither the row's tenant nor its
 
 import abc
 import contextlib
-from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar, overload
+import functools
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any, Generic, TypeVar, cast, overload
 
-from sqlalchemy import Connection, LargeBinary, event
-from sqlalchemy.orm import Mapper, ORMExecuteState, Session, mapped_column, object_mapper
+from sqlalchemy import Connection, LargeBinary, event, select
+from sqlalchemy.orm import Mapper, mapped_column, object_mapper
 from sqlalchemy.orm.attributes import flag_modified, instance_state, set_committed_value
+from sqlalchemy.orm.exc import StaleDataError
 
-from .. import LocalCipher
+from .. import ConclaveError, LocalCipher
 from ._attribute import EncryptedAttribute
-from ._storage import USE_OBJECTS, Ciphertext, Layout, Plaintext, UnsupportedOperationError
+from ._guards import guard_bound_columns
+from ._storage import ASSIGN_AGAIN, Ciphertext, Layout, Plaintext, UnsupportedOperationError
 
 Value = TypeVar("Value")
 
@@ -34,7 +38,7 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
         """Adds the column `ATTRIBUTE_ciphertext` to the model, and `ATTRIBUTE_index` if `searchable` or `unique`.
 
         `cipher` is the result of `client.local(key)`, or a function that returns it for a tenant. Each value is bound
-        to `name`, which must never change, and to the attributes of its row that `tenant` and `record_id` name.
+        to `name`, and to the attributes of its row that `tenant` and `record_id` name. These three are permanent.
         """
         self._name = name
         self._cipher = cipher
@@ -44,6 +48,7 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
         self._is_nullable = nullable
 
     def __set_name__(self, model: type, key: str) -> None:
+        self._key = key
         ciphertext_key = f"{key}_ciphertext"
         index_key = f"{key}_index" if self._has_index else None
         self._layout = Layout(self._name, self._cipher, ciphertext_key, index_key, *self._bound_keys)
@@ -53,8 +58,11 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
         if index_key:
             setattr(model, index_key, mapped_column(LargeBinary, index=True, unique=self._is_unique))
 
+        guard = functools.partial(guard_bound_columns, self._layout)
+        event.listen(model, "after_mapper_constructed", guard, propagate=True)
         event.listen(model, "before_insert", self._encrypt, propagate=True)
         event.listen(model, "before_update", self._encrypt_if_changed, propagate=True)
+        event.listen(model, "after_update", self._check_stored_row, propagate=True)
         if self._is_unique:
             event.listen(model, "after_insert", self._claim_all_versions, propagate=True)
             event.listen(model, "after_update", self._claim_if_changed, propagate=True)
@@ -71,6 +79,12 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
         return None if value is None else self._decode(value.data)
 
     def __set__(self, row: object, value: Value | None) -> None:
+        # SQLAlchemy runs validators only for its own attributes.
+        if validator := object_mapper(row).validators.get(self._key):
+            validate, options = cast(Any, validator)
+            is_remove = [False] if options["include_removes"] else []
+            value = validate(row, self._key, value, *is_remove)
+
         # The mapped attribute holds the value until the flush, so that a rollback, refresh or merge applies to it.
         setattr(row, self._layout.ciphertext_key, None if value is None else self._encode(value))
 
@@ -86,19 +100,57 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
         if stored is None or isinstance(stored, Plaintext):
             return stored
 
-        mapper = object_mapper(row)
-        tenant = layout.tenant_of(mapper, row)
-        record_id = layout.record_id_of(mapper, row)
-        return Plaintext(layout.cipher(tenant).decrypt(stored, layout.associated_data(tenant), record_id=record_id))
+        try:
+            return layout.decrypt(object_mapper(row), row)
+        except ConclaveError:
+            if instance_state(row).has_identity:
+                self._refuse_if_moved(row)
+            raise
+
+    def _refuse_if_moved(self, row: object) -> None:
+        for key in self._layout.bound_keys:
+            if _is_changed(row, key) and getattr(row, self._layout.ciphertext_key) is not None:
+                raise UnsupportedOperationError(f"{self._name} is bound to {key}; {ASSIGN_AGAIN}")
 
     def _encrypt_if_changed(self, mapper: Mapper[Any], connection: Connection, row: object) -> None:
-        key = self._layout.ciphertext_key
-        moved = [bound for bound in self._bound_keys if bound and _is_changed(row, bound)]
-        if _is_changed(row, key):
+        if self._can_race_with_move(mapper, row) and _autocommits(connection):
+            raise UnsupportedOperationError(f"this update of {self._name} needs a transaction; turn AUTOCOMMIT off")
+
+        if _is_changed(row, self._layout.ciphertext_key):
             self._encrypt(mapper, connection, row)
-        elif moved and getattr(row, key) is not None:
-            advice = "read the value before you change that, and assign it again afterwards"
-            raise UnsupportedOperationError(f"{self._name} is bound to {moved[0]}; {advice}")
+        else:
+            self._refuse_if_moved(row)
+
+    def _can_race_with_move(self, mapper: Mapper[Any], row: object) -> bool:
+        layout = self._layout
+        if _is_changed(row, layout.ciphertext_key):
+            # SQLAlchemy itself notices a changed primary key.
+            return not set(layout.bound_keys) <= layout.primary_key(mapper).keys()
+        return any(_is_changed(row, key) for key in layout.bound_keys)
+
+    def _check_stored_row(self, mapper: Mapper[Any], connection: Connection, row: object) -> None:
+        """Fails if one transaction has written the value, and another its tenant or record ID.
+
+        This runs after the update, whose lock also holds in a database that ignores `FOR UPDATE`.
+        """
+        if not self._can_race_with_move(mapper, row):
+            return
+
+        layout = self._layout
+        keys = [layout.ciphertext_key, *layout.bound_keys]
+        query = select(*(mapper.columns[key] for key in keys)).select_from(mapper.persist_selectable)
+        values = connection.execute(query.where(*layout.is_row(mapper, row)).with_for_update(key_share=True)).one()
+        stored = SimpleNamespace(**dict(zip(keys, values, strict=True)))
+
+        def bound_value(source: object) -> object:
+            message = getattr(source, layout.ciphertext_key)
+            return message and (message, layout.tenant_of(mapper, source), layout.record_id_of(mapper, source))
+
+        if bound_value(stored) != bound_value(row):
+            raise StaleDataError(
+                f"the row with {layout.identity(mapper, row)} has changed since it was loaded, "
+                f"so {self._name} would become unreadable; roll back and try again"
+            )
 
     def _encrypt(self, mapper: Mapper[Any], connection: Connection, row: object) -> None:
         if self._is_unique and _autocommits(connection):
@@ -112,7 +164,7 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
             associated_data = layout.associated_data(tenant)
             message = cipher.encrypt(value.data, associated_data, record_id=layout.record_id_of(mapper, row))
             if self._is_unique:
-                index = layout.lookup(value, tenant)[0]
+                index = min(layout.lookup(value, tenant))
             elif layout.index_key:
                 index = cipher.index(layout.name, value.data, associated_data)
 
@@ -131,6 +183,7 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
 
         The unique index thus sees a duplicate under any version, and makes other writers wait for this transaction.
         The versions are read after the row was written, so a writer that was paused before that misses none.
+        Sorting gives all writers one order, however they list their keys, so that they do not deadlock.
         """
         layout = self._layout
         if not layout.index_key or not (value := self._plaintext(row)):
@@ -138,7 +191,7 @@ class EncryptedColumn(abc.ABC, Generic[Value]):
 
         tenant = layout.tenant_of(mapper, row)
         final = layout.cipher(tenant).index(layout.name, value.data, layout.associated_data(tenant))
-        for index in [*layout.lookup(value, tenant), final]:
+        for index in [*sorted(layout.lookup(value, tenant)), final]:
             if index != getattr(row, layout.index_key):
                 connection.execute(layout.rewrite(mapper, row, {layout.index_key: index}))
                 set_committed_value(row, layout.index_key, index)
@@ -187,15 +240,3 @@ def _is_changed(row: object, key: str) -> bool:
 def _autocommits(connection: Connection) -> bool:
     is_requested = connection.get_execution_options().get("isolation_level") == "AUTOCOMMIT"
     return is_requested or getattr(connection.connection.dbapi_connection, "autocommit", False) is True
-
-
-@event.listens_for(Session, "do_orm_execute")
-def _refuse_bulk_plaintexts(state: ORMExecuteState) -> None:
-    """A bulk statement would silently drop the values of an encrypted attribute."""
-    if not (state.is_insert or state.is_update) or not state.parameters or not state.bind_mapper:
-        return
-
-    rows = [state.parameters] if isinstance(state.parameters, Mapping) else state.parameters
-    for key in {key for row in rows for key in row}:
-        if isinstance(getattr(state.bind_mapper.class_, key, None), EncryptedAttribute):
-            raise UnsupportedOperationError(f"a bulk statement cannot encrypt {key}; {USE_OBJECTS}")

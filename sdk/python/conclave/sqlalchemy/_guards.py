@@ -1,0 +1,101 @@
+"""Refuses models and statements that would change a tenant or record ID without encrypting the row's values again."""
+
+import weakref
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from sqlalchemy import Column, Connection, Engine, Insert, Update, event
+from sqlalchemy.orm import Mapper, ORMExecuteState, Session
+
+from ._attribute import EncryptedAttribute
+from ._storage import ASSIGN_AGAIN, USE_OBJECTS, Layout, UnsupportedOperationError
+
+# This entry of a column's `info` has the name of an encrypted attribute that is bound to the column.
+BOUND = "conclave_bound"
+HARMLESS_ACTIONS = ("", "NO ACTION", "RESTRICT")
+
+# The transactions in which a flush is saving rows, which it checks by itself. A failed flush ends its transaction.
+_flushing: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+def guard_bound_columns(layout: Layout, mapper: Mapper[Any], model: type) -> None:
+    for key in layout.bound_keys:
+        column = mapper.columns.get(key)
+        if not isinstance(column, Column):
+            raise UnsupportedOperationError(f"{layout.name} is bound to {key}, but {model.__name__} has no such column")
+        if _changes_automatically(column):
+            raise UnsupportedOperationError(
+                f"{layout.name} is bound to {key}, so an automatic change of {key} would make it unreadable; "
+                "remove onupdate, and any ondelete that sets a value"
+            )
+        for inherited in mapper.get_property_by_column(column).columns:
+            inherited.info[BOUND] = layout.name
+
+    for statement in "insert", "update":
+        event.listen(mapper.base_mapper, f"before_{statement}", _begin_flush, propagate=True)
+        event.listen(mapper.base_mapper, f"after_{statement}", _end_flush, propagate=True)
+
+
+def _changes_automatically(column: Column[Any]) -> bool:
+    has_action = any(
+        (key.onupdate or "").upper() not in HARMLESS_ACTIONS or (key.ondelete or "").upper().startswith("SET")
+        for key in column.foreign_keys
+    )
+    return has_action or column.onupdate is not None or column.server_onupdate is not None
+
+
+def _begin_flush(mapper: Mapper[Any], connection: Connection, row: object) -> None:
+    _flushing.add(_transaction(connection))
+
+
+def _end_flush(mapper: Mapper[Any], connection: Connection, row: object) -> None:
+    _flushing.discard(_transaction(connection))
+
+
+def _transaction(connection: Connection) -> object:
+    return connection.get_nested_transaction() or connection.get_transaction()
+
+
+@event.listens_for(Engine, "before_execute")
+def _refuse_bulk_moves(connection: Connection, statement: Any, rows: Any, row: Any, options: Any) -> None:
+    # A lambda statement and `from_statement` wrap the real one.
+    statement = getattr(statement, "_resolved", statement)
+    statement = getattr(statement, "element", statement)
+    if not isinstance(statement, Insert | Update) or _transaction(connection) in _flushing:
+        return
+
+    for column in _updated_columns(statement, rows[0] if rows else row):
+        if name := getattr(column, "info", {}).get(BOUND):
+            raise UnsupportedOperationError(
+                f"{name} is bound to {column.key}, which a statement cannot change; on each object, {ASSIGN_AGAIN}"
+            )
+
+
+def _updated_columns(statement: Insert | Update, parameters: Mapping[str, object]) -> Iterator[Any]:
+    if isinstance(statement, Update):
+        keys = [*_value_keys(statement), *parameters]
+    else:
+        upsert = statement._post_values_clause
+        keys = list(dict(getattr(upsert, "update_values_to_set", None) or getattr(upsert, "update", {})))
+
+    # Under joined inheritance, one bulk statement runs once for each table.
+    table = statement._annotations.get("_emit_update_table", statement.table)
+    for key in keys:
+        yield from getattr(table.c.get(key) if isinstance(key, str) else key, "base_columns", ())
+
+
+def _value_keys(statement: object) -> list[Any]:
+    """SQLAlchemy has no public way to read a statement's `values`."""
+    return list(dict(getattr(statement, "_ordered_values", None) or getattr(statement, "_values", None) or {}))
+
+
+@event.listens_for(Session, "do_orm_execute")
+def _refuse_bulk_plaintexts(state: ORMExecuteState) -> None:
+    """A bulk statement would silently drop the values of an encrypted attribute, or leave its index behind."""
+    if not (state.is_insert or state.is_update) or not state.bind_mapper:
+        return
+
+    rows = [state.parameters] if isinstance(state.parameters, Mapping) else state.parameters or []
+    for key in set(_value_keys(state.statement)).union(*rows):
+        if isinstance(key, str) and isinstance(getattr(state.bind_mapper.class_, key, None), EncryptedAttribute):
+            raise UnsupportedOperationError(f"a bulk statement cannot encrypt {key}; {USE_OBJECTS}")
