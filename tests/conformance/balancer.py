@@ -48,12 +48,16 @@ class Balancer(contextlib.AbstractContextManager):
 
     def wait_until_down(self, node):
         """Returns when the health checks took the node out."""
-        wait("the balancer notices", lambda: self._is_down(node))
+        wait("the balancer notices", lambda: self._status(node).startswith("DOWN"))
         return time.monotonic()
 
-    def _is_down(self, node):
+    def wait_until_up(self, node):
+        """Until its first successful check, a single failure takes a node out."""
+        wait("the balancer trusts the node", lambda: self._status(node) == "UP")
+
+    def _status(self, node):
         rows = csv.DictReader(self._command("show stat").splitlines())
-        return any(row["svname"] == str(node) and row["status"].startswith("DOWN") for row in rows)
+        return next(row["status"] for row in rows if row["svname"] == str(node))
 
     def _command(self, line):
         with socket.create_connection((self.site.host, CONTROL_PORT)) as control, control.makefile() as output:

@@ -80,6 +80,13 @@ def boto3_calls(site, addr):
     return {"boto3 encrypt": partial(client.encrypt, KeyId="alias/orders", Plaintext=b"x")}
 
 
+def plugin_calls(site, addr):
+    from test_kms_plugin import SEED, Plugin
+
+    plugin = Plugin(site, environment={"CONCLAVE_ADDR": addr})
+    return {"Kubernetes plugin": partial(plugin.call, "Encrypt", SEED, b"uid", timeout=TIMEOUT_S)}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("fault", "role", "checks"), MATRIX if FULL else MATRIX[:1])
 def test_running_clients_survive_the_failure_of_their_node(site, sdks, fault, role, checks):
@@ -115,6 +122,8 @@ def test_running_clients_survive_the_failure_of_their_node(site, sdks, fault, ro
             for client in clients * (3 if FULL else 1)
         ]
         of_sdks = [*rotations.values(), *encryptions]
+        if FULL:
+            of_sdks += [start(name, call) for name, call in plugin_calls(site, balancer.addr).items()]
         loads = of_sdks + [start(name, call) for name, call in other_calls.items()]
         for load in loads:
             load.wait_for_successes(2, since=0)
@@ -199,6 +208,7 @@ if FULL:
         idle = kmip_support.Client(site, node=victim)
         assert idle.locate() == []
         balancer = site.cleanup.enter_context(Balancer(site, HEALTH_CHECKS))
+        balancer.wait_until_up(victim)
 
         if lost == "all_peers":
             inject(site, "cut_off", victim)

@@ -170,6 +170,7 @@ def a_quorum_that_stays_lost_is_named(scripted, sdk):
     client = scripted.connect(sdk, *nodes, timeout=SHORT_S)
     with within(1.5 * SHORT_S), refused("NO_QUORUM"):
         create(client)
+    assert all(1 <= len(node.seen) <= 2 for node in nodes), "the SDK has ignored the pause"
 
 
 def a_silent_node_leaves_time_for_the_next(scripted, sdk):

@@ -22,7 +22,7 @@ from ._version import __version__
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
 # These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
-SLOW_CALLS = ("Access/SuggestRoles",)
+SLOW_CALLS = ("Access/SuggestRoles", "Keys/CreateImportParams")
 # These calls return a secret only to their first attempt, so they are slow to leave a node.
 SECRET_ONLY_ONCE = (
     "Access/SignIn",
@@ -217,12 +217,12 @@ class Call:
                     self._cluster.preferred = place
                 return body
 
-            may_pass = self._search(nodes[0]) or any(
-                isinstance(error, TRANSIENT_ERRORS) for error in failures[-len(nodes) :]
-            )
-            if not (may_pass or self._may_have_run) or time.monotonic() + pause > self._last_pause_ends:
+            of_round = failures[-len(nodes) :]
+            may_pass = self._search(nodes[0]) or any(isinstance(error, TRANSIENT_ERRORS) for error in of_round)
+            delay = max(pause, *(error.retry_after or 0 for error in of_round))
+            if not (may_pass or self._may_have_run) or time.monotonic() + delay > self._last_pause_ends:
                 raise self._verdict(max(failures, key=_rank))
-            time.sleep(pause)
+            time.sleep(delay)
             pause = min(2 * pause, MAX_PAUSE_S)
 
     def _search(self, node: Node) -> bool:

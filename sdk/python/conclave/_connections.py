@@ -37,6 +37,8 @@ class Connection(http.client.HTTPSConnection):
 
 
 class ConnectionPool:
+    _idle: list[Connection]
+
     def __init__(self, host: str, port: int, tls: TlsFiles) -> None:
         self._host = host
         self._port = port
@@ -105,6 +107,6 @@ class ConnectionPool:
         return self._lock
 
     def _reset(self) -> None:
-        self._idle: list[Connection] = []
+        self._idle = []
         self._lock = threading.Lock()
         self._process = os.getpid()
