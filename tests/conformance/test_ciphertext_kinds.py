@@ -107,3 +107,28 @@ def test_a_ciphertext_without_a_record_id_passes_for_a_bound_one_only_on_request
     assert strict.decrypt(result.message, TENANT, b"17") == b"remote"
     with refused("CIPHERTEXT_INVALID"):
         moving.decrypt(result.message, TENANT, b"18")
+
+
+def test_what_could_be_a_wrapped_branch_key_decrypts_only_on_request(kms, sdk, key):
+    client = sdk.connect(kms)
+    strict = client.local(key)
+    wrapped = kms.admin.local(key).encrypt(b"row")[5:91]
+    shorter, same_length, longer = (client.encrypt(key, bytes(length)) for length in (31, 32, 33))
+
+    for ciphertext in wrapped, wrapped.hex().encode(), base64.encodebytes(wrapped), same_length:
+        with refused("CIPHERTEXT_INVALID", match="unbound"):
+            strict.decrypt(ciphertext)
+        for batch in strict.decrypt_many, strict.reencrypt:
+            with refused("CIPHERTEXT_INVALID", match="unbound"):
+                batch([ciphertext])
+
+    # The check of the length relies on nothing trimming a binary ciphertext later.
+    for padding in b"\n", b"\r\n", b" ", b"\0":
+        with refused("CIPHERTEXT_INVALID"):
+            strict.decrypt(wrapped + padding)
+        with refused("CIPHERTEXT_INVALID"):
+            strict.decrypt_many([wrapped + padding])
+
+    assert strict.decrypt_many([shorter, longer]) == [bytes(31), bytes(33)]
+    moving = client.local(key, accept_unbound=True)
+    assert [moving.decrypt(same_length)] == moving.decrypt_many([same_length]) == [bytes(32)]

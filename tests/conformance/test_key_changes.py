@@ -171,12 +171,34 @@ def test_a_lookup_finds_the_rows_of_previous_keys(kms, sdk):
     previous = kms.key(message_format=2)
     key = kms.key(message_format=2)
     client = sdk.connect(kms)
-    stored = [client.local(name).index("email", b"a@example.org", TENANT) for name in (key, previous)]
+    stored = [client.local(name).index("email", b"a@example.org", TENANT) for name in (previous, key)]
 
     moving = client.local(key, previous_keys=[previous])
 
     assert moving.lookup("email", b"a@example.org", TENANT) == stored
-    assert moving.index("email", b"a@example.org", TENANT) == stored[0]
+    assert moving.index("email", b"a@example.org", TENANT) == stored[1]
+
+
+def test_with_both_ids_a_loaded_lookup_is_the_same_before_and_after_an_alias_moves(kms, sdk):
+    alias = kms.key(message_format=2)
+    ids = [kms.admin.keys.get_key(key=name).key.id for name in (alias, kms.key(message_format=2))]
+    stored = [kms.admin.local(key_id).index("email", b"x", TENANT) for key_id in ids]
+    client = sdk.connect(kms)
+    moving = client.local(alias, previous_keys=ids)
+
+    moving.load([TENANT])
+    misses = client.cache_stats().misses
+    assert moving.lookup("email", b"x", TENANT) == stored
+    assert client.cache_stats().misses == misses
+
+    client.call("Keys/RemoveAlias", key=ids[0], alias=alias, move_to=ids[1])
+    assert moving.lookup("email", b"x", TENANT) == stored
+    assert moving.index("email", b"x", TENANT) == stored[1]
+
+
+def test_an_empty_name_among_the_previous_keys_is_refused(scripted, sdk):
+    with refused("INVALID_ARGUMENT", match="previous_keys"):
+        scripted.connect(sdk, scripted()).local("orders", previous_keys=[""]).encrypt(b"row")
 
 
 @pytest.mark.needs("format_1")

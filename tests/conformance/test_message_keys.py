@@ -124,3 +124,14 @@ def test_a_usage_limit_counts_each_message_once(kms, sdk, refuses):
 
     assert outcome(lambda: version_of(local.encrypt(TEXT))) == ("USAGE_LIMIT" if refuses else 2)
     assert local.decrypt_many(messages) == [TEXT] * 3
+
+
+def test_load_asks_again_for_branch_keys_that_were_withheld(kms, sdk):
+    key = kms.key(cache_age=None, message_format=2)
+    client = sdk.connect(kms)
+    client.local(key).load([TENANT])
+    assert client.cache_stats().entries == 0
+
+    kms.admin.keys.set_cache_age(key=key, max_cache_age_s=3_600)
+    client.local(key).load([TENANT])
+    assert client.cache_stats().entries == 1

@@ -84,6 +84,10 @@ def test_the_asyncio_cipher_has_every_method_and_fetches_in_batches(site, monkey
             assert await local.lookup("email", TEXT, b"x") == [writer.index("email", TEXT, b"x")]
             assert await local.index("email", TEXT, b"y") == writer.index("email", TEXT, b"y")
 
+            await client.keys.create_key(alias="former")
+            in_order = [await client.local(key).index("email", TEXT) for key in ("former", "orders")]
+            assert await client.local("orders", previous_keys=["former"]).lookup("email", TEXT) == in_order
+
             await client.keys.rotate_key(key="orders")
             assert {conclave.inspect(message).version for message in await local.rewrap(rows)} == {2}
             # A wait that held a thread would keep the process alive for an hour.

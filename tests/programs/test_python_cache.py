@@ -28,7 +28,7 @@ def confirm(cache, uses, age_s, at):
     cache.confirm(uses, v1.WatchKeysAnswer(max_cache_age_s=[age_s] * len(uses)), Confirmation(at))
 
 
-def test_a_response_from_before_an_own_change_is_fetched_again():
+def test_a_response_from_before_an_own_change_waits_for_a_check():
     cache = new_cache()
     ticket = cache.ticket()
 
@@ -36,7 +36,24 @@ def test_a_response_from_before_an_own_change_is_fetched_again():
     insert(cache, WRITE, ticket=ticket)
 
     assert not cache.get(WRITE)
-    assert cache.take_reloads()[0] == {WRITE}
+    assert not cache.take_reloads()[0]
+
+    [uses] = cache.uses_of(lambda _: True)
+    confirm(cache, uses, AGE_S, now())
+    assert cache.get(WRITE)
+
+
+def test_pauses_double_up_to_a_limit_and_start_over_after_a_quiet_minute():
+    backoff = new_cache().backoff
+    moment = 0
+
+    for quiet_s, pause_s in (0, 1), (0, 2), (5, 4), (0, 8), (0, 16), (0, 30), (60, 1):
+        moment += quiet_s
+        backoff.note_failure(moment)
+        backoff.note_failure(moment + 0.5)
+
+        assert backoff.remaining_s(moment) == pause_s
+        moment += pause_s
 
 
 def test_nothing_that_was_in_flight_refills_a_cleared_cache():
@@ -54,7 +71,7 @@ def test_nothing_that_was_in_flight_refills_a_cleared_cache():
 def test_a_withdrawn_key_stays_withdrawn_and_does_not_harm_its_successor():
     cache = new_cache()
     insert(cache, READ)
-    [old_stream] = cache.uses_of(None)
+    [old_stream] = cache.uses_of(lambda _: True)
 
     confirm(cache, old_stream, 0, now())
     insert(cache, READ_OTHER)
@@ -65,18 +82,18 @@ def test_a_withdrawn_key_stays_withdrawn_and_does_not_harm_its_successor():
         assert cache.get(READ_OTHER)
 
 
-def test_after_a_day_tenants_are_reloaded_without_the_keys_of_other_writers():
+def test_after_a_day_tenants_are_reloaded_without_the_keys_of_old_messages():
     cache = new_cache()
     insert(cache, WRITE, READ)
     insert(cache, READ_OTHER)
-    [uses] = cache.uses_of(None)
+    [uses] = cache.uses_of(lambda _: True)
 
     confirm(cache, uses, AGE_S, now() + LIFETIME_S / 2)
     assert cache.stats().entries == 2
 
     confirm(cache, sorted(uses, key=lambda use: use.item.encrypts), AGE_S, now() + LIFETIME_S)
     assert cache.stats().entries == 0
-    assert cache.take_reloads()[0] == {WRITE, READ}
+    assert cache.take_reloads()[0] == {WRITE}
 
 
 def test_the_work_of_an_insertion_does_not_grow_with_the_cache():

@@ -114,7 +114,8 @@ class Client:
 
         The key must allow that: `conclave key policy KEY --max-cache-age 5m`. All ciphers of a client share its cache.
         The cipher also reads, finds and re-encrypts the rows of `previous_keys`. With `accept_unbound`, it reads remote
-        ciphertexts and streams even if you pass a record ID, to which those are not bound.
+        ciphertexts and streams even if you pass a record ID, to which those are not bound, and even if they hold
+        32 bytes, as a wrapped branch key does. Set it only while a column moves to local encryption.
         """
         names = KeyNames(key, previous_keys)
         return LocalCipher(KeySource(self._caller, self._caches, names, context_bytes(context), accept_unbound))

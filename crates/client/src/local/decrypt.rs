@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use conclave_formats::ciphertext::inspect::CiphertextKind;
+use conclave_formats::ciphertext::local::WRAPPED_KEY_LEN;
 use conclave_formats::ciphertext::message::{Message, MessageHeader};
 use conclave_proto::v1;
 use tonic::Code;
@@ -22,7 +23,7 @@ use crate::error_reason::Reason;
 
 impl LocalCipher {
     /// Decrypts a message of either format, a remote ciphertext or a stream. All but a stream may also be in hex or base64.
-    /// Only a message whose branch key is cached takes no call.
+    /// Only a message whose branch key is cached takes no call. A remote ciphertext may need [`Self::accepting_unbound`].
     ///
     /// # Errors
     /// As for [`Client::decrypt`](crate::Client::decrypt).
@@ -36,7 +37,7 @@ impl LocalCipher {
     /// As for [`Self::decrypt`].
     pub async fn decrypt_record(&self, message: &[u8], record_id: &[u8]) -> Result<Vec<u8>, Error> {
         let row = Record::new(message).with_record_id(record_id).parse(&self.associated_data)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
         let mut keys = [self.cached_keys(&row)];
         if keys[0].is_none() {
@@ -51,7 +52,7 @@ impl LocalCipher {
     /// As for [`Self::decrypt`].
     pub async fn decrypt_many(&self, records: &[Record<'_>]) -> Result<Vec<Vec<u8>>, Error> {
         let rows = Row::parse_all(records, &self.associated_data)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
         let mut plaintexts = self.decrypt_rows(&rows).await?;
         Ok(take(&mut *plaintexts))
@@ -107,12 +108,21 @@ impl LocalCipher {
     }
 
     fn is_batched_remotely(&self, row: &Row<'_>) -> bool {
-        row.info.kind == CiphertextKind::Remote && self.may_be_unbound(row)
+        row.info.kind == CiphertextKind::Remote && self.unbound_refusal(row).is_none()
     }
 
-    /// A wrapped branch key is a remote ciphertext too, so accepting one in any row would reveal all others.
-    fn may_be_unbound(&self, row: &Row<'_>) -> bool {
-        self.accepts_unbound || row.record_id.is_empty()
+    /// Returns why a remote ciphertext or a stream is refused. A wrapped branch key is a remote ciphertext too, so accepting
+    /// one in any row would reveal all others.
+    fn unbound_refusal(&self, row: &Row<'_>) -> Option<&'static str> {
+        if self.accepts_unbound {
+            None
+        } else if !row.record_id.is_empty() {
+            Some("a record ID was given, but only a locally encrypted message is bound to one")
+        } else if row.info.kind == CiphertextKind::Remote && row.bytes.len() == WRAPPED_KEY_LEN {
+            Some("this remote ciphertext holds 32 bytes, so it could be a wrapped branch key")
+        } else {
+            None
+        }
     }
 
     fn reading_slot(&self, name: &str, row: &Row<'_>, message: &Message<'_>) -> Slot {
@@ -208,10 +218,10 @@ impl LocalCipher {
     }
 
     async fn decrypt_unbound(&self, name: &str, row: &Row<'_>) -> Result<Vec<u8>, Error> {
-        if !self.may_be_unbound(row) {
+        if let Some(refusal) = self.unbound_refusal(row) {
             return Err(Error::new(
                 Reason::CiphertextInvalid,
-                "a record ID was given, but only a locally encrypted message is bound to one",
+                refusal,
                 "while a column moves to local encryption, use accepting_unbound()",
             ));
         }

@@ -30,7 +30,7 @@ impl LocalCipher {
         record_id: &[u8],
     ) -> Result<Vec<u8>, Error> {
         check_length(plaintext)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
         let slot = self.writing_slot(&self.associated_data);
         let keys = self.fetcher().get(&slot).await?;

@@ -43,9 +43,11 @@ impl Fetcher<'_> {
         }
     }
 
-    /// Returns the result of each slot, from the cache if possible. Fails if a whole call fails.
-    pub(super) async fn get_many(self, slots: &[Slot]) -> Result<Vec<Fetched>, Error> {
-        let cached: Vec<_> = slots.iter().map(|slot| self.cache.get(slot)).collect();
+    /// Returns the result of each slot, from the cache if possible. It asks again for keys that a node has withheld. Fails if
+    /// a whole call fails.
+    pub(super) async fn load(self, slots: &[Slot]) -> Result<Vec<Fetched>, Error> {
+        let granted = |slot: &Slot| self.cache.get(slot).filter(|keys| !keys.is_withheld());
+        let cached: Vec<_> = slots.iter().map(granted).collect();
         let missing: Vec<_> = std::iter::zip(slots, &cached)
             .filter(|(_, keys)| keys.is_none())
             .map(|(slot, _)| slot.clone())

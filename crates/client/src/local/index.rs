@@ -21,7 +21,7 @@ impl LocalCipher {
     /// for [`Self::decrypt`].
     pub async fn index(&self, column: &str, value: &[u8]) -> Result<Vec<u8>, Error> {
         let indexed = IndexedValue::new(column, value)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
         let slot = self.slot(&self.keys.current, &self.associated_data, Purpose::Derive);
         match self.fetcher().get(&slot).await? {
@@ -30,22 +30,23 @@ impl LocalCipher {
         }
     }
 
-    /// Returns every index value that a row with `value` can have: one for each enabled version, oldest first, and then
-    /// those of the [previous keys](Self::with_previous_keys).
+    /// Returns every index value that a row with `value` can have: one for each enabled version, oldest first. Those of
+    /// the [previous keys](Self::with_previous_keys) come first, so that the order stays the same while an alias moves.
     ///
     /// # Errors
     /// As for [`Self::index`].
     pub async fn lookup(&self, column: &str, value: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         let indexed = IndexedValue::new(column, value)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
-        let mut found = self.lookup_under(&self.keys.current, indexed).await?;
+        let mut found = Vec::new();
         for name in &self.keys.previous {
             found.extend(self.lookup_under(name, indexed).await?);
-            // Until the alias moves, two names mean one key.
-            found = deduplicate(&found).0;
         }
-        Ok(found)
+        found.extend(self.lookup_under(&self.keys.current, indexed).await?);
+
+        // An alias and an ID can mean one key.
+        Ok(if self.keys.previous.is_empty() { found } else { deduplicate(&found).0 })
     }
 
     async fn lookup_under(

@@ -16,6 +16,18 @@ pub(super) struct KeyNames {
 }
 
 impl KeyNames {
+    /// Refuses an empty name of a previous key, which would admit any key.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        if self.previous.iter().any(String::is_empty) {
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                "a name in with_previous_keys is empty",
+                "pass each key's ID or alias",
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the names under which to look for a key, the likeliest first. There are always [`Self::count`].
     pub(super) fn candidates(&self, key_id: Uuid) -> Vec<Cow<'_, str>> {
         let current = match self.current.as_str() {

@@ -78,19 +78,18 @@ impl LocalCipher {
     }
 
     /// Returns a cipher that also reads, finds and re-encrypts the rows of these keys, such as the key that its alias named
-    /// before. It never encrypts under them.
+    /// before. While an alias moves, pass the old key's ID and then the new one's. If a name is empty, the cipher's
+    /// operations fail with `INVALID_ARGUMENT`.
     #[must_use]
     pub fn with_previous_keys(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let mut cipher = self.clone();
         cipher.keys.previous = keys.into_iter().map(Into::into).collect();
-        // An empty name would admit any key.
-        cipher.keys.previous.retain(|name| !name.is_empty());
         cipher
     }
 
-    /// Returns a cipher that decrypts remote ciphertexts and streams even if it is given a record ID, to which they are not
-    /// bound. Use it only while a column moves to local encryption, because anyone who can write a row can then substitute
-    /// another remote ciphertext of the tenant, including a wrapped branch key.
+    /// Returns a cipher that decrypts all remote ciphertexts and streams: also with a record ID, to which they are not bound,
+    /// and also those of 32-byte plaintexts, which look like wrapped branch keys. Use it only while a column moves to local
+    /// encryption, because anyone who can write a row can then substitute any remote ciphertext of the tenant.
     #[must_use]
     pub fn accepting_unbound(&self) -> Self {
         Self { accepts_unbound: true, ..self.clone() }
@@ -107,9 +106,9 @@ impl LocalCipher {
     }
 
     async fn load_tenants(&self, tenants: &[&[u8]]) -> Result<(), Error> {
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
         let slots: Vec<_> = tenants.iter().map(|tenant| self.writing_slot(tenant)).collect();
-        let writers = self.fetcher().get_many(&slots).await?;
+        let writers = self.fetcher().load(&slots).await?;
 
         // Previous keys, and a key that has gone back to format 1, may have rows of format 2.
         let mut further = Vec::new();
@@ -119,12 +118,18 @@ impl LocalCipher {
             let names = current.into_iter().chain(&self.keys.previous);
             further.extend(names.map(|name| self.slot(name, tenant, Purpose::Derive)));
         }
-        self.fetcher().get_many(&further).await?;
+        self.fetcher().load(&further).await?;
 
         for (position, writer) in writers.into_iter().enumerate() {
             writer.map_err(at_record(position))?;
         }
         Ok(())
+    }
+
+    /// Must precede each operation that uses the cache or the previous keys.
+    async fn prepare(&self) -> Result<(), Error> {
+        self.keys.check()?;
+        self.client.prepare_cache().await
     }
 
     fn slot(&self, key: &str, associated_data: &[u8], purpose: Purpose<'_>) -> Slot {

@@ -71,7 +71,7 @@ impl LocalCipher {
         let began = Instant::now();
 
         loop {
-            self.client.prepare_cache().await?;
+            self.prepare().await?;
             match Box::pin(self.reencrypt_rows(&rows, column)).await? {
                 Attempt::Done(results) => return Ok(results),
                 Attempt::TooEarly(wait) if began.elapsed() + wait <= timeout => sleep(wait).await,

@@ -22,7 +22,7 @@ impl LocalCipher {
     /// [`Client::rewrap`].
     pub async fn rewrap(&self, records: &[Record<'_>]) -> Result<Vec<Vec<u8>>, Error> {
         let rows = Row::parse_all(records, &self.associated_data)?;
-        self.client.prepare_cache().await?;
+        self.prepare().await?;
 
         let mut envelopes = Vec::with_capacity(rows.len());
         for (position, row) in rows.iter().enumerate() {

@@ -134,7 +134,7 @@ impl Client {
         let answer = self.run(kind, &call, &is_good).await?;
         if kind.request_id().is_some() {
             let changed_key = answer.downcast_ref();
-            self.apply_own_change(changed_key).await;
+            self.apply_own_change(R::PATH, changed_key).await;
         }
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))
     }

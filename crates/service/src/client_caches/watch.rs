@@ -217,7 +217,7 @@ impl KeyWatch {
     }
 
     /// Authorizes the items that are due or lie in one of `scopes`. Once the stream is `limit_ms` old, it withdraws the rest
-    /// of them, so that no number of streams can delay a revocation.
+    /// of them as outdated, so that no number of streams can delay a revocation.
     async fn authorize_affected(
         &mut self,
         scopes: &BTreeSet<Scope>,
@@ -252,7 +252,8 @@ impl KeyWatch {
                     item.resource = Resource::of_key(&permit.key);
                     age_s = permit.decision.cache_age_s;
                 }
-                Some(_) if item.cached.has_basis() => answer.outdated.push(item.position as u32),
+                None if has_time => {}
+                _ if item.cached.has_basis() => answer.outdated.push(item.position as u32),
                 _ => {}
             }
             answer.unchanged &= self.ages_s[item.position] == age_s;

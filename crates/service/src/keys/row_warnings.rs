@@ -116,7 +116,8 @@ impl RowRisk {
             }
             Self::LostAlias if is_local => Some(format!(
                 "stored rows stay with key {id}, and a program that uses the alias can no longer read or find them; \
-                 give it that ID in previous_keys until you have re-encrypted them: {MANUAL}"
+                 give every program that ID and then the new key's ID in previous_keys, from before the alias moves until \
+                 you have re-encrypted them: {MANUAL}"
             )),
             Self::LostAlias if key.is_deterministic() => Some(format!(
                 "stored rows stay with key {id}, and a search through the alias no longer finds them; \

@@ -67,7 +67,7 @@ class AsyncLocalCipher:
         value = checked_indexed_value(value)
 
         found = []
-        for name in self._names.all:
+        for name in self._names.in_lookup_order:
             request = self._source.request(name, associated_data, DERIVE)
             keys = self._source.cache().get(request)
             if isinstance(keys, DerivedKeys):

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from .. import _codec, v1
 from .._native import new_lock
+from .backoff import Backoff
 from .branch_keys import BranchKey, WrappedKey
 from .clock import now
 from .recent import Recent
@@ -76,6 +77,8 @@ class KeyCache:
         self._changes = self._clears = 0
         self._hits = self._misses = self._evictions = 0
 
+        self.backoff = Backoff()
+        """When the next reload may begin."""
         self.without_branch_keys = Recent[KeyRequest, None](capacity)
         """The requests, without their wrapped keys, for which a node has said to use message keys."""
         self.rewrapped = Recent[tuple[bytes, int], bytes](capacity)
@@ -89,7 +92,7 @@ class KeyCache:
                 return None
 
             key, use = slot
-            if use.has_expired(now()) or (prefix and not key.reads(prefix)):
+            if not use.is_confirmed or use.has_expired(now()) or (prefix and not key.reads(prefix)):
                 return None
 
             self._entries.move_to_end(key)
@@ -124,25 +127,22 @@ class KeyCache:
         with self._lock:
             if not grant.age_s or ticket.clears != self._clears:
                 return grant.key
-            if ticket.changes != self._changes:
-                # The response may be older than a change that has already returned to its caller.
-                self._queue_reloads(grant.uses)
-                return grant.key
 
-            # Each further random branch key would cost every reader of its messages a fetch.
-            if isinstance(grant.key, WrappedKey) and request in self:
-                key, use = self._slots[request]
-                if use.json == encoded.get(request) and grant.key.has_version_of(key):
-                    return key
+            key = self._key_to_keep(request, grant.key, encoded.get(request))
+            if key is grant.key:
+                for served, item in grant.uses.items():
+                    self._fill_slot(served, key, self._intern(item, encoded[served], ticket.asked, grant.age_s))
 
-            for served, item in grant.uses.items():
-                self._fill_slot(served, grant.key, self._intern(item, encoded[served], ticket.asked, grant.age_s))
+            # A response that was in flight during a change may predate it, and must wait for the watcher's first check.
+            if ticket.changes == self._changes:
+                for use in filter(None, map(self._uses.get, encoded.values())):
+                    use.is_confirmed = True
 
             if len(self._entries) > self._capacity:
                 for evicted in list(next(iter(self._entries.values()))):
                     self._remove_slot(evicted)
                 self._evictions += 1
-            return grant.key
+            return key
 
     def clear(self) -> None:
         with self._lock:
@@ -152,14 +152,14 @@ class KeyCache:
                 self._end_use(use)
 
     def note_change(self) -> None:
-        """Keeps the responses that are in flight out of the cache."""
+        """Makes the new uses of the responses that are in flight wait for a check."""
         with self._lock:
             self._changes += 1
 
-    def uses_of(self, key_id: str | None) -> list[list[WatchedUse]]:
-        """Returns the uses of one key, or of all keys, by stream."""
+    def uses_of(self, is_wanted: Callable[[v1.CachedUse], bool]) -> list[list[WatchedUse]]:
+        """Returns the matching uses, by stream."""
         with self._lock:
-            groups = ([use for use in group.uses if key_id in (None, use.item.key_id)] for group in self._groups)
+            groups = ([use for use in group.uses if is_wanted(use.item)] for group in self._groups)
             return [uses for uses in groups if uses]
 
     def uses_to_watch(self, group: WatchGroup) -> list[WatchedUse]:
@@ -187,10 +187,11 @@ class KeyCache:
                 elif confirmation is None:
                     use.age_s = min(use.age_s, age_s)
                 elif confirmation.at >= use.created + LIFETIME_S:
-                    self._renew_use(use)
+                    self._end_use(use, reload=True)
                 else:
                     use.confirmation = confirmation
                     use.age_s = age_s
+                    use.is_confirmed = True
 
     def withdraw(self, uses: Iterable[WatchedUse], *, reload: bool = False) -> None:
         with self._lock:
@@ -212,6 +213,14 @@ class KeyCache:
 
     def was_cleared_since(self, ticket: Ticket) -> bool:
         return ticket.clears != self._clears
+
+    def _key_to_keep(self, request: KeyRequest, new: BranchKey, encoded_use: str | None) -> BranchKey:
+        """Prefers a random branch key that is still current, because each further one costs every reader a fetch."""
+        if isinstance(new, WrappedKey) and request in self:
+            key, use = self._slots[request]
+            if use.json == encoded_use and new.has_version_of(key):
+                return key
+        return new
 
     def _intern(self, item: v1.CachedUse, encoded: str, asked: float, age_s: int) -> WatchedUse:
         if known := self._uses.get(encoded):
@@ -257,16 +266,8 @@ class KeyCache:
             self._remove_slot(request)
 
         if reload:
-            self._queue_reloads(requests)
-
-    def _renew_use(self, use: WatchedUse) -> None:
-        """Leaves out the wrapped keys that only decrypt, which would otherwise pile up over the years."""
-        for request in list(use.requests):
-            key, _ = self._slots[request]
-            if all(served.purpose == UNWRAP for served in self._entries[key]):
-                self._remove_slot(request)
-
-        self._end_use(use, reload=True)
+            # Reloading the keys of old messages would make their versions look used forever.
+            self._queue_reloads(request for request in requests if request.purpose != UNWRAP)
 
     def _queue_reloads(self, requests: Iterable[KeyRequest]) -> None:
         self._reloads.update(requests)

@@ -81,12 +81,15 @@ class LocalCipher:
         return self._source.compute_index(request, column, value).index_value
 
     def lookup(self, column: str, value: bytes, associated_data: bytes = b"") -> list[bytes]:
-        """Returns every index value that a row with `value` can have: one for each enabled version of each key."""
+        """Returns every index value that a row with `value` can have: one for each enabled version of each key.
+
+        Those of the previous keys come first, so that the order stays the same while an alias moves.
+        """
         check_column(column)
         value = checked_indexed_value(value)
 
         found = []
-        for name in self._names.all:
+        for name in self._names.in_lookup_order:
             found += self._lookup_values(self._source.request(name, associated_data, DERIVE), column, value)
         return list(dict.fromkeys(found))
 

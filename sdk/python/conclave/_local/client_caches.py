@@ -9,7 +9,7 @@ from .._calls import Caller
 from .._error import ConclaveError, ConfigurationError
 from .._native import start_thread
 from .cache import CacheStats, KeyCache
-from .link import SILENCE_S, Link
+from .link import INCONCLUSIVE_ERRORS, SILENCE_S, Link
 from .reloader import reload
 from .uses import WatchedUse, WatchGroup
 from .watcher import Watcher
@@ -17,8 +17,8 @@ from .watcher import Watcher
 DEFAULT_CACHE_SIZE = 100_000
 # The changes whose names begin so withdraw nothing. Any other change may, including a future one.
 HARMLESS_CHANGES = ("Keys/Create", "Access/Create", "Access/RenewToken", "Instances/Create", "Events/")
-# These can also change another key than the one in their response.
-ALIAS_MOVES = ("Keys/AddAlias", "Keys/RemoveAlias", "Keys/ReplaceKey")
+# A node that has just made a change is more likely busy than gone.
+CHECK_TIMEOUT_S = 3.0
 
 
 class ClientCaches:
@@ -57,17 +57,17 @@ class ClientCaches:
         if method.startswith(HARMLESS_CHANGES):
             return
 
-        key = getattr(answer, "key", None)
-        key_id = key.id if isinstance(key, v1.Key) and method not in ALIAS_MOVES else None
-
+        changed_key = answer if isinstance(answer, v1.KeyAnswer) else None
         for cache, link in self._all():
-            cache.note_change()
-            cache.withdraw(_check(cache, link, key_id), reload=True)
+            unchecked = _check(cache, link, changed_key, CHECK_TIMEOUT_S)
+            # Other changes rarely affect a use, and must not cost all tenants at the start of an outage.
+            if changed_key:
+                cache.withdraw(unchecked, reload=True)
 
     def after_new_credentials(self) -> None:
         """Drops what the new credentials may not use. If no node can tell, that is left to the watchers."""
         for cache, link in self._all():
-            _check(cache, link, None)
+            _check(cache, link, None, SILENCE_S)
 
     def _all(self) -> list[tuple[KeyCache, Link]]:
         return list(self._of_this_process().values())
@@ -89,19 +89,28 @@ class ClientCaches:
         return KeyCache(self._capacity, start_watcher, start_reloader), link
 
 
-def _check(cache: KeyCache, template: Link, key_id: str | None) -> list[WatchedUse]:
+def _check(cache: KeyCache, template: Link, changed_key: v1.KeyAnswer | None, timeout: float) -> list[WatchedUse]:
     """Applies one immediate check to the uses of a key, or of all keys. Returns those that no node has checked."""
-    groups = cache.uses_of(key_id)
+    cache.note_change()
+    groups = cache.uses_of(lambda item: changed_key is None or _is_use_of(item, changed_key))
     failures = 0
 
     with contextlib.closing(template.copy()) as link:
         while groups and failures < link.node_count:
             try:
-                with contextlib.closing(link.watch(groups[-1], SILENCE_S)) as stream:
+                with contextlib.closing(link.watch(groups[-1], timeout)) as stream:
                     cache.confirm(groups[-1], next(stream), None)
                 groups.pop()
-            except (ConclaveError, StopIteration):
-                failures += 1
-                link.move_to_next_node()
+            except (ConclaveError, StopIteration) as error:
+                if isinstance(error, (*INCONCLUSIVE_ERRORS, StopIteration)) or link.recovers_from(error):
+                    failures += 1
+                    link.move_to_next_node()
+                else:
+                    cache.withdraw(groups.pop())
 
     return [use for uses in groups for use in uses]
+
+
+def _is_use_of(item: v1.CachedUse, changed: v1.KeyAnswer) -> bool:
+    """An alias of the changed key may have named another key until now."""
+    return item.key_id == changed.key_id or (changed.key is not None and item.key in changed.key.aliases)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from .._error import ConclaveError
-from ..errors import CiphertextWrongKeyError, NotFoundError
+from ..errors import CiphertextWrongKeyError, InvalidArgumentError, NotFoundError
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -16,10 +16,12 @@ class KeyNames:
     def __init__(self, key: str, previous_keys: Iterable[str]) -> None:
         previous = [previous_keys] if isinstance(previous_keys, str) else list(previous_keys)
         if not all(name and isinstance(name, str) for name in previous):
-            raise ValueError("each of previous_keys must be a key's ID or alias")
+            advice = "pass each key's ID or alias"
+            raise InvalidArgumentError("a name in previous_keys is empty or not a string", {"next": advice})
 
         self.current = key
         self.all = list(dict.fromkeys([key, *previous]))
+        self.in_lookup_order = list(dict.fromkeys([*previous, key]))
         self._by_key_id: dict[str, str] = {}
 
     def try_one(self, key_id: str, attempt: Callable[[str], Result]) -> Result:

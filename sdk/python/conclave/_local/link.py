@@ -4,13 +4,15 @@ import contextlib
 import weakref
 from collections.abc import Generator, Sequence
 
-from .. import _codec, v1
-from .._calls import CREDENTIAL_ERRORS, Caller, Cluster, request_headers
+from .. import _codec, errors, v1
+from .._calls import CREDENTIAL_ERRORS, NODE_ERRORS, Caller, Cluster, request_headers
 from .._error import ConfigurationError
 from .uses import WatchedUse
 
 # A node that has missed two checks is given up.
 SILENCE_S = 1.1
+# These errors do not say whether a key may be used.
+INCONCLUSIVE_ERRORS = (*NODE_ERRORS, errors.RateLimitedError)
 
 
 class Link:

@@ -8,6 +8,7 @@ from .._error import ConclaveError
 from ..errors import CiphertextInvalidError
 from . import batches
 from .branch_keys import BranchKey, MessageKey
+from .ciphertext import WRAPPED_BYTES
 from .key_source import KeySource
 from .records import Chunk, Row, at_record
 from .uses import UNWRAP
@@ -39,11 +40,9 @@ class Reader:
             key = self._names.try_one(key_id, lambda name: self._fetch_key(name, row))
             return key.decrypt(row.ciphertext.data, row.record_id)
 
-        if not self._may_be_unbound(row):
-            raise CiphertextInvalidError(
-                "a record ID was given, but only a locally encrypted message is bound to one",
-                {"next": "while a column moves to local encryption, pass accept_unbound=True to local()"},
-            )
+        if refusal := self._unbound_refusal(row):
+            advice = "while a column moves to local encryption, pass accept_unbound=True to local()"
+            raise CiphertextInvalidError(refusal, {"next": advice})
         return self._names.try_one(key_id, lambda name: self._decrypt_remotely(name, row))
 
     def decrypt_chunk(self, chunk: Chunk) -> list[bytes]:
@@ -61,9 +60,15 @@ class Reader:
                 plaintexts.append(self.decrypt_uncached(row) if result is None else result)
         return plaintexts
 
-    def _may_be_unbound(self, row: Row) -> bool:
+    def _unbound_refusal(self, row: Row) -> str | None:
         """A wrapped branch key is a remote ciphertext too, so accepting one in any row would reveal all others."""
-        return self._source.accept_unbound or not row.record_id
+        if self._source.accept_unbound:
+            return None
+        if row.record_id:
+            return "a record ID was given, but only a locally encrypted message is bound to one"
+        if row.ciphertext.layout.kind == "remote" and len(row.ciphertext.data) == WRAPPED_BYTES:
+            return "this remote ciphertext holds 32 bytes, so it could be a wrapped branch key"
+        return None
 
     def _fetch_key(self, name: str, row: Row) -> BranchKey | MessageKey:
         message = row.ciphertext
@@ -131,6 +136,6 @@ class Reader:
         key_ids = {
             position: row.ciphertext.info().key_id
             for position, row in chunk.items()
-            if row.ciphertext.layout.kind == "remote" and self._may_be_unbound(row)
+            if row.ciphertext.layout.kind == "remote" and not self._unbound_refusal(row)
         }
         return self._names.try_many(key_ids, attempt)

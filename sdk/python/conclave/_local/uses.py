@@ -40,6 +40,8 @@ class WatchedUse:
     created: float
     confirmation: Confirmation
     age_s: int
+    is_confirmed: bool = False
+    """False while the use may predate a change by this client."""
     requests: set[KeyRequest] = field(default_factory=set)
     """What the cache serves under this use. It is empty once the use has ended."""
 

@@ -4,16 +4,17 @@ import contextlib
 import time
 
 from .. import errors
-from .._calls import NODE_ERRORS
 from .cache import KeyCache
 from .clock import now
-from .link import SILENCE_S, Link
+from .link import INCONCLUSIVE_ERRORS, SILENCE_S, Link
 from .uses import Confirmation, WatchedUse, WatchGroup
 
 # After each round over all nodes that fails, a stream gets one more `SILENCE_S` to open, up to this many.
 MAX_PATIENCE = 2
 REOPEN_PAUSE_S = 0.05
 ROUND_PAUSE_S = 0.25
+# For this long after their last check, uses outlast a limit. A withdrawal then still takes less than two seconds.
+LIMIT_GRACE_S = 1.0
 
 
 class Watcher:
@@ -23,6 +24,7 @@ class Watcher:
         self._group = group
         self._failures: list[Exception] = []
         self._patience = 1
+        self._checked = now()
 
     def run(self) -> None:
         with contextlib.closing(self._link):
@@ -42,6 +44,7 @@ class Watcher:
             for number, check in enumerate(stream):
                 self._failures = []
                 self._patience = 1
+                self._checked = now()
 
                 checked = min(now(), opened + check.checked_after_ms / 1_000)
                 if check.unchanged:
@@ -61,13 +64,20 @@ class Watcher:
 
         self._link.move_to_next_node()
         self._failures.append(error)
-        if isinstance(error, (*NODE_ERRORS, errors.RateLimitedError)) and len(self._failures) < self._link.node_count:
+        if isinstance(error, INCONCLUSIVE_ERRORS) and len(self._failures) < self._link.node_count:
             return
 
         # A client that reaches the cluster keeps no key that it cannot watch.
-        if not all(isinstance(failure, NODE_ERRORS) for failure in self._failures):
+        is_limited = any(isinstance(failure, errors.RateLimitedError) for failure in self._failures)
+        if not isinstance(error, INCONCLUSIVE_ERRORS):
             self._cache.withdraw(uses)
+        elif is_limited and now() >= self._checked + LIMIT_GRACE_S:
+            self._cache.backoff.note_failure(now())
+            self._cache.withdraw(uses, reload=True)
+            self._checked = now()
 
+        # Behind one address, a round is one node, and a pause would delay the withdrawals of the next.
+        is_first_outage = self._patience == 1 and isinstance(error, INCONCLUSIVE_ERRORS) and not is_limited
+        time.sleep(REOPEN_PAUSE_S if is_first_outage else ROUND_PAUSE_S)
         self._failures = []
         self._patience = min(self._patience + 1, MAX_PATIENCE)
-        time.sleep(ROUND_PAUSE_S)

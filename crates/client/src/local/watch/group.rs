@@ -7,14 +7,18 @@ use tokio::sync::watch::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use super::backoff::Backoff;
 use super::stream::{Failure, SILENCE, WatchStream, end_all, fill};
 use crate::client::{Client, ClientState};
 use crate::local::cache::watched_use::{Ending, WatchedUse};
+use crate::local::clock::now_ms;
 
 /// After a round over all nodes has failed, a stream gets this many times [`SILENCE`] to open.
 const MAX_PATIENCE: u32 = 2;
 const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
+/// For this long after their last check, uses outlast a limit. A withdrawal then still takes less than two seconds.
+const LIMIT_GRACE_MS: u64 = 1_000;
 
 type Uses = Vec<Arc<WatchedUse>>;
 
@@ -34,6 +38,7 @@ impl Groups {
         mut waiting: Uses,
         client: &Client,
         parent: &Weak<ClientState>,
+        backoff: &Arc<Backoff>,
     ) {
         for group in &self.0 {
             group.uses.send_if_modified(|uses| {
@@ -47,7 +52,12 @@ impl Groups {
             let mut uses = Vec::new();
             fill(&mut uses, &mut waiting);
             let (sender, receiver) = channel(uses);
-            let task = tokio::spawn(keep_watching(client.clone(), parent.clone(), receiver));
+            let task = tokio::spawn(keep_watching(
+                client.clone(),
+                parent.clone(),
+                backoff.clone(),
+                receiver,
+            ));
             self.0.push(Group { uses: sender, task });
         }
     }
@@ -65,12 +75,18 @@ impl Drop for Group {
 }
 
 /// Ends only if `parent` has other credentials, with which the watcher then opens all streams again.
-async fn keep_watching(client: Client, parent: Weak<ClientState>, mut group: Receiver<Uses>) {
+async fn keep_watching(
+    client: Client,
+    parent: Weak<ClientState>,
+    backoff: Arc<Backoff>,
+    mut group: Receiver<Uses>,
+) {
     let nodes = &client.inner.nodes;
     let mut place = client.order().next().unwrap_or(0);
     let mut failures = Vec::new();
     let mut failed_rounds = 0;
     let mut patience = 1;
+    let mut checked_ms = now_ms();
 
     loop {
         let mut uses = group.borrow_and_update().clone();
@@ -86,7 +102,7 @@ async fn keep_watching(client: Client, parent: Weak<ClientState>, mut group: Rec
                 failures.clear();
                 patience = 1;
                 client.prefer(place);
-                follow(stream, &group).await
+                follow(stream, &group, &mut checked_ms).await
             }
             Ok(Err(failure)) => Err(failure),
             Err(_) => Err(Failure::Unavailable),
@@ -106,22 +122,41 @@ async fn keep_watching(client: Client, parent: Weak<ClientState>, mut group: Rec
 
         if failure == Failure::Refused || failures.len() == nodes.len() {
             // A client that reaches the cluster keeps no key that it cannot watch.
-            if failure == Failure::Refused || failures.contains(&Failure::Limited) {
+            if failure == Failure::Refused {
                 end_all(&uses, Ending::Dropped);
+            } else if failures.contains(&Failure::Limited)
+                && now_ms() >= checked_ms + LIMIT_GRACE_MS
+            {
+                backoff.note_failure(now_ms());
+                end_all(&uses, Ending::Outdated);
+                checked_ms = now_ms();
             }
             failures.clear();
             failed_rounds += 1;
+
+            // Behind one address, a round is one node, and a pause would delay the withdrawals of the next.
+            let is_first_outage = patience == 1 && failure == Failure::Unavailable;
+            sleep(if is_first_outage { REOPEN_PAUSE } else { ROUND_PAUSE }).await;
             patience = MAX_PATIENCE;
-            sleep(ROUND_PAUSE).await;
         }
     }
 }
 
 /// Applies the checks of a stream until it ends, or until it lacks a new use.
-async fn follow(mut stream: WatchStream<'_>, group: &Receiver<Uses>) -> Result<(), Failure> {
-    // Waiting for the second check limits how often a client opens streams.
-    if stream.apply_next().await? {
-        while stream.apply_next().await? && matches!(group.has_changed(), Ok(false)) {}
+async fn follow(
+    mut stream: WatchStream<'_>,
+    group: &Receiver<Uses>,
+    checked_ms: &mut u64,
+) -> Result<(), Failure> {
+    let mut is_first = true;
+
+    while stream.apply_next().await? {
+        *checked_ms = now_ms();
+        // Waiting for the second check limits how often a client opens streams.
+        if !is_first && !matches!(group.has_changed(), Ok(false)) {
+            break;
+        }
+        is_first = false;
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 //! The watcher has a thread and connections of its own. A cached encryption never yields, so a task in the application's
 //! runtime might not run for as long as the application encrypts.
 
+mod backoff;
 mod group;
 mod own_changes;
 mod reload;
@@ -11,10 +12,9 @@ mod stream;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::task::JoinSet;
-
 use crate::client::{Client, ClientState};
 use group::Groups;
+use reload::Reloader;
 
 /// How soon a new use joins a stream, and how soon withdrawn keys are wiped. They are unusable at once.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,7 +36,7 @@ pub(super) fn spawn(client: &Client) -> std::io::Result<()> {
 /// Runs until the cache is empty, or the application has dropped its client, which is `parent`.
 async fn run(mut client: Client, parent: Weak<ClientState>) -> Option<()> {
     let mut groups = Groups::default();
-    let mut reloads = JoinSet::new();
+    let mut reloader = Reloader::default();
 
     loop {
         let state = parent.upgrade()?;
@@ -45,13 +45,10 @@ async fn run(mut client: Client, parent: Weak<ClientState>) -> Option<()> {
             client = detach(&client, state.clone());
             sweep.new_uses.extend(groups.close_all());
         }
-        groups.update(sweep.new_uses, &client, &parent);
+        groups.update(sweep.new_uses, &client, &parent, &reloader.backoff);
 
-        if !sweep.reloads.is_empty() {
-            reloads.spawn(reload::run(client.clone(), parent.clone(), sweep.reloads));
-        }
-        while reloads.try_join_next().is_some() {}
-        if reloads.is_empty() && state.branch_keys.release_watcher() {
+        reloader.update(sweep.reloads, &client, &state);
+        if reloader.is_idle() && state.branch_keys.release_watcher() {
             return None;
         }
 

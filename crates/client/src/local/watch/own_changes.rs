@@ -5,6 +5,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_proto::v1;
 use tokio::time::timeout;
@@ -15,14 +16,23 @@ use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::watched_use::{Ending, WatchedUse};
 
+/// The changes whose names begin so withdraw nothing. Any other change may, including a future one.
+const HARMLESS_CHANGES: [&str; 5] =
+    ["Keys/Create", "Access/Create", "Access/RenewToken", "Instances/Create", "Events/"];
+/// A node that has just made a change is more likely busy than gone.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+
 impl Client {
     /// Updates the cache after a change, of one key or of anything else. Boxed, so that it is compiled in this crate only.
     pub(crate) fn apply_own_change<'a>(
         &'a self,
+        path: &str,
         changed_key: Option<&v1::KeyAnswer>,
     ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
         let cache = &self.inner.branch_keys;
-        if cache.is_inherited() {
+        let method = path.trim_start_matches("/conclave.v1.");
+        if cache.is_inherited() || HARMLESS_CHANGES.iter().any(|prefix| method.starts_with(prefix))
+        {
             return Box::pin(async {});
         }
 
@@ -30,7 +40,7 @@ impl Client {
         let is_one_key = changed_key.is_some();
 
         Box::pin(async move {
-            let unchecked = self.check_now(uses).await;
+            let unchecked = self.check_now(uses, CHECK_TIMEOUT).await;
             // Other changes rarely affect a use, and must not cost all tenants at the start of an outage.
             if is_one_key {
                 end_all(&unchecked, Ending::Outdated);
@@ -64,18 +74,22 @@ impl Client {
         if !cache.is_checked_with(store) {
             let credentials = store.current();
             let uses = cache.note_change(|_| true);
-            self.check_now(uses).await;
+            self.check_now(uses, SILENCE).await;
             cache.set_checked_with(credentials);
         }
     }
 
     /// Returns the uses that no node has checked.
-    async fn check_now(&self, mut waiting: Vec<Arc<WatchedUse>>) -> Vec<Arc<WatchedUse>> {
+    async fn check_now(
+        &self,
+        mut waiting: Vec<Arc<WatchedUse>>,
+        patience: Duration,
+    ) -> Vec<Arc<WatchedUse>> {
         while !waiting.is_empty() {
             let mut uses = Vec::new();
             fill(&mut uses, &mut waiting);
 
-            if !self.check_at_any_node(&uses).await {
+            if !self.check_at_any_node(&uses, patience).await {
                 waiting.append(&mut uses);
                 break;
             }
@@ -83,7 +97,7 @@ impl Client {
         waiting
     }
 
-    async fn check_at_any_node(&self, uses: &[Arc<WatchedUse>]) -> bool {
+    async fn check_at_any_node(&self, uses: &[Arc<WatchedUse>], patience: Duration) -> bool {
         let store = &self.inner.caller.credentials;
 
         for place in self.order() {
@@ -91,7 +105,7 @@ impl Client {
             let check = async {
                 WatchStream::open(self, &self.inner.nodes[place], 0, uses).await?.apply_next().await
             };
-            match timeout(SILENCE, check).await {
+            match timeout(patience, check).await {
                 Ok(Ok(true)) => return true,
                 Ok(Err(Failure::Refused)) if !store.renew(&credentials) => {
                     end_all(uses, Ending::Dropped);

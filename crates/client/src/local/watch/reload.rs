@@ -1,40 +1,74 @@
 //! Fetches outdated branch keys again in the background, so that tenants stay loaded for an outage.
 
-use std::sync::Weak;
-use std::time::Duration;
+use std::collections::HashSet;
+use std::mem::take;
+use std::sync::Arc;
 
+use tokio::task::JoinSet;
+
+use super::backoff::Backoff;
 use super::detach;
 use crate::client::{Client, ClientState};
 use crate::error::Error;
 use crate::error_reason::Reason;
+use crate::local::cache::BranchKeyCache;
 use crate::local::cache::slot::{Purpose, Slot};
+use crate::local::clock::now_ms;
 use crate::local::fetch::Fetcher;
 use crate::local::request_size::batches;
+use crate::transport::retry::is_node_specific;
 
-/// A reload outlasts an election or a short outage. After that, each tenant's next operation loads it.
-const MAX_ATTEMPTS: u32 = 60;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Follows the rule that `WatchKeysAnswer.outdated` states, one round at a time.
+#[derive(Default)]
+pub(super) struct Reloader {
+    pub(super) backoff: Arc<Backoff>,
+    waiting: HashSet<Slot>,
+    round: JoinSet<Vec<Slot>>,
+}
 
-pub(super) async fn run(settings: Client, parent: Weak<ClientState>, slots: Vec<Slot>) {
+impl Reloader {
+    /// Queues the `outdated` slots of `parent`, and starts a round if one is due.
+    pub(super) fn update(
+        &mut self,
+        outdated: Vec<Slot>,
+        settings: &Client,
+        parent: &Arc<ClientState>,
+    ) {
+        self.waiting.extend(outdated);
+        if let Some(Ok(failed)) = self.round.try_join_next()
+            && !failed.is_empty()
+        {
+            self.waiting.extend(failed);
+            self.backoff.note_failure(now_ms());
+        }
+
+        if self.round.is_empty() && !self.waiting.is_empty() && self.backoff.is_over(now_ms()) {
+            let client = detach(settings, parent.clone());
+            self.round.spawn(run_round(
+                client,
+                parent.branch_keys.clone(),
+                take(&mut self.waiting),
+            ));
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.round.is_empty()
+    }
+}
+
+/// Returns the slots to try again.
+async fn run_round(client: Client, cache: Arc<BranchKeyCache>, slots: HashSet<Slot>) -> Vec<Slot> {
     // The result for encrypting usually fills the tenant's other slot too.
     let (first, second): (Vec<_>, Vec<_>) =
         slots.into_iter().partition(|slot| slot.purpose() == Purpose::Encrypt);
-    let mut stages = [first, second];
 
-    for _ in 0..MAX_ATTEMPTS {
-        let Some(state) = parent.upgrade() else { return };
-        let cache = state.branch_keys.clone();
-        let client = detach(&settings, state);
-
-        for slots in &mut stages {
-            slots.retain(|slot| cache.get(slot).is_none());
-            *slots = reload(Fetcher { client: &client, cache: &cache }, slots).await;
-        }
-        if stages.iter().all(Vec::is_empty) {
-            return;
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
+    let mut failed = Vec::new();
+    for mut stage in [first, second] {
+        stage.retain(|slot| cache.get(slot).is_none());
+        failed.extend(reload(Fetcher { client: &client, cache: &cache }, &stage).await);
     }
+    failed
 }
 
 /// Returns the slots to try again.
@@ -60,5 +94,5 @@ async fn reload(fetcher: Fetcher<'_>, slots: &[Slot]) -> Vec<Slot> {
 }
 
 fn is_transient(error: &Error) -> bool {
-    error.is_unavailable() || error.reason == Reason::RateLimited
+    error.is_unavailable() || is_node_specific(&error.reason) || error.reason == Reason::RateLimited
 }

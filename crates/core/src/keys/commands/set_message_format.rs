@@ -41,7 +41,8 @@ impl CommandRules for SetMessageFormat {
             match format {
                 MessageFormat::Wrapped => format!("write the local messages of {key} in format 1"),
                 MessageFormat::Derived => format!(
-                    "write the local messages of {key} in format 2, which the SDKs of release 0.2.0 cannot read"
+                    "write the local messages of {key} in format 2, which the SDKs of release 0.2.0 cannot read; \
+                     a client that once held a branch key can read and forge all of that tenant's messages under that version"
                 ),
             }
         });

@@ -444,9 +444,12 @@ async fn a_node_that_is_too_busy_withdraws_the_items_that_it_cannot_authorize_in
         check.as_mut().poll(context)
     });
 
-    let ages_s = slowed.await.unwrap().max_cache_age_s;
+    let v1::WatchKeysAnswer { max_cache_age_s: ages_s, outdated, .. } = slowed.await.unwrap();
     assert_eq!((ages_s[0], ages_s[99]), (60, 0));
     assert!(!ages_s.contains(&AGE_S));
+
+    let withdrawn: Vec<u32> = (0..100).filter(|position| ages_s[*position as usize] == 0).collect();
+    assert_eq!(outdated, withdrawn);
 }
 
 #[tokio::test]
