@@ -666,6 +666,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetCacheAge";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SetMessageFormat`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetMessageFormat;
+impl Rpc for SetMessageFormat {
+type Request = crate::v1::SetMessageFormatRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetMessageFormat";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/SetPublication`.
 #[derive(Clone, Copy, Debug)]
 pub struct SetPublication;
@@ -840,6 +849,7 @@ lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
 set_cache_age(SetCacheAgeRequest) -> KeyAnswer: SetCacheAge;
+set_message_format(SetMessageFormatRequest) -> KeyAnswer: SetMessageFormat;
 set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
 get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
 describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;
@@ -2127,6 +2137,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetKeyPolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetMessageFormatRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SetPublicationRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2241,6 +2254,7 @@ lock_key_export(KeyRequest) -> KeyAnswer: LockKeyExport;
 set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 set_version_limit(SetVersionLimitRequest) -> KeyAnswer: SetVersionLimit;
 set_cache_age(SetCacheAgeRequest) -> KeyAnswer: SetCacheAge;
+set_message_format(SetMessageFormatRequest) -> KeyAnswer: SetMessageFormat;
 set_publication(SetPublicationRequest) -> KeyAnswer: SetPublication;
 get_jwks(GetKeyRequest) -> JwksAnswer: GetJwks;
 describe_key_pair(DescribeKeyPairRequest) -> KeyPairAnswer: DescribeKeyPair;

@@ -499,6 +499,7 @@ pub struct CreateTokenAnswer {
     pub approval: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct RenewTokenRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -511,6 +512,11 @@ pub struct RenewTokenRequest {
     /// Only extend the token, by default by its first lifetime. The response has no secret.
     #[prost(bool, tag = "3")]
     pub keep_secret: bool,
+    /// The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response
+    /// loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps
+    /// the secret of the first request. A node of release 0.2.0 does not know this field.
+    #[prost(bytes = "vec", tag = "4")]
+    pub new_secret_sha256: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignInRequest {
@@ -586,6 +592,10 @@ pub struct CallerAnswer {
     /// The ID of the instance that `Principal.home_instance` names.
     #[prost(string, tag = "6")]
     pub home_instance_id: ::prost::alloc::string::String,
+    /// The time until the token should be renewed, which is when half of its lifetime remains. Zero if that is now. Unset
+    /// if no renewal can extend the credential.
+    #[prost(uint64, optional, tag = "7")]
+    pub renew_after_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPermissionsRequest {
@@ -4654,6 +4664,17 @@ pub struct Key {
     /// Set if the key is an object.
     #[prost(message, optional, tag = "35")]
     pub object: ::core::option::Option<StoredObject>,
+    /// See `SetMessageFormatRequest.message_format`. It is 0 if the key has never allowed local encryption or selected a
+    /// format, and from earlier releases. Both mean format 1.
+    #[prost(uint32, tag = "36")]
+    pub message_format: u32,
+    /// Until when clients may write local messages or index values under a version older than the primary one. Unset once
+    /// that time has passed, and from earlier releases.
+    #[prost(message, optional, tag = "37")]
+    pub old_versions_written_until: ::core::option::Option<::prost_types::Timestamp>,
+    /// What to know before rotating the key, for people. Set only if its ciphertexts are deterministic.
+    #[prost(string, tag = "38")]
+    pub rotation_warning: ::prost::alloc::string::String,
     /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
     #[prost(btree_map = "string, message", tag = "50")]
     pub alias_dates: ::prost::alloc::collections::BTreeMap<
@@ -5855,6 +5876,9 @@ pub struct KeyAnswer {
     /// ID of the key. Set even if the key was purged.
     #[prost(string, tag = "4")]
     pub key_id: ::prost::alloc::string::String,
+    /// How the change can keep applications from reading or finding stored rows, for people. Each warning has a next step.
+    #[prost(string, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetErasureRequest {
@@ -6040,6 +6064,20 @@ pub struct SetCacheAgeRequest {
     /// 86400. 0 forbids caching.
     #[prost(uint32, tag = "3")]
     pub max_cache_age_s: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetMessageFormatRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups, but the SDKs of
+    /// release 0.2.0 cannot read it.
+    #[prost(uint32, tag = "3")]
+    pub message_format: u32,
 }
 /// The clients of one principal at one address that cache branch keys of a key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7206,6 +7244,29 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetCacheAge"));
             self.inner.unary(req, path, codec).await
         }
+        /// Selects the format in which the SDKs write local messages. Both formats always decrypt. It fails with `KEY_KIND` unless
+        /// the key is a cipher.
+        pub async fn set_message_format(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetMessageFormatRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetMessageFormat",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetMessageFormat"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Changes how the public keys of a signing key reach its verifiers.
         pub async fn set_publication(
             &mut self,
@@ -7742,6 +7803,12 @@ pub mod keys_server {
         async fn set_cache_age(
             &self,
             request: tonic::Request<super::SetCacheAgeRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Selects the format in which the SDKs write local messages. Both formats always decrypt. It fails with `KEY_KIND` unless
+        /// the key is a cipher.
+        async fn set_message_format(
+            &self,
+            request: tonic::Request<super::SetMessageFormatRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Changes how the public keys of a signing key reach its verifiers.
         async fn set_publication(
@@ -9083,6 +9150,51 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetCacheAgeSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetMessageFormat" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetMessageFormatSvc<T: Keys>(pub Arc<T>);
+                    impl<
+                        T: Keys,
+                    > tonic::server::UnaryService<super::SetMessageFormatRequest>
+                    for SetMessageFormatSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetMessageFormatRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_message_format(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetMessageFormatSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11612,7 +11724,10 @@ pub struct WatchKeysAnswer {
     #[prost(bool, tag = "3")]
     pub unchanged: bool,
     /// The positions, from 0, of the items that this response withdraws only because the key's versions or message format have
-    /// changed, or its alias has moved. The client fetches their branch keys again in the background.
+    /// changed, its alias has moved, or the node had no time to check them. The client fetches their branch keys again in the
+    /// background, except with `UNWRAP`, which would make old versions look used. It repeats a call or an item that finds the
+    /// cluster unavailable or is rate limited, until the client is closed, and gives up after any other refusal. After such a
+    /// failure, or a limit on a stream, it first pauses for a second, which doubles up to 30 seconds while failures recur.
     #[prost(uint32, repeated, tag = "4")]
     pub outdated: ::prost::alloc::vec::Vec<u32>,
 }
@@ -11716,7 +11831,8 @@ pub mod watch_client {
         ///
         /// A client watches a new use within half a second, with the credentials and the instance with which it got the use.
         /// If a node is silent for 1.1 seconds, cannot serve or has reached a limit, the client tries the next. While no node can
-        /// serve, each use lasts until its age ends. After any other failure, the client drops the uses of that stream.
+        /// serve, each use lasts until its age ends. If a limit keeps a stream closed for a second after its last response, the
+        /// client treats its uses as `outdated`. After any other failure, it drops them.
         pub async fn watch_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchKeysRequest>,
@@ -11770,7 +11886,8 @@ pub mod watch_server {
         ///
         /// A client watches a new use within half a second, with the credentials and the instance with which it got the use.
         /// If a node is silent for 1.1 seconds, cannot serve or has reached a limit, the client tries the next. While no node can
-        /// serve, each use lasts until its age ends. After any other failure, the client drops the uses of that stream.
+        /// serve, each use lasts until its age ends. If a limit keeps a stream closed for a second after its last response, the
+        /// client treats its uses as `outdated`. After any other failure, it drops them.
         async fn watch_keys(
             &self,
             request: tonic::Request<super::WatchKeysRequest>,
@@ -11955,6 +12072,10 @@ pub struct EncryptRequest {
     /// Decryption requires the same context. Check `derived` in the response: earlier releases ignore this field.
     #[prost(bytes = "vec", tag = "4")]
     pub context: ::prost::alloc::vec::Vec<u8>,
+    /// The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv`
+    /// accepts it. Default: the primary version. Check `version` in the response: earlier releases ignore this field.
+    #[prost(uint32, tag = "5")]
+    pub version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -13019,6 +13140,9 @@ pub struct MessageKeyAnswer {
     /// See `DerivedBranchKeys.reencrypt_after_ms`. `DecryptMessageKey` leaves it 0.
     #[prost(uint64, tag = "7")]
     pub reencrypt_after_ms: u64,
+    /// The key's primary version.
+    #[prost(uint32, tag = "8")]
+    pub primary_version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]

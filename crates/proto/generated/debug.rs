@@ -97,6 +97,15 @@ impl ::core::fmt::Debug for CreateTokenAnswer {
             .finish_non_exhaustive()
     }
 }
+impl ::core::fmt::Debug for RenewTokenRequest {
+    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+        f.debug_struct("RenewTokenRequest")
+            .field("request_id", &self.r#request_id)
+            .field("ttl_s", &self.r#ttl_s)
+            .field("keep_secret", &self.r#keep_secret)
+            .finish_non_exhaustive()
+    }
+}
 impl ::core::fmt::Debug for LogInAnswer {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("LogInAnswer")
@@ -271,6 +280,7 @@ impl ::core::fmt::Debug for EncryptRequest {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("EncryptRequest")
             .field("key", &self.r#key)
+            .field("version", &self.r#version)
             .finish_non_exhaustive()
     }
 }
@@ -591,6 +601,7 @@ impl ::core::fmt::Debug for MessageKeyAnswer {
             .field("version", &self.r#version)
             .field("branch_keys_available", &self.r#branch_keys_available)
             .field("reencrypt_after_ms", &self.r#reencrypt_after_ms)
+            .field("primary_version", &self.r#primary_version)
             .finish_non_exhaustive()
     }
 }

@@ -81,6 +81,7 @@ class Keys:
         self.set_key_expiry = threads.wrap(service.set_key_expiry)
         self.set_version_limit = threads.wrap(service.set_version_limit)
         self.set_cache_age = threads.wrap(service.set_cache_age)
+        self.set_message_format = threads.wrap(service.set_message_format)
         self.set_publication = threads.wrap(service.set_publication)
         self.get_jwks = threads.wrap(service.get_jwks)
         self.describe_key_pair = threads.wrap(service.describe_key_pair)
@@ -149,6 +150,10 @@ class Crypto:
         self.export_object = threads.wrap(service.export_object)
         self.encrypt_with_object = threads.wrap(service.encrypt_with_object)
         self.decrypt_with_object = threads.wrap(service.decrypt_with_object)
+        self.get_branch_keys = threads.wrap(service.get_branch_keys)
+        self.generate_message_key = threads.wrap(service.generate_message_key)
+        self.decrypt_message_key = threads.wrap(service.decrypt_message_key)
+        self.compute_index = threads.wrap(service.compute_index)
 
 
 class Operator:

@@ -120,9 +120,9 @@ class Access(Service):
         """Revokes a token, a session or an access key immediately. Revoking it a second time is not an error. A principal needs no role to revoke its own."""
         return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
 
-    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False) -> v1.CreateTokenAnswer:
+    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False, new_secret_sha256: builtins.bytes = b"") -> v1.CreateTokenAnswer:
         """Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The previous secret works for one more hour, but not beyond the previous expiry time."""
-        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret), v1.CreateTokenAnswer)
+        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret, new_secret_sha256=new_secret_sha256), v1.CreateTokenAnswer)
 
     def bind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None) -> v1.BindingAnswer:
         """Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope, including its restriction."""
@@ -292,6 +292,10 @@ class Keys(Service):
         """Allows or forbids local encryption, for which clients cache branch keys. Allowing it fails with `KEY_KIND` if the key has a usage limit, or if its uses need approval."""
         return self._call("Keys/SetCacheAge", Effect.CHANGE, v1.SetCacheAgeRequest(request_id=request_id, key=key, max_cache_age_s=max_cache_age_s), v1.KeyAnswer)
 
+    def set_message_format(self, *, request_id: str = "", key: str = "", message_format: int = 0) -> v1.KeyAnswer:
+        """Selects the format in which the SDKs write local messages. Both formats always decrypt. It fails with `KEY_KIND` unless the key is a cipher."""
+        return self._call("Keys/SetMessageFormat", Effect.CHANGE, v1.SetMessageFormatRequest(request_id=request_id, key=key, message_format=message_format), v1.KeyAnswer)
+
     def set_publication(self, *, request_id: str = "", key: str = "", publish_ahead_s: int | None = None, public_jwks: bool | None = None, jwt_algorithm: str = "") -> v1.KeyAnswer:
         """Changes how the public keys of a signing key reach its verifiers."""
         return self._call("Keys/SetPublication", Effect.CHANGE, v1.SetPublicationRequest(request_id=request_id, key=key, publish_ahead_s=publish_ahead_s, public_jwks=public_jwks, jwt_algorithm=jwt_algorithm), v1.KeyAnswer)
@@ -424,9 +428,9 @@ class Instances(Service):
 class Crypto(Service):
     """Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled before the call. The operations may be retried. They are not declared free of side effects, so that no client puts a secret into a URL."""
 
-    def encrypt(self, *, key: str = "", plaintext: builtins.bytes = b"", associated_data: builtins.bytes = b"", context: builtins.bytes = b"") -> v1.EncryptAnswer:
+    def encrypt(self, *, key: str = "", plaintext: builtins.bytes = b"", associated_data: builtins.bytes = b"", context: builtins.bytes = b"", version: int = 0) -> v1.EncryptAnswer:
         """Encrypts at most 64 KiB of plaintext; more fails with `TOO_LARGE`. Encrypt larger data with a data key."""
-        return self._call("Crypto/Encrypt", Effect.NONE, v1.EncryptRequest(key=key, plaintext=plaintext, associated_data=associated_data, context=context), v1.EncryptAnswer)
+        return self._call("Crypto/Encrypt", Effect.NONE, v1.EncryptRequest(key=key, plaintext=plaintext, associated_data=associated_data, context=context, version=version), v1.EncryptAnswer)
 
     def decrypt(self, *, ciphertext: builtins.bytes = b"", associated_data: builtins.bytes = b"", key: str = "", context: builtins.bytes = b"") -> v1.DecryptAnswer:
         """Decrypts a ciphertext or a wrapped data key. The ciphertext identifies its key and key version."""
@@ -539,6 +543,22 @@ class Crypto(Service):
     def decrypt_with_object(self, *, key: str = "", mode: v1.CipherMode = v1.CipherMode.default(), data: builtins.bytes = b"", iv: builtins.bytes = b"", associated_data: builtins.bytes = b"") -> v1.ObjectCipherAnswer:
         """Reverses `EncryptWithObject`. The call is authorized, approved and audited as `Decrypt`."""
         return self._call("Crypto/DecryptWithObject", Effect.NONE, v1.ObjectCipherRequest(key=key, mode=mode, data=data, iv=iv, associated_data=associated_data), v1.ObjectCipherAnswer)
+
+    def get_branch_keys(self, *, items: list[v1.BranchKeyRequest] | None = None) -> v1.GetBranchKeysAnswer:
+        """Returns the branch keys for up to 1000 items, in either message format and with the rules of `BatchEncrypt`. An item is authorized as `GenerateDataKey` or `Decrypt`, and derived keys need both. No item opens an approval request or counts against a usage limit."""
+        return self._call("Crypto/GetBranchKeys", Effect.NONE, v1.GetBranchKeysRequest(items=items or []), v1.GetBranchKeysAnswer)
+
+    def generate_message_key(self, *, key: str = "", associated_data: builtins.bytes = b"", context: builtins.bytes = b"") -> v1.MessageKeyAnswer:
+        """Generates the header and the key of one local message, in the key's message format. With format 1, it fails with `KEY_KIND` unless the key allows caching. The call is authorized, approved and audited as `GenerateDataKey`."""
+        return self._call("Crypto/GenerateMessageKey", Effect.NONE, v1.GenerateMessageKeyRequest(key=key, associated_data=associated_data, context=context), v1.MessageKeyAnswer)
+
+    def decrypt_message_key(self, *, header: builtins.bytes = b"", associated_data: builtins.bytes = b"", key: str = "", context: builtins.bytes = b"") -> v1.MessageKeyAnswer:
+        """Returns the key of one local message of either format, whatever the key's settings. The call is authorized, approved and audited as `Decrypt`."""
+        return self._call("Crypto/DecryptMessageKey", Effect.NONE, v1.DecryptMessageKeyRequest(header=header, associated_data=associated_data, key=key, context=context), v1.MessageKeyAnswer)
+
+    def compute_index(self, *, key: str = "", associated_data: builtins.bytes = b"", context: builtins.bytes = b"", column: str = "", plaintext: builtins.bytes = b"") -> v1.ComputeIndexAnswer:
+        """Computes the index values of one plaintext, for a caller that has no derived branch keys. The values confirm a guess of a stored plaintext, so the call is authorized, approved and audited as `Decrypt`."""
+        return self._call("Crypto/ComputeIndex", Effect.NONE, v1.ComputeIndexRequest(key=key, associated_data=associated_data, context=context, column=column, plaintext=plaintext), v1.ComputeIndexAnswer)
 
 
 class Operator(Service):

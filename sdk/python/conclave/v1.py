@@ -119,6 +119,19 @@ class CipherMode(OpenEnum):
     """CBC for whole blocks, without padding."""
 
 
+class BranchKeyPurpose(OpenEnum):
+    """What a client needs a branch key for."""
+
+    UNSPECIFIED = "BRANCH_KEY_PURPOSE_UNSPECIFIED"
+    """Not valid in requests."""
+    ENCRYPT = "BRANCH_KEY_PURPOSE_ENCRYPT"
+    """To encrypt. The key's message format decides whether the result is `wrapped` or `derived`."""
+    UNWRAP = "BRANCH_KEY_PURPOSE_UNWRAP"
+    """To decrypt the messages of format 1 that carry `wrapped_key`. The result is `wrapped`."""
+    DERIVE = "BRANCH_KEY_PURPOSE_DERIVE"
+    """To decrypt messages of format 2, or to compute index values. The result is `derived`."""
+
+
 class MemberChange(OpenEnum):
     UNSPECIFIED = "MEMBER_CHANGE_UNSPECIFIED"
     """Not valid in requests."""
@@ -563,6 +576,8 @@ class RenewTokenRequest:
     """New lifetime in seconds from now, 60 to 31536000. Default: 30 days. Renewals cannot extend a token's total lifetime beyond one year, or beyond its `max_expires_at`."""
     keep_secret: bool = False
     """Only extend the token, by default by its first lifetime. The response has no secret."""
+    new_secret_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps the secret of the first request. A node of release 0.2.0 does not know this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -622,6 +637,8 @@ class CallerAnswer:
     """The feature level of the cluster. `LogIn` requires level 14."""
     home_instance_id: str = ""
     """The ID of the instance that `Principal.home_instance` names."""
+    renew_after_ms: int | None = None
+    """The time until the token should be renewed, which is when half of its lifetime remains. Zero if that is now. Unset if no renewal can extend the credential."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -918,6 +935,8 @@ class Allowance:
     """As in `Restriction`."""
     exact_context: bool = False
     """As in `Restriction`."""
+    held_actions: list[str] = dataclasses.field(default_factory=list)
+    """Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are neither granted nor stored. Earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1102,6 +1121,12 @@ class Key:
     """See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it."""
     object: StoredObject | None = None
     """Set if the key is an object."""
+    message_format: int = 0
+    """See `SetMessageFormatRequest.message_format`. It is 0 if the key has never allowed local encryption or selected a format, and from earlier releases. Both mean format 1."""
+    old_versions_written_until: datetime.datetime | None = None
+    """Until when clients may write local messages or index values under a version older than the primary one. Unset once that time has passed, and from earlier releases."""
+    rotation_warning: str = ""
+    """What to know before rotating the key, for people. Set only if its ciphertexts are deterministic."""
     alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
     """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
 
@@ -1979,6 +2004,8 @@ class KeyAnswer:
     """True if this is the stored response to an earlier request with the same request ID."""
     key_id: str = ""
     """ID of the key. Set even if the key was purged."""
+    warnings: list[str] = dataclasses.field(default_factory=list)
+    """How the change can keep applications from reading or finding stored rows, for people. Each warning has a next step."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2123,6 +2150,16 @@ class SetCacheAgeRequest:
     """Key ID (UUID) or alias."""
     max_cache_age_s: int = 0
     """For how many seconds a client that has lost contact with the cluster may go on using a cached branch key, at most 86400. 0 forbids caching."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetMessageFormatRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    message_format: int = 0
+    """The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups, but the SDKs of release 0.2.0 cannot read it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2567,6 +2604,44 @@ class DeletionFloorAnswer:
 
 
 @dataclasses.dataclass(kw_only=True)
+class WatchKeysRequest:
+    items: list[CachedUse] = dataclasses.field(default_factory=list)
+    """1 to 1000 uses for which the client has cached branch keys. They fit into a request if their associated data is at most 256 KiB in total. A client with more uses keeps several streams open at once. It adds a use by reopening one stream that has room, and reopens a stream at most twice a second."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CachedUse:
+    """What a client must stay allowed to do in order to keep a branch key. `GetBranchKeys` returns it, and the client passes it on unchanged and reads only `key` and `key_id`. Branch keys with equal uses share one item and one expiry time. For `GenerateBranchKey` and `DecryptBranchKey`, the client fills in all fields but `basis` itself. A stream can have both kinds."""
+
+    key: str = ""
+    """The key ID or alias with which the client has asked for the branch key."""
+    key_id: str = ""
+    """See `BranchKeyAnswer.key_id`."""
+    version: int = 0
+    """See `BranchKeyAnswer.version`. It is 0 if there is a `basis`, so a node that ignores that field withdraws the item."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The associated data with which the client has asked for the branch key. With a `basis`, it is empty unless the caller's permission depends on it."""
+    encrypts: bool = False
+    """Whether the client encrypts with the branch key. Otherwise it decrypts. It is false if there is a `basis`."""
+    seal_generation: int = 0
+    """See `BranchKeyAnswer.seal_generation`."""
+    basis: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Opaque, and not secret: the permissions and key versions on which the branch keys depend. Nodes set it from feature level 15 on, when all of them understand it. Leave it out of JSON if it is empty, because older nodes refuse the field."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class WatchKeysAnswer:
+    checked_after_ms: int = 0
+    """The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was sent, so that a response that has waited in a buffer does not count as recent."""
+    max_cache_age_s: list[int] = dataclasses.field(default_factory=list)
+    """For each item, for how many seconds after the check it may be used, which can be less than before. 0 withdraws the item permanently: the client drops its branch keys, and an equal use in a later result does not bring them back."""
+    unchanged: bool = False
+    """Whether the stream's previous ages apply again, counted from this check. Both lists are then empty. It is never set in the first response, nor unless an item has a `basis`."""
+    outdated: list[int] = dataclasses.field(default_factory=list)
+    """The positions, from 0, of the items that this response withdraws only because the key's versions or message format have changed, its alias has moved, or the node had no time to check them. The client fetches their branch keys again in the background, except with `UNWRAP`, which would make old versions look used. It repeats a call or an item that finds the cluster unavailable or is rate limited, until the client is closed, and gives up after any other refusal. After such a failure, or a limit on a stream, it first pauses for a second, which doubles up to 30 seconds while failures recur."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class EncryptRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
@@ -2576,6 +2651,8 @@ class EncryptRequest:
     """Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB."""
     context: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID. Decryption requires the same context. Check `derived` in the response: earlier releases ignore this field."""
+    version: int = 0
+    """The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv` accepts it. Default: the primary version. Check `version` in the response: earlier releases ignore this field."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2788,7 +2865,7 @@ class SignJwtRequest:
 
 @dataclasses.dataclass(kw_only=True)
 class SignJwtAnswer:
-    jwt: str = ""
+    jwt: str = dataclasses.field(default="", repr=False)
     """The token, in the compact serialization."""
     key_id: str = ""
     """ID of the key."""
@@ -3217,6 +3294,178 @@ class ObjectCipherAnswer:
 
 
 @dataclasses.dataclass(kw_only=True)
+class GetBranchKeysRequest:
+    items: list[BranchKeyRequest] = dataclasses.field(default_factory=list)
+    """1 to 1000 requests. Each succeeds or fails by itself."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BranchKeyRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.associated_data`."""
+    context: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.context`."""
+    purpose: BranchKeyPurpose = BranchKeyPurpose.default()
+    """What the client needs the branch key for."""
+    wrapped_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The 86 bytes of a message's wrapped branch key. Only for `BRANCH_KEY_PURPOSE_UNWRAP`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetBranchKeysAnswer:
+    results: list[BranchKeyResult] = dataclasses.field(default_factory=list)
+    """The results of the first items, in request order, and at least one. The node stops before the response becomes too large. Send the remaining items again."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BranchKeyResult:
+    wrapped: WrappedBranchKey | None = None
+    """A branch key of format 1."""
+    derived: DerivedBranchKeys | None = None
+    """The branch keys of format 2."""
+    use_message_keys: UseMessageKeys | None = None
+    """The caller gets no branch key, but may call `GenerateMessageKey`, `DecryptMessageKey` or `ComputeIndex` for each message. Any purpose can have this result."""
+    refused: ItemRefusal | None = None
+    """Set if the item failed."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class WrappedBranchKey:
+    """A random branch key, which each message of format 1 carries in encrypted form."""
+
+    plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The branch key, 32 bytes."""
+    wrapped_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The branch key as a ciphertext. Empty if the request had it."""
+    key_id: str = ""
+    """ID of the key that wraps the branch key."""
+    version: int = 0
+    """The version of that key."""
+    max_cache_age_s: int = 0
+    """For how many seconds after sending this request the client may use the branch key, unless `WatchKeys` confirms it. It is never 0."""
+    encrypt_use: CachedUse | None = None
+    """What to pass to `WatchKeys` while the client encrypts with the branch key. Set only for a new branch key."""
+    decrypt_use: CachedUse | None = None
+    """What to pass to `WatchKeys` while the client decrypts with the branch key. Unset if the caller may not decrypt."""
+    reencrypt_after_ms: int = 0
+    """See `DerivedBranchKeys.reencrypt_after_ms`. Set only for a new branch key."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DerivedBranchKeys:
+    """The branch keys of format 2 for one key, context and associated data. They both encrypt and decrypt."""
+
+    key_id: str = ""
+    """ID of the key."""
+    versions: list[DerivedBranchKey] = dataclasses.field(default_factory=list)
+    """The branch key of each version that may decrypt, oldest first. The last is that of the primary version."""
+    primary_version: int = 0
+    """The version that encrypts."""
+    message_format: int = 0
+    """The format of new messages, 1 or 2. With 1, use these keys only to decrypt and to compute index values."""
+    max_cache_age_s: int = 0
+    """See `WrappedBranchKey.max_cache_age_s`."""
+    cached_use: CachedUse | None = None
+    """What to pass to `WatchKeys` while the client uses these keys."""
+    reencrypt_after_ms: int = 0
+    """The milliseconds after the arrival of this response from which every client, even one that is cut off, encrypts and indexes under the primary version. A re-encryption that begins earlier can miss rows."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DerivedBranchKey:
+    version: int = 0
+    """The key version."""
+    plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The branch key, 32 bytes."""
+    index_after_ms: int = 0
+    """The milliseconds after the arrival of this response from which a writer may index under this version. A writer uses the newest version whose time has come. At least one version has 0."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class UseMessageKeys:
+    """The reason why a caller gets no branch key."""
+
+    key_id: str = ""
+    """ID of the key."""
+    cause: str = ""
+    """A human-readable description of the cause."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GenerateMessageKeyRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.associated_data`."""
+    context: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.context`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DecryptMessageKeyRequest:
+    header: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The bytes of the message before its body: 123 in format 1, and 89 in format 2."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The associated data that was used for encryption."""
+    key: str = ""
+    """Optional key ID or alias. If set, a message of any other key is rejected."""
+    context: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The context that was used for encryption."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class MessageKeyAnswer:
+    plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The AES-256-GCM key of the message. Never encrypt twice with it."""
+    nonce: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The nonce of the message, 12 bytes."""
+    header: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The bytes of the message before its body. `DecryptMessageKey` leaves it empty."""
+    key_id: str = ""
+    """ID of the key."""
+    version: int = 0
+    """The key version of the message."""
+    branch_keys_available: bool = False
+    """True if `GetBranchKeys` would now give the caller a branch key for such messages."""
+    reencrypt_after_ms: int = 0
+    """See `DerivedBranchKeys.reencrypt_after_ms`. `DecryptMessageKey` leaves it 0."""
+    primary_version: int = 0
+    """The key's primary version."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ComputeIndexRequest:
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.associated_data`."""
+    context: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """See `EncryptRequest.context`."""
+    column: str = ""
+    """The name of the column, 1 to 255 bytes. Each column has its own index key."""
+    plaintext: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The value to index or to find, at most 64 KiB."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ComputeIndexAnswer:
+    index_value: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The index value to store with a row that is written now, 36 bytes."""
+    lookup_values: list[builtins.bytes] = dataclasses.field(default_factory=list, repr=False)
+    """The index value under each version that may decrypt, oldest first. A lookup searches for all of them."""
+    key_id: str = ""
+    """ID of the key."""
+    primary_version: int = 0
+    """The key's primary version."""
+    branch_keys_available: bool = False
+    """True if `GetBranchKeys` would now give the caller derived branch keys."""
+    reencrypt_after_ms: int = 0
+    """See `DerivedBranchKeys.reencrypt_after_ms`."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class InitRequest:
     shares: int = 0
     """Number of shares, 1 to 255. Default: 5."""
@@ -3262,7 +3511,7 @@ class InitAnswer:
 class DealtShare:
     index: int = 0
     """The number of the share, starting at 1."""
-    text: str = ""
+    text: str = dataclasses.field(default="", repr=False)
     """The share in text form, or an age file that contains it."""
     encrypted: bool = False
     """True if `text` is an age file."""
@@ -4991,35 +5240,3 @@ class TestSubscriptionRequest:
 class TestSubscriptionAnswer:
     why_not: str = ""
     """Why delivery failed. Empty if the notification was delivered."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class WatchKeysRequest:
-    items: list[CachedUse] = dataclasses.field(default_factory=list)
-    """1 to 1000 uses for which the client has cached branch keys."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CachedUse:
-    """One use of one key version with one encryption context."""
-
-    key: str = ""
-    """The key ID or alias with which the client has asked for the branch key."""
-    key_id: str = ""
-    """See `BranchKeyAnswer.key_id`."""
-    version: int = 0
-    """See `BranchKeyAnswer.version`."""
-    associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The associated data with which the client has asked for the branch key."""
-    encrypts: bool = False
-    """Whether the client encrypts with the branch key. Otherwise it decrypts."""
-    seal_generation: int = 0
-    """See `BranchKeyAnswer.seal_generation`."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class WatchKeysAnswer:
-    checked_after_ms: int = 0
-    """The milliseconds from the start of the call to the start of this check. Add them to the time at which the request was sent, so that a response that has waited in a buffer does not count as recent."""
-    max_cache_age_s: list[int] = dataclasses.field(default_factory=list)
-    """For each item, for how many seconds after the check it may be used. 0 withdraws the item permanently."""
