@@ -38,7 +38,7 @@ async fn a_body_that_does_not_fit_is_explained() {
     let cases = [
         (
             "{\"kye\": \"a\"}",
-            "kye: unknown field (did you mean key?); valid fields: key, plaintext, associatedData, context",
+            "kye: unknown field (did you mean key?); valid fields: key, plaintext, associatedData, context, version",
         ),
         ("{\"key\": 7}", "key: must be a string"),
         ("{\"plaintext\": \"s3cr et\"}", "plaintext: must be bytes in base64"),
