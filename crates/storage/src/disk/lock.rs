@@ -16,7 +16,7 @@ pub const LOCK_FILE: &str = "LOCK";
 /// in the directory is accessed.
 #[derive(Debug)]
 pub struct DirectoryLock {
-    _file: File,
+    file: File,
 }
 
 impl DirectoryLock {
@@ -47,7 +47,14 @@ impl DirectoryLock {
             Err(error) => return Err(OpenError::file(&name, "lock it")(error)),
         }
         write_pid(&mut file).map_err(OpenError::file(&name, "write it"))?;
-        Ok(Self { _file: file })
+        Ok(Self { file })
+    }
+}
+
+impl Drop for DirectoryLock {
+    /// Closing the file is not enough while a child process that has not yet run `exec` shares it.
+    fn drop(&mut self) {
+        flock(&self.file, FlockOperation::Unlock).ok();
     }
 }
 
@@ -78,6 +85,8 @@ mod tests {
         assert!(error.next().contains("stop that process or configure another"), "{error}");
         let error = error.to_string();
         assert!(error.contains(&format!("(pid {})", std::process::id())), "{error}");
+
+        let _inherited = held.file.try_clone().unwrap();
         drop(held);
         DirectoryLock::acquire(directory.path()).unwrap();
     }
