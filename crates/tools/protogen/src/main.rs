@@ -132,10 +132,11 @@ fn is_public(file: &FileDescriptorProto) -> bool {
     file.package() != "peer.v1" && file.name() != "conclave/v1/bench.proto"
 }
 
-/// Leaves out the files with streaming calls. OpenAPI cannot describe those, and the SDKs send them with code of their own.
+/// Leaves out the services with streaming calls. OpenAPI cannot describe those, and the SDKs send them with code of their own.
 fn without_streaming_services(files: &[FileDescriptorProto]) -> Vec<FileDescriptorProto> {
-    let is_unary = |file: &&FileDescriptorProto| {
-        !file.service.iter().flat_map(|it| &it.method).any(|it| it.server_streaming())
-    };
-    files.iter().filter(is_unary).cloned().collect()
+    let mut files = files.to_vec();
+    for file in &mut files {
+        file.service.retain(|service| !service.method.iter().any(|call| call.server_streaming()));
+    }
+    files
 }
