@@ -5,7 +5,8 @@ from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from sqlalchemy import ColumnElement, Engine, LargeBinary, bindparam, event, inspect
 from sqlalchemy.engine import ExceptionContext
-from sqlalchemy.sql.operators import ColumnOperators, eq, in_op, is_, is_not, ne
+from sqlalchemy.orm import PropComparator
+from sqlalchemy.sql.operators import eq, in_op, is_, is_not, ne
 
 from .. import ConclaveError
 from ._reencryption import Reencryption
@@ -14,7 +15,7 @@ from ._storage import USE_OBJECTS, Identifier, Layout, Plaintext, UnsupportedOpe
 Value = TypeVar("Value")
 
 
-class EncryptedAttribute(ColumnOperators, Generic[Value]):
+class EncryptedAttribute(PropComparator[Any], Generic[Value]):
     """An encrypted attribute of a model class, such as `Customer.email`.
 
     It can be compared with `None`. If it is searchable and has no tenants, `==` and `in_` work too.
@@ -90,6 +91,10 @@ class EncryptedAttribute(ColumnOperators, Generic[Value]):
     def _bulk_update_tuples(self, value: object) -> NoReturn:
         """SQLAlchemy calls this for the `values` of an insert or update."""
         raise UnsupportedOperationError(f"a statement cannot encrypt {self._layout.name}; {USE_OBJECTS}")
+
+    def _bulk_dml_setter(self, key: str) -> Callable[..., NoReturn]:
+        """SQLAlchemy 2.1 calls the result for the mappings of a bulk operation, where it would ignore the attribute."""
+        return self._bulk_update_tuples
 
 
 class _IndexValues(Sequence[bytes]):

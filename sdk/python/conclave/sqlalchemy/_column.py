@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from typing import Any, Generic, TypeVar, cast, overload
 
 from sqlalchemy import Connection, LargeBinary, event, select
-from sqlalchemy.orm import Mapper, mapped_column, object_mapper
+from sqlalchemy.orm import InspectionAttr, Mapper, mapped_column, object_mapper
 from sqlalchemy.orm.attributes import flag_modified, instance_state, set_committed_value
 from sqlalchemy.orm.exc import StaleDataError
 
@@ -23,7 +23,9 @@ from ._storage import ASSIGN_AGAIN, Ciphertext, Layout, Plaintext, UnsupportedOp
 Value = TypeVar("Value")
 
 
-class EncryptedColumn(abc.ABC, Generic[Value]):
+class EncryptedColumn(abc.ABC, InspectionAttr, Generic[Value]):
+    is_attribute = True
+
     def __init__(
         self,
         name: str,
