@@ -182,7 +182,8 @@ def test_the_largest_key_fits_into_a_request_and_a_51st_tag_is_not_retried(kms):
     assert refused.value.response["ResponseMetadata"]["RetryAttempts"] == 0
 
 
-def test_what_would_not_be_enforced_is_refused(kms):
+def test_what_would_not_be_enforced_is_refused(site, kms):
+    site.run("principal", "create", "app")
     key = create(kms)
     policy = json.loads(kms.get_key_policy(KeyId=key)["Policy"])
     kms.put_key_policy(KeyId=key, Policy=json.dumps(policy))
