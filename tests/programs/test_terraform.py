@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from aws_support import Aws
+from aws_support import ACCOUNT, Aws
 from support import FULL
 from terraform_recording import Player, Recorder, load, requests_of, save
 from terraform_support import Tofu, exercised_attributes, type_of
@@ -170,6 +170,6 @@ if FULL:
         tofu = Tofu(site, "aws", aws.environment() | endpoints, files)
         assert "UnsupportedOperationException" in tofu.apply(check=False).stderr
 
-        site.run("role", "bind", "Manager", "--principal", "shop", "--scope", "instance:default")
+        site.run("role", "bind", "Manager", "--principal", "shop", "--scope", f"instance:{ACCOUNT}")
         tofu.apply()
         tofu.assert_empty_plan()
