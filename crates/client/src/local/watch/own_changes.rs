@@ -118,7 +118,7 @@ impl Client {
     }
 }
 
-/// An alias of the changed key may have named another key until now.
+/// A change can move an alias, so a cached use of another key may have that alias.
 fn is_use_of(item: &v1::CachedUse, changed: &v1::KeyAnswer) -> bool {
     item.key_id == changed.key_id
         || changed.key.as_ref().is_some_and(|key| key.aliases.contains(&item.key))
