@@ -210,6 +210,86 @@ static void wrong_decryptions(void) {
     EXPECT(ENCRYPTED_DATA_INVALID, C_Decrypt(session, data, 256, data, &length));
 }
 
+/* Hashes "abc" at once, and in parts with a copy of the state. The first bytes are from the examples for FIPS 180. */
+static void digests(void) {
+    struct { CK_ULONG type, length; char *start; } cases[] = {
+        {CKM_SHA256, 32, "\xba\x78\x16\xbf"}, {CKM_SHA384, 48, "\xcb\x00\x75\x3f"}, {CKM_SHA512, 64, "\xdd\xaf\x35\xa1"}};
+    CK_BYTE text[] = "abc", whole[64], parts[64], state[64];
+    CK_SESSION_HANDLE both[] = {session, open_session()};
+    EXPECT(MECHANISM_INVALID, C_DigestInit(session, &ecdsa));
+    EXPECT(SAVED_STATE_INVALID, C_SetOperationState(session, digest, 16, 0, 0));
+
+    for (int at = 0; at < 3; at++) {
+        CK_MECHANISM hash = {cases[at].type, NULL, 0};
+        CK_MECHANISM_INFO info;
+        CK_ULONG length = 1, state_length = sizeof state;
+        OK(C_GetMechanismInfo(SLOT, hash.mechanism, &info));
+        OK(C_DigestInit(session, &hash));
+        EXPECT(BUFFER_TOO_SMALL, C_Digest(session, text, 3, whole, &length));
+        OK(C_Digest(session, text, 3, whole, &length));
+        assert(info.flags == CKF_DIGEST && length == cases[at].length && !memcmp(whole, cases[at].start, 4));
+
+        OK(C_DigestInit(session, &hash));
+        OK(C_DigestUpdate(session, text, 1));
+        OK(C_GetOperationState(session, state, &state_length));
+        OK(C_SetOperationState(both[1], state, state_length, 0, 0));
+        for (int copy = 0; copy < 2; copy++) {
+            OK(C_DigestUpdate(both[copy], text + 1, 2));
+            OK(C_DigestFinal(both[copy], parts, &length));
+            assert(!memcmp(whole, parts, length));
+        }
+    }
+}
+
+/* A search that has a label still applies its other attributes, also an unknown one. */
+static void narrowed_searches(void) {
+    CK_BBOOL no = CK_FALSE;
+    CK_ULONG kinds[] = {CKA_TOKEN, CKA_SIGN, CKA_ID, CKA_VENDOR_DEFINED}, found, count;
+    for (int at = 0; at < 4; at++) {
+        CK_ATTRIBUTE template[] = {{CKA_LABEL, "ecdsa-p256", 10}, {kinds[at], &no, 1}};
+        OK(C_FindObjectsInit(session, template, 2));
+        OK(C_FindObjects(session, &found, 1, &count));
+        OK(C_FindObjectsFinal(session));
+        assert(count == 0);
+    }
+}
+
+/* Signs with a session key, writes the file `signature`, and stores the key as `kept`. */
+static void session_keys(void) {
+    CK_BBOOL yes = CK_TRUE;
+    CK_MECHANISM generate = {CKM_EC_KEY_PAIR_GEN, NULL, 0}, with_hash = {CKM_ECDSA_SHA256, NULL, 0};
+    CK_ATTRIBUTE p384 = {CKA_EC_PARAMS, "\x06\x05\x2b\x81\x04\x00\x22", 7}, label = {CKA_LABEL, "brief", 5};
+    CK_ATTRIBUTE refused[] = {{CKA_SENSITIVE, &yes, 1}, {CKA_END_DATE, "20400101", 8}, {CKA_DERIVE, &yes, 1}};
+    CK_ATTRIBUTE stored[] = {{CKA_TOKEN, &yes, 1}, {CKA_LABEL, "kept", 4}}, secret = {CKA_VALUE, NULL, 0};
+    CK_BYTE signature[96];
+    CK_ULONG own, public, private, copy, length = sizeof signature;
+    start(0);
+    OK(C_OpenSession(SLOT, CKF_SERIAL_SESSION | CKF_RW_SESSION, NULL, NULL, &own));
+
+    EXPECT(SESSION_READ_ONLY, C_GenerateKeyPair(session, &generate, &p384, 1, stored, 2, &public, &private));
+    EXPECT(ARGUMENTS_BAD, C_GenerateKeyPair(own, &generate, &p384, 1, stored, 2, &public, NULL));
+    EXPECT(TEMPLATE_INCOMPLETE, C_GenerateKeyPair(own, &generate, NULL, 0, stored, 2, &public, &private));
+    EXPECT(ACTION_PROHIBITED, C_CopyObject(own, key, stored, 2, &copy));
+    for (int at = 0; at < 3; at++) {
+        EXPECT(TEMPLATE_INCONSISTENT, C_GenerateKeyPair(own, &generate, &p384, 1, refused + at, 1, &public, &private));
+    }
+
+    OK(C_GenerateKeyPair(own, &generate, &p384, 1, &label, 1, &public, &private));
+    OK(C_DestroyObject(own, private));
+    OK(C_GenerateKeyPair(own, &generate, &p384, 1, &label, 1, &public, &private));
+    assert(find(session, CKO_PRIVATE_KEY, "brief") == private);
+    OK(C_SignInit(own, &with_hash, private));
+    OK(C_Sign(own, (CK_BYTE *)"abc", 3, signature, &length));
+    assert(fwrite(signature, length, 1, fopen("signature", "wb")) == 1);
+
+    OK(C_CopyObject(own, private, stored, 2, &copy));
+    EXPECT(ATTRIBUTE_READ_ONLY, C_SetAttributeValue(own, copy, &label, 1));
+    OK(C_CloseSession(own));
+    EXPECT(OBJECT_HANDLE_INVALID, C_GetAttributeValue(session, private, &secret, 1));
+    EXPECT(ATTRIBUTE_SENSITIVE, C_GetAttributeValue(session, copy, &secret, 1));
+    assert(!find(session, CKO_PRIVATE_KEY, "brief") && find(session, CKO_PRIVATE_KEY, "kept") == copy);
+}
+
 static void stale_handles(void) {
     CK_ULONG closed = open_session(), old_key = key, old_session = session;
     OK(C_CloseSession(closed));
@@ -325,7 +405,11 @@ int main(int count, char **arguments) {
         wrong_searches_and_attributes();
         wrong_signatures();
         wrong_decryptions();
+        digests();
+        narrowed_searches();
         stale_handles();
+    } else if (!strcmp(arguments[2], "session-keys")) {
+        session_keys();
     } else if (!strcmp(arguments[2], "threads")) {
         threads();
     } else if (!strcmp(arguments[2], "fork")) {

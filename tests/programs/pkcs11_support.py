@@ -1,11 +1,15 @@
 """A cluster whose keys programs use through the PKCS #11 module, and a CA that certifies those keys."""
 
+import os
+import shutil
 from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
 from support import CONCLAVE
 
 MODULE = Path(CONCLAVE).with_name("libconclave_pkcs11.so")
+# The engine is installed for the system's OpenSSL, which may not be the first in PATH.
+OPENSSL = shutil.which("openssl", path=os.defpath)
 
 
 def certify(site, key, openssl="openssl"):

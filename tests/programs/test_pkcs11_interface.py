@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import padding
+from cryptography.hazmat.primitives.asymmetric import ec, padding, utils
 from pkcs11_support import MODULE, Token, certify
 from support import FULL, read, wait
 
@@ -97,3 +97,13 @@ def test_the_issuer_of_an_old_version_is_found_by_its_subject(token):
     token.site.run("key", "certificate", "set", KEY, input=chain)
     token.site.run("key", "rotate", KEY)
     assert token.run("./host", MODULE, "issuer").stdout == "done\n"
+
+
+def test_a_session_key_reaches_the_cluster_only_when_it_is_copied(token):
+    token.site.run("role", "bind", "Writer", "--principal", "app", "--scope", "instance:default")
+    token.run(*VALGRIND, "./host", MODULE, "session-keys", timeout=600)
+
+    assert len(token.site.json("key", "list")["keys"]) == 3
+    raw = token.read("signature")
+    signature = utils.encode_dss_signature(int.from_bytes(raw[:48], "big"), int.from_bytes(raw[48:], "big"))
+    token.public_key("kept").verify(signature, b"abc", ec.ECDSA(hashes.SHA256()))

@@ -3,21 +3,18 @@
 import http.client
 import os
 import re
-import shutil
 import signal
 import ssl
 
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding
-from pkcs11_support import MODULE, Token, certify
+from pkcs11_support import MODULE, OPENSSL, Token, certify
 from support import FULL, listens, read, stop, wait
 from vault_support import kill_leader
 
 # Long enough for pkcs11-tool to sign it in parts.
 MESSAGE = b"release 1.0\n" * 200
-# The engine is installed for the system's OpenSSL, which may not be the first in PATH.
-OPENSSL = shutil.which("openssl", path=os.defpath)
 CURVES = ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "ecdsa-secp256k1"]
 SHA_2 = [hashes.SHA256(), hashes.SHA384(), hashes.SHA512()]
 
@@ -53,6 +50,25 @@ def test_openssl_signs_and_decrypts_beside_keys_that_its_engine_does_not_know(si
     site.run("role", "bind", "Decrypter", "--principal", "app", "--scope", "key:rsa-oaep-2048")
     token.run(*decrypt)
     assert token.read("out") == b"secret"
+
+    # After a rotation, the label still decrypts, with one approval and no record of a failed attempt.
+    site.run("key", "rotate", "rsa-oaep-2048", "--timeout", "60s")
+    by_id = ["--id", token.object_id("rsa-oaep-2048", 2), "-m", "RSA-PKCS-OAEP", "--hash-algorithm", "SHA256"]
+    assert "`rsa-oaep-2048@1`" in token.tool("--decrypt", *by_id, "-i", "cipher", check=False).stderr
+    mary = site.principal("mary", "instance:default", "Manager")
+    site.run("policy", "set", "key:rsa-oaep-2048", "--operations", "Decrypt", "--approvers", 2, "--yes")
+    request = re.search(r"conclave approval approve ([\w-]+)", token.run(*decrypt, check=False).stderr)[1]
+    assert "any usable version" in " ".join(site.run("approval", "show", request).stdout.split())
+    for manager in mary, "admin.token":
+        site.run("--token-file", manager, "approval", "approve", request, "--yes", check=False)
+    token.run(*decrypt)
+    assert token.read("out") == b"secret"
+
+    def versions():
+        return [record.get("version") for record in site.records() if record.get("action") == "DecryptAsymmetric"]
+
+    wait("the last decryption is recorded", lambda: versions().count(1) == 2)
+    assert versions() == [None, 1, 2, 2, 1]
 
 
 def test_pkcs11_tool_lists_usable_keys_and_signs_with_the_version_in_the_id(site):

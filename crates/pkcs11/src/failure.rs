@@ -30,6 +30,24 @@ impl Failure {
         };
         Self::new(code, describe(subject, error))
     }
+
+    /// Translates the error of a change. Unlike a use of a key, a change runs by itself once it is approved.
+    pub(crate) fn of_change(subject: &str, mut error: Error) -> Self {
+        if error.reason == Reason::ApprovalRequired
+            && let Some(id) = error.metadata.remove("approval")
+        {
+            error.next = format!(
+                "the change takes effect when an approver runs `conclave approval approve {id}`"
+            )
+            .into();
+        }
+
+        let refused = match error.reason {
+            Reason::AlreadyExists | Reason::InvalidArgument => CKR_ATTRIBUTE_VALUE_INVALID,
+            _ => CKR_FUNCTION_FAILED,
+        };
+        Self::of_call(subject, &error, refused)
+    }
 }
 
 impl From<CK_RV> for Failure {

@@ -1,7 +1,8 @@
 //! A PKCS #11 2.40 module on the Rust SDK. See `docs/design/pkcs11.md`.
 //!
 //! `entry` has the C functions and all unsafe code. They find the process's `Token` in `process`. The token has sessions,
-//! which run the operations of `sign` and `decrypt`, and a `catalog` of objects. Only `cluster` makes calls.
+//! which run `operations`, and a `catalog` of objects. `search` finds those, and `store`
+//! creates and destroys them. Only `cluster` makes calls.
 //!
 //! Tests: `.ci/test pkcs11`, and `.ci/run programs` with real clients.
 
@@ -14,16 +15,19 @@ compile_error!(
 
 mod catalog;
 mod cluster;
-mod decrypt;
 mod entry;
 mod failure;
 mod info;
 mod mechanism;
+mod naming;
 mod object;
+mod operations;
 mod process;
+mod search;
 mod session;
+mod session_key;
 mod settings;
-mod sign;
+mod store;
 mod token;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

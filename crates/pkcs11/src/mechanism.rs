@@ -32,6 +32,16 @@ pub(crate) const MECHANISMS: [(CK_MECHANISM_TYPE, Scheme, Option<Hash>); 14] = [
     (CKM_EDDSA, Scheme::EdDsa, None),
 ];
 
+const DIGESTS: [(CK_MECHANISM_TYPE, Hash); 3] =
+    [(CKM_SHA256, Sha256), (CKM_SHA384, Sha384), (CKM_SHA512, Sha512)];
+
+/// Each mechanism that generates key pairs, with a scheme of those keys.
+const GENERATORS: [(CK_MECHANISM_TYPE, Scheme); 3] = [
+    (CKM_RSA_PKCS_KEY_PAIR_GEN, Scheme::Pkcs1),
+    (CKM_EC_KEY_PAIR_GEN, Scheme::Ecdsa),
+    (CKM_EC_EDWARDS_KEY_PAIR_GEN, Scheme::EdDsa),
+];
+
 /// A mechanism as the host has passed it.
 pub(crate) struct Mechanism {
     pub(crate) scheme: Scheme,
@@ -47,6 +57,51 @@ pub(crate) enum Parameters {
 
 pub(crate) fn find(number: CK_MECHANISM_TYPE) -> Option<(Scheme, Option<Hash>)> {
     MECHANISMS.into_iter().find(|row| row.0 == number).map(|(_, scheme, hash)| (scheme, hash))
+}
+
+pub(crate) fn list(with_generators: bool) -> Vec<CK_MECHANISM_TYPE> {
+    let mut numbers = MECHANISMS.map(|(number, ..)| number).to_vec();
+    numbers.extend(DIGESTS.map(|(number, _)| number));
+    if with_generators {
+        numbers.extend(GENERATORS.map(|(number, _)| number));
+    }
+    numbers
+}
+
+pub(crate) fn info(number: CK_MECHANISM_TYPE) -> Option<CK_MECHANISM_INFO> {
+    if digest_hash(number).is_some() {
+        return Some(CK_MECHANISM_INFO { ulMinKeySize: 0, ulMaxKeySize: 0, flags: CKF_DIGEST });
+    }
+    if let Some(info) = generator(number).map(Scheme::info) {
+        return Some(CK_MECHANISM_INFO {
+            flags: (info.flags & !CKF_SIGN) | CKF_GENERATE_KEY_PAIR,
+            ..info
+        });
+    }
+    find(number).map(|(scheme, _)| scheme.info())
+}
+
+pub(crate) fn digest_hash(number: CK_MECHANISM_TYPE) -> Option<Hash> {
+    DIGESTS.into_iter().find(|row| row.0 == number).map(|(_, hash)| hash)
+}
+
+pub(crate) fn generated_key_type(number: CK_MECHANISM_TYPE) -> Option<CK_KEY_TYPE> {
+    // GnuTLS 3.7 passes the signing mechanism to generate an Ed25519 key.
+    let scheme = if number == CKM_EDDSA { Some(Scheme::EdDsa) } else { generator(number) };
+    scheme.map(Scheme::key_type)
+}
+
+fn generator(number: CK_MECHANISM_TYPE) -> Option<Scheme> {
+    GENERATORS.into_iter().find(|row| row.0 == number).map(|(_, scheme)| scheme)
+}
+
+/// Returns the length of a private key on a curve, which is half that of a signature.
+pub(crate) fn scalar_len(algorithm: Algorithm) -> usize {
+    match algorithm {
+        Algorithm::EcdsaP384 => 48,
+        Algorithm::EcdsaP521 => 66,
+        _ => 32,
+    }
 }
 
 /// Returns the API's name for the hash of PSS or OAEP.
@@ -77,7 +132,15 @@ pub(crate) fn key_type(algorithm: Algorithm) -> Option<CK_KEY_TYPE> {
 }
 
 impl Scheme {
-    pub(crate) fn info(self) -> CK_MECHANISM_INFO {
+    fn key_type(self) -> CK_KEY_TYPE {
+        match self {
+            Self::Pkcs1 | Self::Pss | Self::Oaep => CKK_RSA,
+            Self::Ecdsa => CKK_EC,
+            Self::EdDsa => CKK_EC_EDWARDS,
+        }
+    }
+
+    fn info(self) -> CK_MECHANISM_INFO {
         let (min_bits, max_bits, flags) = match self {
             Self::Pkcs1 | Self::Pss => (2_048, 4_096, CKF_SIGN),
             Self::Oaep => (2_048, 4_096, CKF_DECRYPT),
@@ -89,12 +152,7 @@ impl Scheme {
 
     /// Checks that a key of `algorithm` supports this scheme.
     pub(crate) fn check_key(self, algorithm: Algorithm) -> Result {
-        let needed = match self {
-            Self::Pkcs1 | Self::Pss | Self::Oaep => CKK_RSA,
-            Self::Ecdsa => CKK_EC,
-            Self::EdDsa => CKK_EC_EDWARDS,
-        };
-        let code = if key_type(algorithm) != Some(needed) {
+        let code = if key_type(algorithm) != Some(self.key_type()) {
             CKR_KEY_TYPE_INCONSISTENT
         } else if (self == Self::Oaep) != (algorithm.spec().kind == KeyKind::Decryption) {
             CKR_KEY_FUNCTION_NOT_PERMITTED

@@ -2,49 +2,55 @@
 
 use crate::failure::Result;
 use crate::mechanism::{MECHANISMS, key_type};
+use crate::naming::{Naming, chosen_id, default_label};
+use crate::session_key::{RSA_SECRETS, SessionKey};
 use conclave_client::v1;
 use conclave_formats::{Algorithm, KeyKind};
 use cryptoki_sys::*;
 use der::asn1::{OctetString, UintRef};
 use der::{Decode, Encode};
 use std::collections::BTreeMap;
-use uuid::Uuid;
+use std::sync::Arc;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 /// The attributes of an object, or of a search.
 pub(crate) type Attributes = BTreeMap<CK_ATTRIBUTE_TYPE, Vec<u8>>;
 
-const RSA_SECRETS: [CK_ATTRIBUTE_TYPE; 6] = [
-    CKA_PRIVATE_EXPONENT,
-    CKA_PRIME_1,
-    CKA_PRIME_2,
-    CKA_EXPONENT_1,
-    CKA_EXPONENT_2,
-    CKA_COEFFICIENT,
-];
-
-/// An object never changes, so a handle keeps its key version through rotations.
+/// A handle keeps its key version through rotations.
 pub(crate) struct Object {
     pub(crate) attributes: Attributes,
     /// Set if the object is a private key.
     pub(crate) private_key: Option<PrivateKey>,
+    /// `None` for a session object, and for an issuer's certificate, which several keys can share.
+    pub(crate) source: Option<KeyVersion>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct KeyVersion {
+    pub(crate) key_id: String,
+    pub(crate) version: u32,
+}
+
+impl KeyVersion {
+    pub(crate) fn of(pair: &v1::KeyPairAnswer) -> Self {
+        Self { key_id: pair.key_id.clone(), version: pair.version }
+    }
 }
 
 #[derive(Clone)]
 pub(crate) struct PrivateKey {
     pub(crate) key_id: String,
     pub(crate) version: u32,
+    /// Whether a decryption also tries the key's other versions.
+    pub(crate) any_version: bool,
     pub(crate) algorithm: Algorithm,
+    /// A label of the key without a version.
+    pub(crate) alias: String,
     /// How the log names the key.
     pub(crate) name: String,
-}
-
-/// Splits a `CKA_ID` into the key ID and the version.
-pub(crate) fn parse_id(id: &[u8]) -> Option<(String, u32)> {
-    let (key, version) = id.split_first_chunk()?;
-    let version = u32::from_be_bytes(version.try_into().ok()?);
-    (version > 0).then(|| (Uuid::from_bytes(*key).to_string(), version))
+    /// Set if the key is not in the cluster.
+    pub(crate) session_key: Option<Arc<SessionKey>>,
 }
 
 pub(crate) fn number(value: CK_ULONG) -> Vec<u8> {
@@ -53,35 +59,88 @@ pub(crate) fn number(value: CK_ULONG) -> Vec<u8> {
 
 impl Object {
     /// Returns the objects of a version; `None` if the module does not offer its algorithm.
-    pub(crate) fn all_of(pair: &v1::KeyPairAnswer, label: &str) -> Option<Vec<Self>> {
-        let (algorithm, version): (Algorithm, u32) = (pair.algorithm.parse().ok()?, pair.version);
-        let id =
-            [Uuid::try_parse(&pair.key_id).ok()?.as_bytes(), &version.to_be_bytes()[..]].concat();
-        let mut common = Attributes::from([(CKA_ID, id), (CKA_LABEL, label.into())]);
-        common.extend([CKA_START_DATE, CKA_END_DATE, CKA_SUBJECT].map(|it| (it, Vec::new())));
+    pub(crate) fn all_of(pair: &v1::KeyPairAnswer, naming: &Naming) -> Option<Vec<Self>> {
+        let algorithm: Algorithm = pair.algorithm.parse().ok()?;
+        let signs = algorithm.spec().kind == KeyKind::Signing;
+        let source = KeyVersion::of(pair);
+
+        let mut common = Attributes::from([
+            (CKA_ID, naming.id.clone()),
+            (CKA_LABEL, naming.label.clone().into()),
+        ]);
+        common.extend([CKA_START_DATE, CKA_END_DATE, CKA_SUBJECT].map(|kind| (kind, Vec::new())));
         set(&mut common, true, &[CKA_TOKEN]);
         // No object is private, because none needs a login.
-        set(&mut common, false, &[CKA_PRIVATE, CKA_MODIFIABLE, CKA_COPYABLE, CKA_DESTROYABLE]);
+        set(&mut common, false, &[CKA_PRIVATE, CKA_MODIFIABLE, CKA_COPYABLE]);
+        set(&mut common, chosen_id(pair).is_some(), &[CKA_DESTROYABLE]);
         let key = key_attributes(common.clone(), pair, algorithm)?;
-        let signs = algorithm.spec().kind == KeyKind::Signing;
-        let name = format!("key {label}, version {version}");
+
         let private = (!pair.public_only).then(|| Self {
             attributes: private_attributes(key.clone(), pair, signs),
-            private_key: Some(PrivateKey { key_id: pair.key_id.clone(), version, algorithm, name }),
+            private_key: Some(PrivateKey {
+                key_id: pair.key_id.clone(),
+                version: pair.version,
+                any_version: !signs && !naming.is_pinned,
+                algorithm,
+                alias: default_label(pair),
+                name: format!("key {}, version {}", naming.label, pair.version),
+                session_key: None,
+            }),
+            source: Some(source.clone()),
         });
-        let certificates = (0..).zip(&pair.certificates);
-        let certificates = certificates
-            .filter_map(|(depth, der)| certificate_attributes(common.clone(), der, depth));
-        let public = [public_attributes(key, signs)].into_iter().chain(certificates);
-        Some(
-            private
-                .into_iter()
-                .chain(public.map(|attributes| Self { attributes, private_key: None }))
-                .collect(),
-        )
+        let public = Self {
+            attributes: public_attributes(key, signs),
+            private_key: None,
+            source: Some(source.clone()),
+        };
+        let certificates = (0..).zip(&pair.certificates).filter_map(|(depth, der)| {
+            let attributes = certificate_attributes(common.clone(), der, depth)?;
+            Some(Self {
+                attributes,
+                private_key: None,
+                source: (depth == 0).then(|| source.clone()),
+            })
+        });
+
+        Some(private.into_iter().chain([public]).chain(certificates).collect())
+    }
+
+    /// Returns the private and the public half of a session key.
+    pub(crate) fn of_session_key(
+        key: SessionKey,
+        algorithm: Algorithm,
+        naming: &Naming,
+    ) -> Option<[Self; 2]> {
+        let pair = v1::KeyPairAnswer {
+            algorithm: algorithm.to_string(),
+            public_key: key.public_key.clone(),
+            origin: v1::KeyOrigin::Generated.into(),
+            may_have_been_exported: true,
+            ..Default::default()
+        };
+        let [mut private, mut public] = Self::all_of(&pair, naming)?.try_into().ok()?;
+
+        for half in [&mut private, &mut public] {
+            half.source = None;
+            set(&mut half.attributes, false, &[CKA_TOKEN]);
+            set(&mut half.attributes, true, &[CKA_DESTROYABLE]);
+        }
+        set(&mut private.attributes, false, &[CKA_SENSITIVE]);
+        set(&mut private.attributes, true, &[CKA_EXTRACTABLE, CKA_COPYABLE]);
+        private.private_key.as_mut()?.session_key = Some(Arc::new(key));
+
+        Some([private, public])
+    }
+
+    pub(crate) fn session_key(&self) -> Option<&SessionKey> {
+        self.private_key.as_ref()?.session_key.as_deref()
     }
 
     pub(crate) fn attribute(&self, kind: CK_ATTRIBUTE_TYPE) -> Result<&[u8]> {
+        if let Some(secret) = self.session_key().and_then(|key| key.secrets.get(&kind)) {
+            return Ok(secret);
+        }
+
         let is_secret =
             self.private_key.as_ref().is_some_and(|key| match key.algorithm.rsa_bits() {
                 Some(_) => RSA_SECRETS.contains(&kind),
@@ -199,6 +258,7 @@ fn certificate_attributes(mut all: Attributes, der: &[u8], depth: usize) -> Opti
     );
     set(&mut all, false, &[CKA_TRUSTED]);
     if depth > 0 {
+        set(&mut all, false, &[CKA_DESTROYABLE]);
         all.extend([(CKA_ID, Vec::new()), (CKA_LABEL, Vec::new())]);
     }
     Some(all)

@@ -1,8 +1,9 @@
 //! The operations that are active in one session, and the rules for when they end (PKCS #11 2.40, section 5.2).
 
-use crate::decrypt::Decryption;
 use crate::failure::{Result, require};
-use crate::sign::Signing;
+use crate::operations::decrypt::Decryption;
+use crate::operations::digest::Digesting;
+use crate::operations::sign::Signing;
 use cryptoki_sys::*;
 
 #[derive(Default)]
@@ -11,6 +12,7 @@ pub(crate) struct Session {
     pub(crate) search: Operation<std::vec::IntoIter<CK_OBJECT_HANDLE>>,
     pub(crate) signing: Operation<Signing>,
     pub(crate) decryption: Operation<Decryption>,
+    pub(crate) digesting: Operation<Digesting>,
 }
 
 /// The place for one kind of operation.
@@ -46,6 +48,10 @@ impl<T> Operation<T> {
         };
         self.0 = is_active.then_some(operation);
         result.map(drop)
+    }
+
+    pub(crate) fn current(&self) -> Option<&T> {
+        self.0.as_ref()
     }
 
     pub(crate) fn is_active(&self) -> bool {

@@ -7,6 +7,7 @@ use conclave_formats::values::duration;
 use rustix::process::{getegid, geteuid, getgid, getuid};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 const DEFAULT_FILE: &str = "/etc/conclave/pkcs11.conf";
 const FILE_VARIABLE: &str = "CONCLAVE_PKCS11_CONFIG";
@@ -15,6 +16,8 @@ const KEYS: &str = "CONCLAVE_PKCS11_KEYS";
 const LOG: &str = "CONCLAVE_PKCS11_LOG";
 const NAMES: [&str; 9] =
     [ADDR, CA_CERT, TOKEN_FILE, CLIENT_CERT, CLIENT_KEY, INSTANCE, TIMEOUT, KEYS, LOG];
+/// A busy node can need longer for an RSA key than the default timeout allows.
+const GENERATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Values = BTreeMap<&'static str, String>;
 
@@ -22,6 +25,7 @@ type Values = BTreeMap<&'static str, String>;
 pub(crate) struct Settings {
     /// It never connects. Each process detaches a client of its own from it.
     pub(crate) client: Client,
+    pub(crate) generation_timeout: Duration,
     /// The labels that a listing shows; empty for all keys.
     pub(crate) listed_keys: Vec<String>,
     pub(crate) log_file: Option<PathBuf>,
@@ -57,7 +61,7 @@ impl Settings {
 
     /// Relative paths start at `directory`. They are made absolute, because a daemon changes its directory.
     fn from_values(values: &Values, directory: &Path) -> Result<Self, String> {
-        let path = |name| std::path::absolute(directory.join(values.get(name)?)).ok();
+        let path = |name: &str| std::path::absolute(directory.join(values.get(name)?)).ok();
         let list = |name| -> Vec<String> {
             let items = values.get(name).into_iter().flat_map(|text| text.split(','));
             items.map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
@@ -65,30 +69,27 @@ impl Settings {
         if let Some(name) = [ADDR, CA_CERT].into_iter().find(|name| !values.contains_key(name)) {
             return Err(format!("{name} is not set"));
         }
-        let mut builder = Client::builder().addrs(list(ADDR)).resolve_on_calling_thread();
-        type SetFile = fn(ClientBuilder, PathBuf) -> ClientBuilder;
-        let files: [(&str, SetFile); 4] = [
-            (CA_CERT, ClientBuilder::ca_cert),
-            (TOKEN_FILE, ClientBuilder::token_file),
-            (CLIENT_CERT, ClientBuilder::client_cert),
-            (CLIENT_KEY, ClientBuilder::client_key),
-        ];
-        for (name, set) in files {
-            builder = path(name).into_iter().fold(builder, set);
-        }
-        if let Some(instance) = values.get(INSTANCE) {
-            builder = builder.instance(instance);
-        }
+
+        let variable = |name: &str| match name {
+            ADDR => Some(list(ADDR).join(",").into()),
+            INSTANCE => values.get(name).map(Into::into),
+            _ => path(name).map(Into::into),
+        };
+        let builder = ClientBuilder::from_variables(variable).map_err(|error| error.message)?;
+        let mut builder = builder.resolve_on_calling_thread();
+
+        let mut generation_timeout = GENERATION_TIMEOUT;
         if let Some(text) = values.get(TIMEOUT) {
-            let timeout =
-                duration::parse(text).ok().filter(|it| !it.is_zero() && it.as_secs() <= 86_400);
-            builder = builder
-                .timeout(timeout.ok_or(format!(
-                    "{TIMEOUT} must be a duration of at most a day, such as 10s"
-                ))?);
+            let timeout = duration::parse(text)
+                .ok()
+                .filter(|timeout| !timeout.is_zero() && timeout.as_secs() <= 86_400)
+                .ok_or(format!("{TIMEOUT} must be a duration of at most a day, such as 10s"))?;
+            builder = builder.timeout(timeout);
+            generation_timeout = timeout;
         }
+
         let client = builder.build().map_err(|error| error.message)?;
-        Ok(Self { client, listed_keys: list(KEYS), log_file: path(LOG) })
+        Ok(Self { client, generation_timeout, listed_keys: list(KEYS), log_file: path(LOG) })
     }
 }
 

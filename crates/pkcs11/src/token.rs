@@ -1,11 +1,14 @@
-//! The module's only token: its sessions and its login state.
+//! The module's only token: its sessions, its login state, and whether its caller may change it.
 
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
-use crate::failure::{Result, require};
+use crate::failure::{Failure, Result, log, require};
 use crate::lock;
+use crate::object::KeyVersion;
+use crate::operations::digest::SavedDigests;
 use crate::session::Session;
 use crate::settings::Settings;
+use conclave_client::{Client, Error};
 use cryptoki_sys::*;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -27,6 +30,11 @@ pub(crate) struct Token {
     pub(crate) process_id: u32,
     /// Whether the process is a forked child that has not called `C_Initialize` itself.
     pub(crate) is_inherited: bool,
+    pub(crate) saved_digests: SavedDigests,
+    /// The version that last received a certificate. Java passes the issuers next, without naming the key.
+    pub(crate) last_certified: Mutex<Option<KeyVersion>>,
+    /// Whether the caller may create keys; `None` until a function depends on it.
+    may_create: Mutex<Option<bool>>,
     sessions: Mutex<Sessions>,
 }
 
@@ -50,6 +58,9 @@ impl Token {
             settings,
             process_id: std::process::id(),
             is_inherited: false,
+            saved_digests: SavedDigests::default(),
+            last_certified: Mutex::default(),
+            may_create: Mutex::default(),
             sessions: Mutex::default(),
         }
     }
@@ -68,6 +79,64 @@ impl Token {
         Self { is_inherited: true, sessions: Mutex::new(sessions.unwrap_or_default()), ..token }
     }
 
+    /// Makes a call that reads `subject`.
+    pub(crate) fn call<T: Send>(
+        &self,
+        subject: &str,
+        call: impl AsyncFnOnce(&Client) -> std::result::Result<T, Error> + Send,
+    ) -> Result<T> {
+        self.cluster
+            .call(call)
+            .map_err(|error| Failure::of_call(subject, &error, CKR_FUNCTION_FAILED))
+    }
+
+    /// Makes a call that changes `subject`.
+    pub(crate) fn change<T: Send>(
+        &self,
+        subject: &str,
+        call: impl AsyncFnOnce(&Client) -> std::result::Result<T, Error> + Send,
+    ) -> Result<T> {
+        self.cluster.call(call).map_err(|error| Failure::of_change(subject, error))
+    }
+
+    pub(crate) fn log(&self, text: &str) {
+        log(self.settings.log_file.as_deref(), text);
+    }
+
+    /// The answer is kept even if the cluster is unreachable, because hosts ask for the number of mechanisms first.
+    pub(crate) fn offers_generation(&self) -> bool {
+        let known = *lock(&self.may_create);
+        known.unwrap_or_else(|| {
+            let may_create = self.check_may_create().is_ok();
+            *lock(&self.may_create).get_or_insert(may_create)
+        })
+    }
+
+    /// Keeps the token read-only for a caller who may not create keys. The cluster still authorizes each change.
+    pub(crate) fn check_may_create(&self) -> Result {
+        if *lock(&self.may_create) == Some(true) {
+            return Ok(());
+        }
+
+        let caller =
+            self.call("reading the caller's rights", async |client| client.get_caller().await)?;
+        if caller.may_create_keys == Some(false) {
+            let reason = format!(
+                "the token is read-only for principal {}; changes need the action CreateKey in its home ring, which the role Writer has",
+                caller.principal
+            );
+            return Err(Failure::new(CKR_FUNCTION_NOT_SUPPORTED, reason));
+        }
+
+        *lock(&self.may_create) = Some(true);
+        Ok(())
+    }
+
+    pub(crate) fn check_writable(&self, session: CK_SESSION_HANDLE) -> Result {
+        self.check_may_create()?;
+        require(self.session_info(session)?.flags & CKF_RW_SESSION != 0, CKR_SESSION_READ_ONLY)
+    }
+
     pub(crate) fn open_session(&self, flags: CK_FLAGS) -> Result<CK_SESSION_HANDLE> {
         require(flags & CKF_SERIAL_SESSION != 0, CKR_SESSION_PARALLEL_NOT_SUPPORTED)?;
         let handle = new_handle();
@@ -81,11 +150,13 @@ impl Token {
         let mut sessions = lock(&self.sessions);
         sessions.open.remove(&handle).ok_or(CKR_SESSION_HANDLE_INVALID)?;
         sessions.is_logged_in &= !sessions.open.is_empty();
+        self.catalog.remove_session_objects(|owner| owner == handle);
         Ok(())
     }
 
     pub(crate) fn close_all_sessions(&self) {
         *lock(&self.sessions) = Sessions::default();
+        self.catalog.remove_session_objects(|_| true);
     }
 
     pub(crate) fn session(&self, handle: CK_SESSION_HANDLE) -> Result<Arc<Mutex<Session>>> {

@@ -5,6 +5,7 @@ use crate::pagination::PageRequest;
 use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::may_request;
 use conclave_core::ids::{PrincipalId, TokenId};
 use conclave_core::machine::command::{
     Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut,
@@ -25,6 +26,7 @@ use conclave_service::limits::{
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector::RingSelector;
 use conclave_service::request::validate;
 use conclave_service::time::timestamp;
 
@@ -227,7 +229,13 @@ impl AccessService {
         };
         let token = token_of(credential);
         let origin = token.as_ref().and_then(|it| expiry(&it.session.as_ref()?.begun_with));
+        let home_ring = point.place(call, &state, AccessTarget::Ring(&RingSelector::Home));
+        let may_create_keys = home_ring.is_some_and(|ring| {
+            may_request(&*point.view, &who, Action::CreateKey, ring, point.now.rights_ms()).is_ok()
+        });
+
         Ok(v1::CallerAnswer {
+            may_create_keys: Some(may_create_keys),
             renew_after_ms: token
                 .as_ref()
                 .and_then(renewal_due_ms)

@@ -62,7 +62,8 @@ impl CryptoService {
         request: v1::DecryptAsymmetricRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SecretAnswer>, ApiError> {
-        let v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label } = request;
+        let v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label, any_version } =
+            request;
         let key = validate::key(&key)?;
         let only_authorizes = call.is_dry_run() && ciphertext.is_empty();
         let found = match only_authorizes {
@@ -76,17 +77,27 @@ impl CryptoService {
             "sha1" | "sha-1" => OaepHash::Sha1,
             name => OaepHash::Sha2(choice("hash", name)?.unwrap_or(Hash::Sha256)),
         };
+        let digest = sha256(&ciphertext);
         let purpose = Purpose(Operation::DecryptAsymmetric, |_, version| {
-            Ok(KeyUsePurpose::DecryptAsymmetric { version, ciphertext: sha256(&ciphertext) })
+            Ok(KeyUsePurpose::DecryptAsymmetric { version, ciphertext: digest })
         });
+        let decrypt = move |key: &OaepKey| {
+            key.decrypt(hash, &label, &ciphertext).map_err(|_| undecryptable())
+        };
+
+        if any_version && !only_authorizes {
+            let search = self
+                .key_use
+                .decrypt_with_any_version(call, &key, version, &purpose, decrypt, draft);
+            let (decision, plaintext) = Box::pin(search).await?;
+            return Ok(secret(&decision, plaintext));
+        }
+
         let decision =
             self.key_use.permit_use(call, &purpose, &version_of(&key, version), draft).await?;
         if only_authorizes {
             return Ok(Unaudited::new(v1::SecretAnswer::default()));
         }
-        let decrypt = move |key: &OaepKey| {
-            key.decrypt(hash, &label, &ciphertext).map_err(|_| undecryptable())
-        };
         Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, decrypt).await?))
     }
 

@@ -4,7 +4,6 @@ use super::KeysService;
 use super::read::AuthorizedKeyRead;
 use super::state_and_metadata::KeyChangeRequest;
 use crate::crypto::within;
-use conclave_core::access::roles::Action;
 use conclave_core::keys::certificates::CertificateChain;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::{Command, SetCertificate};
@@ -69,7 +68,10 @@ impl KeysService {
         if request.remove && (request.version == 0 || !request.chain.is_empty()) {
             return Err(ApiError::field("remove", "requires a `version`, and no `chain`"));
         }
-        let change = KeyChangeRequest { asked, key: &selector, action: Action::UpdateKey };
+
+        let action = SetCertificate::needed_action(request.as_creator);
+        let as_creator = request.as_creator.then_some(true);
+        let change = KeyChangeRequest { asked, key: &selector, action };
         let changed = self
             .change_key(call, change, &|basis, key| {
                 let (version, chain) = match request.remove {
@@ -80,7 +82,7 @@ impl KeysService {
                         (version, Some(chain))
                     }
                 };
-                Ok(Command::SetCertificate(SetCertificate { key, version, chain }))
+                Ok(Command::SetCertificate(SetCertificate { key, version, chain, as_creator }))
             })
             .await;
         match changed {
@@ -91,12 +93,7 @@ impl KeysService {
                     Some(Reason::KeyState | Reason::VersionState | Reason::InvalidArgument)
                 ) =>
             {
-                let mutation = Mutation {
-                    call,
-                    asked,
-                    action: Action::UpdateKey,
-                    on: AccessTarget::Key(&selector),
-                };
+                let mutation = Mutation { call, asked, action, on: AccessTarget::Key(&selector) };
                 let done = self
                     .mutations
                     .replay(&mutation)

@@ -64,8 +64,14 @@ pub(crate) async fn decrypt(args: DecryptAsymmetricArgs, globals: &GlobalArgs) -
     let (client, DecryptAsymmetricArgs { common, hash, label }) = (globals.client()?, args);
     let (ciphertext, target) = (common.input()?, OutputTarget::open(common.out.as_deref())?);
     let (key, version) = (common.key.clone(), common.version(&client).await?);
-    let request =
-        v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label: label.into_bytes() };
+    let request = v1::DecryptAsymmetricRequest {
+        key,
+        ciphertext,
+        version,
+        hash,
+        label: label.into_bytes(),
+        any_version: false,
+    };
     put(client.decrypt_asymmetric(request).await?, target, globals)
 }
 

@@ -59,7 +59,14 @@ pub(super) async fn run(
     };
     let (request_id, remove) = (globals.request_id(), chain.is_empty());
     let answer = client
-        .set_certificate(v1::SetCertificateRequest { request_id, key, version, chain, remove })
+        .set_certificate(v1::SetCertificateRequest {
+            request_id,
+            key,
+            version,
+            chain,
+            remove,
+            as_creator: false,
+        })
         .await?;
     let change =
         if remove { KeyChange::CertificateRemoved(version) } else { KeyChange::CertificateStored };

@@ -9,6 +9,9 @@ use crate::feature_levels;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
 
+/// The version of a decryption that tries each usable version. No key has a version with this number.
+pub const ANY_VERSION: u32 = 0;
+
 /// A key use as approvers see it. It has no hash of data to encrypt, which would let a reader test guesses.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum KeyUsePurpose {
@@ -99,7 +102,7 @@ pub enum KeyUsePurpose {
     /// Decrypt what was encrypted with a public key.
     #[n(9)]
     DecryptAsymmetric {
-        /// The key version.
+        /// The key version, or [`ANY_VERSION`].
         #[n(0)]
         version: u32,
         /// The SHA-256 hash of the ciphertext.

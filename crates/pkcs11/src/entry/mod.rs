@@ -7,6 +7,8 @@
 
 #![allow(unsafe_code)]
 
+mod changes;
+mod digests;
 mod memory;
 mod objects;
 mod operations;
@@ -96,16 +98,16 @@ static FUNCTIONS: CK_FUNCTION_LIST = CK_FUNCTION_LIST {
     C_CloseSession: Some(token::close_session),
     C_CloseAllSessions: Some(token::close_all_sessions),
     C_GetSessionInfo: Some(token::session_info),
-    C_GetOperationState: Some(unsupported_3),
-    C_SetOperationState: Some(unsupported_5),
+    C_GetOperationState: Some(digests::save_state),
+    C_SetOperationState: Some(digests::restore_state),
     C_Login: Some(token::log_in),
     C_Logout: Some(token::log_out),
-    C_CreateObject: Some(unsupported_4),
-    C_CopyObject: Some(unsupported_5),
-    C_DestroyObject: Some(unsupported_2),
+    C_CreateObject: Some(changes::create),
+    C_CopyObject: Some(changes::copy),
+    C_DestroyObject: Some(changes::destroy),
     C_GetObjectSize: Some(unsupported_3),
     C_GetAttributeValue: Some(objects::attribute_values),
-    C_SetAttributeValue: Some(unsupported_4),
+    C_SetAttributeValue: Some(changes::set_attribute_values),
     C_FindObjectsInit: Some(objects::find_init),
     C_FindObjects: Some(objects::find),
     C_FindObjectsFinal: Some(objects::find_final),
@@ -117,11 +119,11 @@ static FUNCTIONS: CK_FUNCTION_LIST = CK_FUNCTION_LIST {
     C_Decrypt: Some(operations::decrypt),
     C_DecryptUpdate: Some(unsupported_5),
     C_DecryptFinal: Some(unsupported_3),
-    C_DigestInit: Some(unsupported_2),
-    C_Digest: Some(unsupported_5),
-    C_DigestUpdate: Some(unsupported_3),
+    C_DigestInit: Some(digests::init),
+    C_Digest: Some(digests::digest),
+    C_DigestUpdate: Some(digests::update),
     C_DigestKey: Some(unsupported_2),
-    C_DigestFinal: Some(unsupported_3),
+    C_DigestFinal: Some(digests::finish),
     C_SignInit: Some(operations::sign_init),
     C_Sign: Some(operations::sign),
     C_SignUpdate: Some(operations::sign_update),
@@ -139,7 +141,7 @@ static FUNCTIONS: CK_FUNCTION_LIST = CK_FUNCTION_LIST {
     C_SignEncryptUpdate: Some(unsupported_5),
     C_DecryptVerifyUpdate: Some(unsupported_5),
     C_GenerateKey: Some(unsupported_5),
-    C_GenerateKeyPair: Some(unsupported_8),
+    C_GenerateKeyPair: Some(changes::generate_key_pair),
     C_WrapKey: Some(unsupported_6),
     C_UnwrapKey: Some(unsupported_8),
     C_DeriveKey: Some(unsupported_6),

@@ -3,8 +3,10 @@
 use super::in_session;
 use super::memory::{Output, array_len, bytes, read, write, write_all};
 use crate::failure::{Result, require};
-use crate::object::{Attributes, Object};
+use crate::object::Object;
+use crate::search;
 use crate::session::Progress;
+use crate::store::template::Template;
 use conclave_formats::limits::MAX_CHAIN_BYTES;
 use cryptoki_sys::*;
 
@@ -17,7 +19,7 @@ pub(super) unsafe extern "C" fn find_init(
         session.search.start(|| {
             // SAFETY: these are the host's template and its length.
             let found = match unsafe { read_template(template, count) }? {
-                Some(template) => token.catalog.find(&token.cluster, &token.settings, &template)?,
+                Some(template) => search::find(token, &template.0)?,
                 None => Vec::new(),
             };
             Ok(found.into_iter())
@@ -67,18 +69,18 @@ pub(super) unsafe extern "C" fn attribute_values(
 }
 
 /// Returns `None` if no object can match: an attribute has two values, or one that is larger than any certificate.
-unsafe fn read_template(
+pub(super) unsafe fn read_template(
     template: *const CK_ATTRIBUTE,
     count: CK_ULONG,
-) -> Result<Option<Attributes>> {
-    let mut attributes = Attributes::new();
+) -> Result<Option<Template>> {
+    let mut attributes = Template::default();
     for at in 0..array_len(template, count)? {
         // SAFETY: the index is within the host's template, and each of its entries describes a value of the host.
         let attribute = unsafe { read(template.add(at)) }?;
         let value = unsafe { bytes(attribute.pValue.cast(), attribute.ulValueLen) };
         let value = value.map_err(|_| CKR_ATTRIBUTE_VALUE_INVALID)?;
         if value.len() > MAX_CHAIN_BYTES
-            || attributes.entry(attribute.type_).or_insert_with(|| value.to_vec()) != value
+            || attributes.0.entry(attribute.type_).or_insert_with(|| value.to_vec()) != value
         {
             return Ok(None);
         }

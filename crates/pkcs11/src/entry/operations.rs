@@ -2,12 +2,12 @@
 
 use super::in_session;
 use super::memory::{Output, bytes, read};
-use crate::decrypt::Decryption;
 use crate::failure::{Failure, Result, require};
 use crate::mechanism::{self, Mechanism, Parameters, Scheme, hash_name, invalid_parameters};
 use crate::object::PrivateKey;
+use crate::operations::decrypt::Decryption;
+use crate::operations::sign::Signing;
 use crate::session::Progress;
-use crate::sign::Signing;
 use crate::token::Token;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use cryptoki_sys::*;

@@ -3,7 +3,7 @@
 use super::memory::{Output, read, write};
 use super::{guarded, in_session};
 use crate::failure::{Result, require};
-use crate::mechanism::{self, MECHANISMS};
+use crate::mechanism;
 use crate::token::{SLOT, Token};
 use crate::{info, process};
 use cryptoki_sys::*;
@@ -60,8 +60,8 @@ pub(super) unsafe extern "C" fn mechanisms(
     len: *mut CK_ULONG,
 ) -> CK_RV {
     guarded("C_GetMechanismList", || {
-        token_in(slot)?;
-        unsafe { Output::new(out, len) }?.write(&MECHANISMS.map(|(number, ..)| number))
+        let offered = mechanism::list(token_in(slot)?.offers_generation());
+        unsafe { Output::new(out, len) }?.write(&offered)
     })
 }
 
@@ -71,9 +71,14 @@ pub(super) unsafe extern "C" fn mechanism_info(
     out: *mut CK_MECHANISM_INFO,
 ) -> CK_RV {
     guarded("C_GetMechanismInfo", || {
-        token_in(slot)?;
-        let (scheme, _) = mechanism::find(number).ok_or(CKR_MECHANISM_INVALID)?;
-        unsafe { write(out, scheme.info()) }
+        let token = token_in(slot)?;
+        let info = mechanism::info(number).ok_or(CKR_MECHANISM_INVALID)?;
+        require(
+            info.flags & CKF_GENERATE_KEY_PAIR == 0 || token.offers_generation(),
+            CKR_MECHANISM_INVALID,
+        )?;
+
+        unsafe { write(out, info) }
     })
 }
 

@@ -2,6 +2,7 @@
 
 pub mod cache_permit;
 mod changed_keys;
+mod decryption_search;
 mod evicting_map;
 pub mod local_encryption;
 pub(crate) mod login_keys;

@@ -3,6 +3,7 @@
 use super::{CommandDescriber, quoted};
 use crate::codec::hex;
 use crate::keys::result_form::VersionPart;
+use crate::keys::use_purpose::ANY_VERSION;
 use crate::keys::use_purpose::KeyUsePurpose;
 
 impl KeyUsePurpose {
@@ -73,6 +74,12 @@ impl KeyUsePurpose {
             }
             Self::PublicKey { version } => {
                 format!("get the public key of version {version} of {key}")
+            }
+            Self::DecryptAsymmetric { version: ANY_VERSION, ciphertext } => {
+                format!(
+                    "decrypt one ciphertext (SHA-256 {}) with any usable version of {key}",
+                    hex(ciphertext)
+                )
             }
             Self::DecryptAsymmetric { version, ciphertext }
             | Self::Decapsulate { version, ciphertext } => {

@@ -1,20 +1,47 @@
 //! Storing or removing the certificate chain of a key version.
 
 use super::SetCertificate;
+use crate::approvals::ImpliedAction;
 use crate::approvals::description::format_values::counted;
 use crate::keys::certificates::CertificateChain;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
+use conclave_formats::feature_levels::CREATORS_CERTIFICATES;
+
+impl SetCertificate {
+    /// Returns the action that the command needs.
+    pub fn needed_action(as_creator: bool) -> Action {
+        if as_creator { Action::CreateKey } else { Action::UpdateKey }
+    }
+
+    fn is_by_creator(&self) -> bool {
+        self.as_creator == Some(true)
+    }
+}
 
 impl CommandRules for SetCertificate {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_key(CommandName::SetCertificate, Action::UpdateKey, self.key)
+        let action = Self::needed_action(self.is_by_creator());
+        CommandSpec::of_key(CommandName::SetCertificate, action, self.key)
+    }
+
+    fn since(&self) -> u32 {
+        self.as_creator.map_or(1, |_| CREATORS_CERTIFICATES)
+    }
+
+    fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
+        let update = ImpliedAction { key: self.key, action: Action::UpdateKey };
+        if self.is_by_creator() { vec![update] } else { Vec::new() }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
+            if self.is_by_creator() && key.created_by != step.principal {
+                return Err(Refusal::PermissionDenied { action: Action::UpdateKey });
+            }
+
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
             let found =
                 step.read().version(key.id, self.version).filter(|it| it.material.is_some());
@@ -38,6 +65,7 @@ impl CommandRules for SetCertificate {
             Self {
                 key: record.key(key),
                 version: record.since(1, "version", version),
+                as_creator: record.since(1, "as_creator", as_creator),
                 chain: {
                     let fingerprint = chain.as_ref().map(CertificateChain::fingerprint);
                     record.since(1, "certificate_sha256", &fingerprint);

@@ -2,9 +2,10 @@
 
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, require};
-use crate::mechanism::{Mechanism, Parameters, Scheme, invalid_parameters};
+use crate::mechanism::{Mechanism, Parameters, Scheme, invalid_parameters, scalar_len};
 use crate::object::PrivateKey;
-use aws_lc_rs::digest;
+use crate::operations::digest;
+use aws_lc_rs::digest::Context;
 use conclave_client::v1;
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_SIGNED_MESSAGE;
@@ -21,7 +22,7 @@ pub(crate) struct Signing {
     hash: Option<Hash>,
     salt_length: Option<u32>,
     /// Set if the mechanism hashes the message. Otherwise the input is collected in `data`.
-    hasher: Option<digest::Context>,
+    hasher: Option<Context>,
     data: Vec<u8>,
     /// Whether the operation has received input, so that `C_Sign` cannot finish it.
     pub(crate) has_input: bool,
@@ -49,23 +50,23 @@ impl Signing {
             }
             _ => (message_hash, None),
         };
-        let hasher = message_hash.map(|hash| {
-            digest::Context::new(match hash {
-                Hash::Sha384 => &digest::SHA384,
-                Hash::Sha512 => &digest::SHA512,
-                _ => &digest::SHA256,
-            })
-        });
+
+        let has_unusual_salt =
+            hash.zip(salt_length).is_some_and(|(hash, len)| hash.output_len() != len as usize);
+        if key.session_key.is_some() && has_unusual_salt {
+            return Err(invalid_parameters(
+                "with a session key, the salt must be as long as the digest",
+            ));
+        }
+
+        let hasher = message_hash.map(|hash| Context::new(digest::algorithm(hash)));
         Ok(Self { key, scheme, hash, salt_length, hasher, data: Vec::new(), has_input: false })
     }
 
     /// The length depends only on the key, so a query for it makes no call, which would spend an approval.
     pub(crate) fn signature_len(&self) -> usize {
-        match self.key.algorithm {
-            Algorithm::EcdsaP384 => 96,
-            Algorithm::EcdsaP521 => 132,
-            algorithm => algorithm.rsa_bits().map_or(64, |bits| bits / 8),
-        }
+        let algorithm = self.key.algorithm;
+        algorithm.rsa_bits().map_or(2 * scalar_len(algorithm), |bits| bits / 8)
     }
 
     pub(crate) fn update(&mut self, part: &[u8]) -> Result {
@@ -85,6 +86,10 @@ impl Signing {
 
     pub(crate) fn finish(&mut self, cluster: &Cluster) -> Result<Vec<u8>> {
         let request = self.request()?;
+        if let Some(key) = &self.key.session_key {
+            return Ok(key.sign(&request).ok_or(CKR_FUNCTION_FAILED)?);
+        }
+
         let signed = cluster.call(async |client| client.sign(request).await);
         Ok(signed
             .map_err(|error| Failure::of_call(&self.key.name, &error, CKR_FUNCTION_REJECTED))?
@@ -131,7 +136,7 @@ fn digest_in(info: &[u8]) -> Result<(Hash, Vec<u8>)> {
     HASHES.into_iter().find_map(read).ok_or_else(|| Failure::new(CKR_DATA_INVALID, reason))
 }
 
-/// ECDSA reads a digest as a number from its leftmost bits, so one of an unusual length is cut, or padded with leading zeros.
+/// Returns a digest of a length that the node accepts, with its hash.
 fn ecdsa_digest(algorithm: Algorithm, data: &[u8]) -> Result<(Hash, Vec<u8>)> {
     if data.is_empty() || data.len() > Hash::Sha512.output_len() {
         let reason =
@@ -141,6 +146,5 @@ fn ecdsa_digest(algorithm: Algorithm, data: &[u8]) -> Result<(Hash, Vec<u8>)> {
     let exact =
         HASHES.into_iter().map(|(hash, _)| hash).find(|hash| hash.output_len() == data.len());
     let hash = exact.or(Hash::default_for(algorithm)).ok_or(CKR_KEY_TYPE_INCONSISTENT)?;
-    let used = &data[..data.len().min(hash.output_len())];
-    Ok((hash, [&vec![0; hash.output_len() - used.len()], used].concat()))
+    Ok((hash, digest::fit_for_ecdsa(data, hash)))
 }

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, require};
 use crate::mechanism::{Mechanism, Parameters};
 use crate::object::PrivateKey;
-use conclave_client::v1;
+use conclave_client::{Error, Reason, v1};
 use cryptoki_sys::*;
 use zeroize::Zeroizing;
 
@@ -28,6 +28,7 @@ impl Decryption {
         let request = v1::DecryptAsymmetricRequest {
             key: key.key_id.clone(),
             version: key.version,
+            any_version: key.any_version,
             hash: hash.to_owned(),
             label,
             ciphertext: Vec::new(),
@@ -49,14 +50,25 @@ impl Decryption {
                     self.request.ciphertext = ciphertext.to_vec();
                     let answer = cluster
                         .call(async |client| client.decrypt_asymmetric(self.request.clone()).await);
-                    answer
-                        .map_err(|error| {
-                            Failure::of_call(&self.key.name, &error, CKR_FUNCTION_FAILED)
-                        })?
-                        .plaintext
-                        .into()
+                    answer.map_err(|error| self.explain(error))?.plaintext.into()
                 }
             };
         Ok(self.plaintext.insert(plaintext))
+    }
+
+    /// Replaces the node's advice, which is about the fields of a request.
+    fn explain(&self, mut error: Error) -> Failure {
+        if error.reason == Reason::CiphertextInvalid {
+            if self.key.any_version {
+                error.message =
+                    "no version that the node has tried decrypts the ciphertext".to_owned();
+            }
+            error.next = format!(
+                "check the ciphertext, its hash and its OAEP label, and that its version is enabled; a label such as `{}@1` selects one version",
+                self.key.alias
+            )
+            .into();
+        }
+        Failure::of_call(&self.key.name, &error, CKR_FUNCTION_FAILED)
     }
 }

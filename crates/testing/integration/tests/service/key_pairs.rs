@@ -1,0 +1,121 @@
+//! The rules that the PKCS #11 module relies on: decrypting with any version, and a creator's certificates.
+
+use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
+use conclave_api::testing::{FakeCluster, TestCaller, fact, reason};
+use conclave_core::feature_levels::DECRYPTION_SEARCH;
+use conclave_proto::v1;
+
+const INBOX: &str = "rsa-oaep-2048";
+
+/// Returns a request to decrypt, with any version, what was encrypted to the primary one.
+async fn encrypted(admin: &TestCaller) -> v1::DecryptAsymmetricRequest {
+    let request = v1::DescribeKeyPairRequest { key: INBOX.into(), version: 0 };
+    let pair = admin.describe_key_pair(request).await.unwrap();
+    let public = PublicEncryptingKey::from_der(&pair.public_key).unwrap();
+    let public = OaepPublicEncryptingKey::new(public).unwrap();
+
+    let mut ciphertext = vec![0; 256];
+    public.encrypt(&OAEP_SHA256_MGF1SHA256, b"secret", &mut ciphertext, None).unwrap();
+    v1::DecryptAsymmetricRequest {
+        key: INBOX.into(),
+        ciphertext,
+        any_version: true,
+        ..Default::default()
+    }
+}
+
+/// Returns the version that decrypts, or else the reason.
+async fn outcome(caller: &TestCaller, request: &v1::DecryptAsymmetricRequest) -> String {
+    match caller.decrypt_asymmetric(request.clone()).await {
+        Ok(answer) => {
+            assert_eq!(answer.plaintext, b"secret");
+            format!("version {}", answer.version)
+        }
+        Err(status) => reason(&status),
+    }
+}
+
+#[tokio::test]
+async fn a_decryption_tries_each_usable_version_with_one_approval() {
+    let (cluster, admin, _) = FakeCluster::at_level(DECRYPTION_SEARCH - 1).opened().await;
+    let mary = admin.colleague("mary", "Manager").await;
+    admin.key_of(INBOX).await.unwrap();
+    let old = encrypted(&admin).await;
+    admin.rotate_key(TestCaller::of_key(INBOX)).await.unwrap();
+    let new = v1::DecryptAsymmetricRequest { version: 1, ..encrypted(&admin).await };
+    let primary_only = v1::DecryptAsymmetricRequest { any_version: false, ..old.clone() };
+
+    assert_eq!(outcome(&admin, &old).await, "CIPHERTEXT_INVALID");
+    cluster.upgrade().await;
+    assert_eq!(outcome(&admin, &primary_only).await, "CIPHERTEXT_INVALID");
+
+    for (enabled, expected) in [(false, "CIPHERTEXT_INVALID"), (true, "version 1")] {
+        let change = v1::SetVersionEnabledRequest {
+            key: INBOX.into(),
+            version: 1,
+            enabled,
+            ..Default::default()
+        };
+        admin.set_version_enabled(change).await.unwrap();
+        assert_eq!(outcome(&admin, &old).await, expected);
+        assert_eq!(outcome(&admin, &new).await, "version 2");
+    }
+
+    // The approval of one version does not extend to the others.
+    admin.guard("Decrypt").await;
+    mary.agree(&admin.decrypt_asymmetric(primary_only).await.unwrap_err()).await.unwrap();
+    mary.agree(&admin.decrypt_asymmetric(old.clone()).await.unwrap_err()).await.unwrap();
+    assert_eq!(outcome(&admin, &new).await, "APPROVAL_REQUIRED");
+    assert_eq!(outcome(&admin, &old).await, "version 1");
+    assert_eq!(outcome(&admin, &old).await, "APPROVAL_REQUIRED");
+}
+
+#[tokio::test]
+async fn a_writer_stores_certificates_only_with_its_own_keys_and_under_the_policy_for_updates() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let writer = admin.colleague("wendy", "Writer").await;
+    admin.colleague("mary", "Manager").await;
+    let own = writer.key_of("ecdsa-p256").await.unwrap();
+    let foreign = admin.key_of("ed25519").await.unwrap();
+    let store = async |key: &str, subject: &str, as_creator| {
+        let chain = admin.certificate(key, 1, subject, "ca").await.into();
+        let request =
+            v1::SetCertificateRequest { key: key.into(), chain, as_creator, ..Default::default() };
+        writer.set_certificate(request).await
+    };
+
+    for (key, as_creator) in [(&foreign, true), (&own, false)] {
+        let refused = store(key, "shop", as_creator).await.unwrap_err();
+        assert_eq!(
+            [reason(&refused), fact(&refused, "action")],
+            ["PERMISSION_DENIED", "UpdateKey"]
+        );
+    }
+    let key = store(&own, "shop", true).await.unwrap().key.unwrap();
+    assert!(key.versions[0].certificate_expires_at.is_some());
+
+    admin.guard("UpdateKey").await;
+    assert_eq!(reason(&store(&own, "other", true).await.unwrap_err()), "APPROVAL_REQUIRED");
+}
+
+#[tokio::test]
+async fn a_caller_may_create_keys_if_it_may_in_its_home_ring() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    admin.ring("dns").await;
+
+    for (name, role, scope, expected) in [
+        ("wendy", "Writer", "instance:default", true),
+        ("sam", "Signer", "instance:default", false),
+        ("rita", "Writer", "ring:default", true),
+        ("knot", "Writer", "ring:dns", false),
+    ] {
+        let caller = admin.colleague_in(scope, name, role).await;
+        let answer = caller.get_caller(v1::GetCallerRequest::default()).await.unwrap();
+        assert_eq!(answer.may_create_keys, Some(expected), "{name}");
+        assert_eq!(
+            caller.key_with(v1::CreateKeyRequest::default()).await.is_ok(),
+            expected,
+            "{name}"
+        );
+    }
+}
