@@ -289,6 +289,13 @@ rules! { |client, world|
     CreateObject => client.create_object(v1::CreateObjectRequest {
         ring: "till".into(), source: Some(v1::create_object_request::Source::RandomBytes(32)), ..Default::default()
     });
+    ImportObject => client.import_object(v1::ImportObjectRequest {
+        identifier: "44".into(), dry_run: true,
+        object: Some(v1::CreateObjectRequest {
+            ring: "till".into(), source: Some(v1::create_object_request::Source::Material(vec![7; 32])), ..Default::default()
+        }),
+        ..Default::default()
+    });
     UpdateObject => client.update_object(v1::UpdateObjectRequest {
         change: Some(v1::update_object_request::Change::Activate(true)), ..of_orders!(UpdateObjectRequest)
     });
@@ -447,7 +454,7 @@ rules! { |client, world|
         client.remove_access_policy(v1::AccessDocumentRequest { id, ..of_orders!(AccessDocumentRequest) }).await
     };
     ListBindings => client.list_bindings();
-    SuggestRoles => client.suggest_roles(v1::SuggestRolesRequest { principal: "nobody".into() });
+    SuggestRoles => client.suggest_roles(v1::SuggestRolesRequest { principal: "nobody".into(), recent_only: false });
     CheckRole => client.check_role(v1::CheckRoleRequest {
         principal: "spare".into(), action: "Encrypt".into(), key: "orders".into(), ..Default::default() });
 
@@ -591,6 +598,11 @@ rules! { |client, world|
     });
     Diagnose => client.diagnose();
     ListDeadlines => client.deadlines(std::time::Duration::from_secs(60));
+    ListDeletedObjects => client.list_deleted_objects(v1::ListDeletedObjectsRequest::default());
+    AcknowledgeDeletions => client.acknowledge_deletions(v1::AcknowledgeDeletionsRequest {
+        key_ids: vec!["00000000-0000-4000-8000-000000000001".to_owned()],
+        ..Default::default()
+    });
     Reload => client.reload();
 }
 

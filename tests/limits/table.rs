@@ -460,6 +460,11 @@ pub const SECTIONS: &[Section] = &[
             count("Results of one Locate", kmip::MAX_LOCATED, KMIP_TESTS),
             count("Attribute values per object", state::ATTRIBUTES_PER_OBJECT, KMIP_TESTS),
             size("Names and values of an object's attributes", state::ATTRIBUTE_BYTES, KMIP_TESTS),
+            size(
+                "Earlier identifier of an object",
+                state::OBJECT_IDENTIFIER_BYTES,
+                In("crates/testing/integration/tests/protocols/kmip_import.rs"),
+            ),
             size("Message of a revocation", state::REVOCATION_MESSAGE_BYTES, KMIP_TESTS),
             count(
                 "Warnings about KMIP clients in a node's log, per minute",
@@ -612,6 +617,11 @@ pub const SECTIONS: &[Section] = &[
             count(
                 "Principals whose uses of one key version are counted separately on one day. Further principals share one count.",
                 state::PRINCIPALS_PER_DAY,
+                NoRefusal,
+            ),
+            count(
+                "Fetches of one key that keep their principal after their usage counts have expired",
+                state::OLD_FETCHES_PER_KEY,
                 NoRefusal,
             ),
             count(

@@ -122,6 +122,18 @@ impl Client {
         /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer = change(EndOffsiteBackups);
 
+        /// Lists one page of the deletions behind the alarm `object_deleted`.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn list_deleted_objects(ListDeletedObjectsRequest) -> ListDeletedObjectsAnswer = call(ListDeletedObjects);
+
+        /// Ends the alarm `object_deleted` for the given keys and closed instances.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn acknowledge_deletions(AcknowledgeDeletionsRequest) -> AcknowledgeDeletionsAnswer = change(AcknowledgeDeletions);
+
         /// Revokes a certificate, so that it can no longer be used to authenticate.
         ///
         /// # Errors

@@ -210,4 +210,19 @@ pub const REPEATED_CALLS: u32 = 15;
 /// From this level on, a key can opt in to the second format of local messages, and records when clients have its versions.
 pub const MESSAGE_FORMATS: u32 = 15;
 
+/// From this level on, a key's last fetches outlast its usage counts, and the deletion of an object raises an alarm.
+pub const KEY_HOLDERS: u32 = 15;
+
+/// From this level on, one approval can cover the decryption of an RSA-OAEP ciphertext with any version of a key.
+pub const DECRYPTION_SEARCH: u32 = 15;
+
+/// From this level on, an object can have the identifier that it had on another server.
+pub const EARLIER_IDENTIFIERS: u32 = 15;
+
+/// From this level on, an object can have dates that limit its use, and can replace another one.
+pub const OBJECT_DATES: u32 = 15;
+
+/// From this level on, names are unique among the visible objects of a key ring.
+pub const UNIQUE_NAMES: u32 = 15;
+
 pub use conclave_formats::feature_levels::COMPLETE_RECORDS;

@@ -107,6 +107,9 @@ pub const ERROR_MESSAGE_BYTES: usize = 500;
 pub const USAGE_DAYS: u32 = 90;
 /// Maximum principals counted separately in the usage of one key version on one day.
 pub const PRINCIPALS_PER_DAY: usize = 100;
+/// Maximum fetches of one key that keep their principals after their usage counts have expired. Each usage report of the key
+/// writes them again.
+pub const OLD_FETCHES_PER_KEY: usize = 32;
 /// Maximum usage counts in one log entry.
 pub const COUNTS_PER_ENTRY: usize = 1_000;
 
@@ -320,6 +323,10 @@ pub const ATTRIBUTE_BYTES: usize = 16 * 1024;
 
 /// Bytes of the message that explains a revocation.
 pub const REVOCATION_MESSAGE_BYTES: usize = 1_024;
+/// Maximum size of an object's earlier identifier. Servers use counters, UUIDs and hashes in hex.
+pub const OBJECT_IDENTIFIER_BYTES: usize = 256;
+/// How long the approval of a migration lasts. The approver and the requester need not be at work at the same time.
+pub const MIGRATION_MS: u64 = 24 * HOUR_MS;
 
 /// The cleared promotion claims that the state remembers. It needs each only until a node has written it into the bucket.
 pub const CLEARED_CLAIMS: usize = 16;

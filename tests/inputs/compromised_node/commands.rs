@@ -515,7 +515,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 36] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 37] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -608,6 +608,11 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 36] {
             groups: ["staff".to_owned()].into(),
             home: None,
             roles: Vec::new(),
+            pin: None,
+        }),
+        Command::AcknowledgeDeletions(AcknowledgeDeletions {
+            keys: vec![key],
+            instances: Vec::new(),
         }),
         Command::ClearClaim(ClearClaim { claim: ClaimId(1) }),
         Command::SetPublication(SetPublication {
@@ -616,7 +621,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 36] {
             public_jwks: Some(true),
             jwt_algorithm: None,
         }),
-        Command::SetCertificate(SetCertificate { key, version: 1, chain: None }),
+        Command::SetCertificate(SetCertificate { key, version: 1, chain: None, as_creator: None }),
         Command::ReplaceKey(ReplaceKey { key, successor: key }),
         Command::SetHomeRing(SetHomeRing {
             principal: loot.admin.principal,

@@ -53,6 +53,15 @@ def principals(s: Session) -> None:
         s.ok("kmip enroll mysql")
         created = s.ok("kmip create master-key --ring kmip-mysql")
         s.ok("kmip reinstate {key}", key=created["key"]["id"])
+        if s.offers("kmip name add"):
+            s.ok("kmip name add {key} spare", key=created["key"]["id"])
+            s.ok("kmip name remove {key} spare", key=created["key"]["id"])
+            s.ok("kmip name duplicates")
+    if s.offers("kmip deleted"):
+        retired = s.ok("kmip create retired-key --ring kmip-mysql")["key"]["id"]
+        s.ok("key delete {key} --yes", key=retired)
+        s.ok("kmip deleted")
+        s.ok("kmip acknowledge {key}", key=retired)
     if s.offers("role suggest"):
         s.ok("role suggest app")
     if s.offers("role revoke"):

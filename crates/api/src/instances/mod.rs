@@ -221,8 +221,15 @@ impl InstancesService {
         };
         let found = id.and_then(|id| state.instance(id));
         let record = found.ok_or_else(|| on.missing(call))?;
+
+        let mut instance = render::instance(&state, &point.view, &record);
+        if call.lookup_purpose.is_none() {
+            instance.closing_warning =
+                conclave_service::keys::holders::closing_warning(&state, record.id)
+                    .unwrap_or_default();
+        }
         Ok(v1::InstanceAnswer {
-            instance: Some(render::instance(&state, &point.view, &record)),
+            instance: Some(instance),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })

@@ -37,6 +37,7 @@ pub(crate) fn instance(
             ends_at: Some(timestamp(closing.ends_at_ms)),
             held: closing.is_held(),
         }),
+        closing_warning: String::new(),
         quota: record
             .quota
             .map(|Quota { keys, calls_per_second }| v1::Quota { keys, calls_per_second }),

@@ -39,7 +39,7 @@ fn alias_release(
     match validate::optional_key(successor)? {
         None => Ok(frees.then_some(AliasRelease::Free)),
         Some(KeySelector::Id(id)) => Ok(Some(AliasRelease::MoveTo(id))),
-        Some(KeySelector::Alias(_)) => Err(ApiError::field(field, "expected a key ID (UUID)")),
+        Some(_) => Err(ApiError::field(field, "expected a key ID (UUID)")),
     }
 }
 
@@ -172,8 +172,8 @@ impl KeysService {
         let action = Action::DeleteKey;
         let risk = RowRisk::of_deletion(aliases);
         let change = KeyChangeRequest { asked, key: &key, action };
-        self.change_key(call, change, &|_, key| {
-            Ok(Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }))
+        self.delete_with_warning(call, change, &|key| {
+            Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms })
         })
         .await
         .map(|answer| self.with_warnings(call, answer, risk.as_slice()))
@@ -191,8 +191,8 @@ impl KeysService {
             return Err(ApiError::field("successor", "expected a key ID (UUID)"));
         };
         let change = KeyChangeRequest { asked, key: &key, action: Action::DeleteKey };
-        self.change_key(call, change, &|_, key| {
-            Ok(Command::ReplaceKey(ReplaceKey { key, successor }))
+        self.delete_with_warning(call, change, &|key| {
+            Command::ReplaceKey(ReplaceKey { key, successor })
         })
         .await
         .map(|answer| self.with_warnings(call, answer, &[RowRisk::Replacement]))

@@ -1,13 +1,47 @@
-//! Adds the warnings about stored rows to the response to a change.
+//! Adds the warnings about stored rows and deleted objects to the response to a change.
 
 use super::KeysService;
+use super::state_and_metadata::KeyChangeRequest;
 use conclave_core::ids::KeyId;
+use conclave_core::machine::command::Command;
 use conclave_core::state::State;
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::keys::holders::deletion_warning;
 use conclave_service::keys::row_warnings::RowRisk;
 use conclave_service::request::call_context::CallContext;
+use std::sync::OnceLock;
 
 impl KeysService {
+    /// Runs a command that deletes a key, and warns if a client may still need that key as an object.
+    pub(super) async fn delete_with_warning(
+        &self,
+        call: &CallContext,
+        change: KeyChangeRequest<'_>,
+        command: &(dyn Fn(KeyId) -> Command + Send + Sync),
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let warning_in = |state: &State<'_>, id: KeyId| {
+            deletion_warning(state, &state.key(id)?, self.ctx.local().now.at_ms)
+        };
+
+        // The warning is written first, because a deletion policy can purge the key at once.
+        let prepared = OnceLock::new();
+        let mut answer = self
+            .change_key(call, change, &|basis, id| {
+                prepared.get_or_init(|| warning_in(&basis.state, id));
+                Ok(command(id))
+            })
+            .await?;
+
+        // A retry builds no command.
+        let warning = prepared.into_inner().unwrap_or_else(|| {
+            let snapshot = call.visible_state(self.ctx.replica().state());
+            warning_in(&State(&*snapshot), KeyId(answer.key_id.parse().ok()?))
+        });
+        answer.warnings.extend(warning);
+        Ok(answer)
+    }
+
     /// The risks come from the request, because a retry builds no command and must warn too.
     pub(super) fn with_warnings(
         &self,

@@ -4,6 +4,7 @@ mod accept_clock_jump;
 mod ceremony_review;
 mod claims;
 mod confirm_restore;
+mod deleted_objects;
 pub mod membership;
 mod sites;
 

@@ -42,7 +42,10 @@ const PAGES: &[(&str, &[&str])] = &[
     ("guide/imports", &["key import", "key import-params"]),
     ("guide/instances", &["instance", "key-ring"]),
     ("guide/jwt", &["jwt", "key jwks"]),
-    ("guide/key-usage", &["key usage", "key impact", "key history"]),
+    (
+        "guide/key-usage",
+        &["key usage", "key impact", "key history", "kmip deleted", "kmip acknowledge"],
+    ),
     ("guide/keys", &["key"]),
     ("guide/notifications", &["notify"]),
     ("guide/oidc", &["issuer"]),

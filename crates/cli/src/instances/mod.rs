@@ -192,10 +192,15 @@ impl DeleteOrCloseArgs {
         impact: fn(&v1::Instance) -> String,
     ) -> Result<(), CliError> {
         let question = ConfirmationPrompt::new(self.yes, command)?;
-        if self.yes {
-            return Ok(());
+        let instance = match client.get_instance(&self.name).await {
+            // The command itself reports the problem, or replays its earlier result.
+            Err(error) if self.yes && !error.is_unavailable() => return Ok(()),
+            answer => answer?.instance.unwrap_or_default(),
+        };
+
+        if !instance.closing_warning.is_empty() {
+            crate::io::output::warn(&instance.closing_warning);
         }
-        let instance = client.get_instance(&self.name).await?.instance.unwrap_or_default();
         question.ask(&impact(&instance)).await
     }
 }

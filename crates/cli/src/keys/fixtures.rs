@@ -83,6 +83,7 @@ pub(super) fn registrations() -> Vec<v1::Registration> {
 pub(super) fn impact() -> v1::ImpactAnswer {
     let deletion = full().deletion.unwrap_or_default();
     v1::ImpactAnswer {
+        holders: None,
         cache_holders: Vec::new(),
         cache_holders_incomplete: Vec::new(),
         key_id: full().id,

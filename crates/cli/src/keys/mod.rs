@@ -8,6 +8,7 @@ mod create;
 pub(crate) mod deletion_policy;
 mod disable_and_delete;
 mod history;
+mod holders;
 mod impact;
 mod impact_summary;
 pub(crate) mod import_export;

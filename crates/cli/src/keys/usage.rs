@@ -1,5 +1,6 @@
 //! `conclave key usage`, and the formatting of recent key uses for other commands.
 
+use super::holders;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
@@ -17,6 +18,7 @@ pub(super) async fn run(key: &str, client: &Client) -> CliResult {
         "days": days,
         "data_keys": usage.data_keys,
         "usage_gaps": gaps_json(&usage.usage_gaps),
+        "holders": holders::json(usage.holders.as_ref()),
         "log_index": usage.log_index,
     });
     Ok(CommandOutput::new(json, text(&usage, key)))
@@ -34,10 +36,12 @@ fn day_json(day: &v1::DayUsage) -> Value {
 
 fn text(usage: &v1::UsageAnswer, key: &str) -> String {
     let gaps = gaps_text(&usage.usage_gaps, key);
+    let holders = holders::text(usage.holders.as_ref());
     let Some(last) = time_text(usage.last_used_at) else {
         return match usage.usage_gaps.is_empty() {
-            true => "never used".to_owned(),
-            false => format!("Whether the key was used is unknown.\n{gaps}"),
+            true if holders.is_empty() => "never used".to_owned(),
+            true => format!("No use is recorded.\n{holders}"),
+            false => format!("Whether the key was used is unknown.\n{gaps}{holders}"),
         };
     };
     let mut text = table::fields(&[
@@ -50,7 +54,7 @@ fn text(usage: &v1::UsageAnswer, key: &str) -> String {
         [date, who(&day.principal), operation, day.version.to_string(), day.count.to_string()]
     });
     text.push_str(&table::table(["DATE", "PRINCIPAL", "OPERATION", "VERSION", "COUNT"], rows));
-    text + &gaps
+    text + &gaps + &holders
 }
 
 pub(super) fn gaps_json(gaps: &[v1::UsageGap]) -> Vec<Value> {
@@ -99,7 +103,9 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
 
 /// Formats the recent uses of a key, shown before the key is disabled or deleted.
 pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
-    uses_text(impact) + &super::cache_holders::text(impact)
+    uses_text(impact)
+        + &holders::text(impact.holders.as_ref())
+        + &super::cache_holders::text(impact)
 }
 
 fn uses_text(impact: &v1::ImpactAnswer) -> String {
@@ -146,6 +152,7 @@ mod tests {
             data_keys: 3,
             log_index: 7,
             usage_gaps: Vec::new(),
+            holders: None,
         }
     }
 

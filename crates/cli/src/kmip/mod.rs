@@ -2,7 +2,11 @@
 
 mod aes_key;
 mod client_files;
+mod client_role;
+mod create;
+mod deleted;
 mod enroll;
+mod names;
 mod principal;
 
 pub use aes_key::new_aes_key;
@@ -27,21 +31,27 @@ pub enum KmipSubcommand {
     /// with the same options and a new --dir.
     Enroll(enroll::EnrollArgs),
     /// Create an active AES-256 key for a client that does not create its own
-    Create {
-        /// Name by which the client can locate the key
-        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
-        name: String,
-        /// Key ring of the client
-        #[arg(long, value_name = "RING", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-        ring: String,
-        /// Never let the key leave the cluster, so that the client can only encrypt and decrypt with it
-        #[arg(long)]
-        not_exportable: bool,
-    },
-    /// Undo the revocation of an object
+    ///
+    /// If such a key already has the name, the command shows that key and creates nothing.
+    Create(create::CreateArgs),
+    /// Add or remove the names of objects, and find duplicates
+    #[command(subcommand)]
+    Name(names::NameSubcommand),
+    /// List deleted objects that clients may still need, with the commands that bring them back
+    ///
+    /// These deletions raise the alarm object_deleted until they are undone or acknowledged.
+    Deleted,
+    /// Confirm that no client needs a deleted object, which ends its alarm
+    ///
+    /// You need the role Administrator. The deletion itself continues either way.
+    Acknowledge(deleted::AcknowledgeArgs),
+    /// Undo the revocation of an object, and remove the end dates that it has reached
     Reinstate {
         /// Key ID (UUID) or alias
         key: String,
+        /// Also remove a Deactivation Date, Protect Stop Date or Process Start Date that lies ahead
+        #[arg(long)]
+        remove_dates: bool,
     },
 }
 
@@ -49,17 +59,18 @@ pub(crate) async fn run(verb: KmipSubcommand, globals: &GlobalArgs) -> CliResult
     let (client, request_id) = (globals.client()?, globals.request_id());
     let answer = match verb {
         KmipSubcommand::Enroll(args) => return enroll::run(args, globals, &client).await,
-        KmipSubcommand::Create { name, ring, not_exportable } => {
-            let key = new_aes_key(&name, !not_exportable);
-            client.create_object(v1::CreateObjectRequest { request_id, ring, ..key }).await?
-        }
-        KmipSubcommand::Reinstate { key } => {
+        KmipSubcommand::Create(args) => return create::run(&args, globals, &client).await,
+        KmipSubcommand::Name(verb) => return names::run(verb, globals, &client).await,
+        KmipSubcommand::Deleted => return deleted::list(&client).await,
+        KmipSubcommand::Acknowledge(args) => return deleted::acknowledge(args, &client).await,
+        KmipSubcommand::Reinstate { key, remove_dates } => {
+            let change = if remove_dates {
+                Change::ReinstateWithoutDates(true)
+            } else {
+                Change::Reinstate(true)
+            };
             client
-                .update_object(v1::UpdateObjectRequest {
-                    request_id,
-                    key,
-                    change: Some(Change::Reinstate(true)),
-                })
+                .update_object(v1::UpdateObjectRequest { request_id, key, change: Some(change) })
                 .await?
         }
     };

@@ -66,7 +66,7 @@ async fn registrations_hold_a_deletion_up() {
     assert_eq!(
         impact,
         json!({"key_id": key_id, "registrations": registrations, "recent": [], "data_keys": 0,
-            "cache_holders": [], "cache_holders_incomplete": [],
+            "cache_holders": [], "cache_holders_incomplete": [], "holders": null,
             "blocked_by": ["registrations"], "destroys_at": "2026-11-21T10:00:00Z",
             "purge_at": null, "usage_gaps": [], "log_index": 9})
     );

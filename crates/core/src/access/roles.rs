@@ -361,7 +361,7 @@ impl Action {
             Self::SetInstancePolicy => "changing an instance's deletion policy or rules",
             Self::DeleteInstance => "closing or deleting instances",
             Self::SetDeletionFloor => {
-                "setting the deletion floor, accepting a clock jump or confirming a restore"
+                "setting the deletion floor, acknowledging a deletion, accepting a clock jump or confirming a restore"
             }
             Self::ManageRings => "creating or deleting key rings",
             Self::SetApprovalPolicy => "managing approval policies",

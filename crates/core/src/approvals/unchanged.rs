@@ -53,6 +53,7 @@ pub(super) fn effect(
         | Effect::Member { .. }
         | Effect::Principal(_)
         | Effect::RestoreConfirmed
+        | Effect::DeletionsAcknowledged
         | Effect::Token { .. } => Some(run.effect),
         // Any other command may act later or outside the state, as a key use does.
         _ => None,

@@ -155,6 +155,12 @@ crate::named_enum::named_enum! {
     /// The cluster has had off-site backups, but no node uploads them now. Derived from the state and the reports of all nodes.
     #[n(43)]
     OffsiteUploaderMissing => "offsite_uploader_missing",
+    /// An earlier release has stored several objects under one name. Derived from the state, not reported by a node.
+    #[n(44)]
+    DuplicateNames => "duplicate_names",
+    /// An object was deleted that its client may still need. Derived from the state, not reported by a node.
+    #[n(45)]
+    ObjectDeleted => "object_deleted",
 }
 
 /// A problem on one node that needs an operator's attention.

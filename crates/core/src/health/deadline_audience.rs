@@ -8,7 +8,7 @@ use crate::ids::PrincipalId;
 use crate::state::State;
 
 /// A cluster-wide role with one of these actions sees all deadlines, because its holder watches over the cluster.
-const SEES_ALL: [Action; 2] = [Action::ManageMembers, Action::ReadAudit];
+pub const SEES_ALL: [Action; 2] = [Action::ManageMembers, Action::ReadAudit];
 
 impl Deadline {
     /// Whether the calendar shows this deadline to a principal with the roles `held`.

@@ -1,5 +1,5 @@
 //! What a node reports about its own condition.
 
 pub mod alarms;
-mod deadline_audience;
+pub mod deadline_audience;
 pub mod deadlines;

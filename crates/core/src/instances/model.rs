@@ -72,7 +72,7 @@ impl Encodable for InstanceRecord {}
 
 impl InstanceRecord {
     /// Whether the instance is closed and the period for reopening it has passed.
-    pub(crate) fn is_over(&self, now_ms: u64) -> bool {
+    pub fn is_over(&self, now_ms: u64) -> bool {
         self.closing.is_some_and(|closing| !closing.is_held() && now_ms > closing.ends_at_ms)
     }
 }

@@ -7,6 +7,7 @@ pub mod client_cache;
 pub(crate) mod commands;
 pub(crate) mod due_timers;
 mod export_lock;
+pub mod fetches;
 pub mod history;
 pub mod lifecycle;
 pub mod lost_versions;
@@ -50,6 +51,7 @@ use conclave_formats::Reason;
 use history::EventKind;
 use lifecycle::{KeyAction, TransitionError, TransitionTarget};
 use model::KeyRecord;
+use object::names;
 use wrapped::WrappedMaterial;
 
 /// Runs a command on its key. `work` must finish all checks before it writes, and returns the key's next state. A
@@ -67,7 +69,9 @@ pub(crate) fn on_key(
     // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
     let is_free = command.about().given_by == RequiredCaller::Cluster;
     let open = if is_free { Ok(()) } else { check_open::check_open(step, before.instance) };
-    let next = match open.and_then(|()| work(step, &mut after)) {
+    let decided = open.and_then(|()| work(step, &mut after));
+    let checked = decided.and_then(|next| names::check(step, Some(&before), &after).map(|()| next));
+    let next = match checked {
         Ok(next) => next,
         Err(refusal) => {
             if refusal.is_remembered() {
@@ -109,6 +113,11 @@ pub(crate) fn changed(
     mut after: KeyRecord,
     name: &str,
 ) -> Effect {
+    names::drop_taken(step, before, &mut after);
+    if let Some(count) = names::lost_count(before, &after) {
+        step.record_result(names::LOST_NAMES, &count);
+    }
+
     after.revision += 1;
     after.changed_at = step.index;
     after.updated_at_ms = step.modification_time_ms();

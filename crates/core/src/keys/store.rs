@@ -3,6 +3,7 @@
 use super::history::{EventKind, Tombstone};
 use super::lifecycle::KeyState;
 use super::model::KeyRecord;
+use super::object::duplicates;
 use super::timers;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::accepted_approvers;
@@ -40,6 +41,12 @@ pub(super) fn change(step: &mut ApplyContext, before: &KeyRecord, after: &KeyRec
             at_ms,
             EventKind::Revoked { is_compromised: revocation.compromised_at_ms.is_some() },
         );
+    }
+    // A Deactivation Date that is set to the past is a revocation. The calendar announces a later one.
+    let is_deactivated =
+        |key: &KeyRecord| key.object_status().is_some_and(|status| status.is_deactivated(at_ms));
+    if is.is_none() && is_deactivated(after) && !is_deactivated(before) {
+        step.raise(after, at_ms, EventKind::Revoked { is_compromised: false });
     }
     let has_new_settings = before.transit != after.transit || before.origin != after.origin;
     if has_new_settings && step.machine.feature_level() >= feature_levels::VERSION_EVENTS {
@@ -143,6 +150,12 @@ fn index(
     }
     if before.or(after).is_some_and(|key| key.object.is_some()) {
         state.index_object(before, after);
+
+        let is_hidden = |key: Option<&KeyRecord>| Some(key?.object_status()?.is_hidden);
+        if is_hidden(before) == Some(true) && is_hidden(after) == Some(false) {
+            state.clear_deleted_object(id.0);
+        }
+        duplicates::update(state, before, after);
     }
     count(state, before, after);
 }

@@ -1,5 +1,6 @@
 //! Records of key usage statistics.
 
+use super::fetches::Fetch;
 use super::operation::Operation;
 use crate::codec::Encodable;
 use crate::ids::PrincipalId;
@@ -78,6 +79,9 @@ pub struct LastUse {
     /// The number of data keys generated in each hour since the Unix epoch. Only the last day is kept.
     #[n(1)]
     pub data_keys: BTreeMap<u32, u64>,
+    /// The last fetches among the usage records that have expired, newest first.
+    #[n(2)]
+    pub old_fetches: Option<Vec<Fetch>>,
 }
 
 impl Encodable for LastUse {}

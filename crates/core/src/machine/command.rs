@@ -177,6 +177,7 @@ commands! {
     105 = SetSuspension since 15,
     106 = OnboardPrincipal since 15,
     107 = SetMessageFormat since 15,
+    108 = AcknowledgeDeletions since 15,
 }
 
 encodable_compiled_once!(Command);

@@ -38,6 +38,7 @@ macro_rules! command_names {
 command_names! {
     AcceptApprovers
     AcceptTime
+    AcknowledgeDeletions
     AcknowledgeShare
     AddAlias
     AddCredential
@@ -159,6 +160,7 @@ command_names! {
     HideObject
     ReinstateObject
     RevokeObject
+    SetObjectDate
     UpdateObject
     SettleMember
     SettleTime

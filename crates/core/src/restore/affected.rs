@@ -18,7 +18,7 @@ super::described_enum::described_enum! {
     /// Why a restore names an object.
     RestoreProblem;
     Purged = "purged": "Keys that stay purged",
-    Disabled = "disabled": "Keys that are Disabled; enable those that you still use with `conclave key enable`",
+    Disabled = "disabled": "Keys that are Disabled; enable those that any client or stored data needs, however rarely, with `conclave key enable`",
     LeftKeyRing = "left_key_ring": "Keys that are Disabled because they were moved out of a key ring with role bindings; move them again, then enable them",
     Expired = "expired": "Keys that have expired, or will expire earlier than in the backup",
     ExpiryPostponed = "expiry_postponed": "Keys that will expire later than was last set; set the date again with `conclave key policy --expires`",
@@ -33,6 +33,7 @@ super::described_enum::described_enum! {
     Revoked = "revoked": "KMIP objects that stay revoked; undo that with `conclave kmip reinstate`",
     Hidden = "hidden": "KMIP objects that were deleted and stay hidden from their clients; delete them again with `conclave key delete`",
     AttributesLost = "attributes_lost": "KMIP objects that have their earlier attributes again; a client may not find them until it sets their names again",
+    NameLost = "name_lost": "KMIP objects that are back without a name, because another object has it; `conclave key show` says how to move the name",
     NoAlias = "no_alias": "Keys without an alias; add it with `conclave key alias add` before a transit client creates another key of that name",
     AccessPolicyRemoved = "access_policy_removed": "Keys that have the default AWS key policy because theirs was replaced or removed after the backup; put the current one again",
     TokenRenewed = "token_renewed": "Tokens that are revoked because they were renewed after the backup; create new ones",

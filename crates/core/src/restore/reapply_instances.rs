@@ -65,7 +65,10 @@ pub(super) fn instance(
         merge.tighten_tenant(step, &mut instance.approvals, approvals);
         match (closing, later) {
             (None, Some(_)) => merge.count(ReappliedChange::ClosedInstances),
-            (Some(_), None) => merge.count(ReappliedChange::CancelledDeletions),
+            (Some(_), None) => {
+                merge.count(ReappliedChange::CancelledDeletions);
+                step.state.clear_deleted_object(instance.id.0);
+            }
             _ => {}
         }
         (closing, sweeps) = (later, covers_keys);

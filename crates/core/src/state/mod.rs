@@ -7,6 +7,7 @@ mod bindings;
 mod bulk_requests;
 pub mod changes;
 mod credentials;
+mod deleted_objects;
 pub mod digest;
 mod erasure;
 pub mod objects;
@@ -283,6 +284,7 @@ impl State<'_> {
             || self.machine().sweeps_policies.is_some()
             || self.machine().releases_holds.is_some()
             || self.machine().version_limits_after.is_some()
+            || self.machine().names_scanned_to.is_some()
             || (self.machine().is_opening_due(now.at_ms) && self.seal().is_some())
             || self.has_erasure_work()
             || self.has_closed(now.at_ms)

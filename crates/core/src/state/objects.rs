@@ -1,4 +1,5 @@
-//! The index of the objects in each key ring by their attributes. It leaves out hidden objects.
+//! The index of the objects in each key ring by their attributes. A hidden object has only the entry for its
+//! earlier identifier.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -6,13 +7,14 @@ use std::ops::Bound;
 use uuid::Uuid;
 
 use super::record_store::Table;
+use super::table_keys::pair_key;
 use super::{State, StateMut};
 use crate::access::credentials::PIN_PREFIX;
 use crate::access::grant::Scope;
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::ids::{KeyId, RingId};
+use crate::ids::{InstanceId, KeyId, RingId};
 use crate::keys::model::KeyRecord;
-use crate::keys::object::attributes::Attribute;
+use crate::keys::object::attributes::{Attribute, AttributeValue, NAME};
 use crate::mutants::Mutant;
 
 /// Stands for a name and a value.
@@ -30,6 +32,11 @@ fn term(attribute: &Attribute) -> Term {
     std::array::from_fn(|at| hash[at])
 }
 
+fn identifier_term(identifier: &str) -> Term {
+    let hash = CanonicalHasher::new("conclave object identifier v1").text(identifier).finish();
+    std::array::from_fn(|at| hash[at])
+}
+
 /// The ID is inverted, so that the newest object comes first.
 fn entry(ring: RingId, term: &Term, id: KeyId) -> Vec<u8> {
     [&ring.bytes()[..], term, &(!id.0.as_u128()).to_be_bytes()].concat()
@@ -37,8 +44,9 @@ fn entry(ring: RingId, term: &Term, id: KeyId) -> Vec<u8> {
 
 /// Returns the entries that the index has for a key.
 pub fn index_entries(key: &KeyRecord) -> BTreeSet<Vec<u8>> {
+    let earlier_id = key.earlier_id().map(|id| entry(key.ring, &identifier_term(id), key.id));
     let Some(object) = key.object.as_ref().filter(|it| !it.status.is_hidden) else {
-        return BTreeSet::new();
+        return BTreeSet::from_iter(earlier_id.filter(|_| !Mutant::HidingFreesIdentifier.active()));
     };
     object
         .attributes
@@ -46,6 +54,7 @@ pub fn index_entries(key: &KeyRecord) -> BTreeSet<Vec<u8>> {
         .map(term)
         .chain([ANY_OBJECT])
         .map(|term| entry(key.ring, &term, key.id))
+        .chain(earlier_id)
         .collect()
 }
 
@@ -81,6 +90,11 @@ impl State<'_> {
         (found, Some(candidate))
     }
 
+    /// Returns the object of a key ring that had `identifier` on another server, even if it is hidden.
+    pub fn object_by_earlier_id(&self, ring: RingId, identifier: &str) -> Option<KeyId> {
+        self.next_object(ring, &identifier_term(identifier), KeyId(Uuid::max()))
+    }
+
     /// Returns the newest object with `term` that is not newer than `from`.
     fn next_object(&self, ring: RingId, term: &Term, from: KeyId) -> Option<KeyId> {
         let [from, to] = [from, KeyId(Uuid::nil())].map(|id| entry(ring, term, id));
@@ -91,6 +105,53 @@ impl State<'_> {
         Some(KeyId(Uuid::from_u128(!u128::from_be_bytes(*found.last_chunk()?))))
     }
 
+    /// Returns up to `limit` visible objects of a key ring that have `name`, newest first.
+    pub fn objects_named(&self, ring: RingId, name: &str, limit: usize) -> Vec<KeyId> {
+        let value = AttributeValue::Text(name.to_owned());
+        let wanted =
+            Attribute { name: NAME.to_owned(), index: 0, value, format: 0, is_fixed: false };
+        self.locate_objects(ring, &[wanted], None, limit, limit).0
+    }
+
+    /// Returns up to `limit` objects of an instance that have a duplicate name, above `after` and in ascending order.
+    pub fn duplicates_of(
+        &self,
+        instance: InstanceId,
+        after: Option<KeyId>,
+        limit: usize,
+    ) -> Vec<KeyId> {
+        self.in_group(Table::DuplicateNames, instance.bytes(), after, limit)
+    }
+
+    /// Whether any object has a duplicate name.
+    pub fn has_duplicate_names(&self) -> bool {
+        !self.0.range(Table::DuplicateNames, Bound::Unbounded, Bound::Unbounded, 1).is_empty()
+    }
+
+    /// Whether [`Self::duplicates_of`] lists the key.
+    pub fn is_listed_as_duplicate(&self, key: &KeyRecord) -> bool {
+        let place = pair_key(key.instance.bytes(), key.id.bytes());
+        self.0.get(Table::DuplicateNames, &place).is_some()
+    }
+
+    /// Whether an instance, or else the cluster, has visible objects.
+    pub fn has_objects(&self, instance: Option<InstanceId>) -> bool {
+        match instance {
+            Some(id) => !self.rings_with_objects(id).is_empty(),
+            None => !self
+                .0
+                .range(Table::ObjectAttributes, Bound::Unbounded, Bound::Unbounded, 1)
+                .is_empty(),
+        }
+    }
+
+    /// Returns the key rings of an instance that have a visible object.
+    pub fn rings_with_objects(&self, instance: InstanceId) -> Vec<RingId> {
+        let has_object =
+            |ring: &RingId| self.next_object(*ring, &ANY_OBJECT, KeyId(Uuid::max())).is_some();
+        self.rings(instance).iter().map(|ring| ring.id).filter(has_object).collect()
+    }
+
     /// Whether a scope has objects, or is the home of a client that has connected with a pinned certificate.
     pub fn serves_objects(&self, scope: Scope) -> bool {
         let instance = match scope {
@@ -98,17 +159,7 @@ impl State<'_> {
             Scope::Instance(id) | Scope::Ring(id, _) => Some(id),
             Scope::Cluster => None,
         };
-        let has_objects = match instance {
-            Some(id) => self
-                .rings(id)
-                .iter()
-                .any(|ring| self.next_object(ring.id, &ANY_OBJECT, KeyId(Uuid::max())).is_some()),
-            None => !self
-                .0
-                .range(Table::ObjectAttributes, Bound::Unbounded, Bound::Unbounded, 1)
-                .is_empty(),
-        };
-        has_objects
+        self.has_objects(instance)
             || self.credentials_from(PIN_PREFIX, usize::MAX).into_iter().any(|(pin, owner)| {
                 self.credential_use(&pin).is_some()
                     && self.principal(owner).is_some_and(|it| {

@@ -6,7 +6,9 @@ use super::{State, StateMut};
 use crate::events::announced::AnnouncedDeadlines;
 use crate::events::model::{DeliveryRecord, NotifiedAlarms, SubscriptionRecord};
 use crate::ids::{KeyId, RecipientId};
-use crate::keys::usage_counts::{LastUsageReportIds, LastUse, UsageRecord};
+use crate::keys::fetches::{self, Fetch};
+use crate::keys::operation::Operation;
+use crate::keys::usage_counts::{HOURS, LastUsageReportIds, LastUse, UsageRecord, hour_of};
 use crate::keys::usage_coverage::UsageCoverage;
 use crate::time::EntryTime;
 use std::ops::Bound;
@@ -36,6 +38,22 @@ impl State<'_> {
     /// Returns the record of a key's last use, or `None` if it was never used.
     pub fn last_use(&self, key: KeyId) -> Option<LastUse> {
         self.read(Table::LastUses, key.bytes())
+    }
+
+    /// Returns the last fetch of a key by each principal and operation, however old, newest first.
+    pub fn last_fetches(&self, key: KeyId) -> Vec<Fetch> {
+        let Some(last) = self.last_use(key) else { return Vec::new() };
+        fetches::latest(last.old_fetches.unwrap_or_default(), &self.usage(key, 0))
+    }
+
+    /// Whether an export of the key has ever been counted.
+    pub fn was_exported(&self, key: KeyId) -> bool {
+        let Some(last) = self.last_use(key) else { return false };
+
+        // For most objects, the last day of use settles it.
+        let last_day = self.usage_on(key, hour_of(last.at_ms) / HOURS, 1);
+        last_day.uses.iter().any(|used| used.operation == Operation::ExportKey)
+            || self.last_fetches(key).iter().any(|fetch| fetch.operation == Operation::ExportKey)
     }
 
     /// Returns the last usage report that was counted for each member.
@@ -106,13 +124,21 @@ impl StateMut<'_> {
         self.put(Table::Usage, &usage_key(key, usage.day, usage.version), usage);
     }
 
-    /// Deletes up to `limit` of a key's usage records from before `day`. Later calls delete the rest.
-    pub(crate) fn delete_usage_before(&mut self, key: KeyId, day: u32, limit: usize) {
+    /// Deletes up to `limit` of a key's usage records from before `day`, and returns them. Later calls delete the rest.
+    pub(crate) fn delete_usage_before(
+        &mut self,
+        key: KeyId,
+        day: u32,
+        limit: usize,
+    ) -> Vec<UsageRecord> {
         let (from, to) = (usage_key(key, 0, 0), usage_key(key, day, 0));
         let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
-        for (place, _) in self.0.range(Table::Usage, from, to, limit) {
-            self.0.delete(Table::Usage, &place);
+        let expired: Vec<UsageRecord> = self.read().page(Table::Usage, from, to, limit);
+
+        for record in &expired {
+            self.0.delete(Table::Usage, &usage_key(key, record.day, record.version));
         }
+        expired
     }
 
     /// Writes the record of a key's last use.

@@ -1,6 +1,7 @@
 //! Validation of records that this node did not write. [`super::State`] assumes that every record decodes.
 
 use super::changes::{ChangeRecord, ChangeSegment};
+use super::deleted_objects::DELETED_OBJECT;
 use super::record_store::Table;
 use super::requests::IdempotencyRecord;
 use super::usage_and_notifications::{DEADLINES, USAGE_COVERAGE};
@@ -24,6 +25,7 @@ use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, Ring
 use crate::keys::certificates::CertificateChain;
 use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::keys::object::deleted::DeletedObject;
 use crate::keys::usage_counts::{LastUse, UsageRecord};
 use crate::keys::usage_coverage::UsageCoverage;
 use crate::keys::wrapped_import::FirstImport;
@@ -49,10 +51,12 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Meta if key == ORIGIN => is::<OriginRecord>(value),
         Table::Meta if key == USAGE_COVERAGE => is::<UsageCoverage>(value),
         Table::Meta if key == DEADLINES => is::<AnnouncedDeadlines>(value),
+        Table::Meta if key.starts_with(DELETED_OBJECT) => is::<DeletedObject>(value),
         Table::Keys => is_id && is::<KeyRecord>(value),
         Table::Versions => is::<VersionRecord>(value),
         Table::CertificateChains => key.len() == 20 && is::<CertificateChain>(value),
         Table::ObjectAttributes => key.len() == 48,
+        Table::DuplicateNames => key.len() == 32,
         Table::Aliases => alias_of(key).is_some() && is::<KeyId>(value),
         Table::Principals => is_id && is::<PrincipalRecord>(value),
         Table::PrincipalNames | Table::CertificateNames => is_text && is::<PrincipalId>(value),

@@ -112,8 +112,8 @@ fn of_command(command: CommandName, change: &Change) -> Class {
         | SyncKey | CreateImportParams | TakeImportParams | LockKeyExport | RegisterResource
         | UnregisterResource | SetKeyExpiry | SetCacheAge | SetMessageFormat | SetCertificate
         | SetPublication | SetVersionEnabled | SetVersionLimit | ActivateObject
-        | ReinstateObject | RevokeObject | UpdateObject | CreateRing | SetQuota
-        | SetDeletionFloor => Class::Routine,
+        | ReinstateObject | RevokeObject | SetObjectDate | UpdateObject | CreateRing | SetQuota
+        | SetDeletionFloor | AcknowledgeDeletions => Class::Routine,
 
         // Operating the cluster.
         InviteMember | InviteWitness | SetSite | PreferSite | ScheduleBackups

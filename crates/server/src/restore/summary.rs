@@ -152,7 +152,7 @@ impl RestoreSummary<'_> {
         }
         if self.gap == LedgerGapPolicy::DisableKeys {
             let line = "All keys are Disabled, because any of them may have been disabled later. \
-             Enable the keys that you still use.";
+             Enable every key that a client or stored data needs, however rarely.";
             lines.push(line.to_owned());
         }
         lines

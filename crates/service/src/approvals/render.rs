@@ -4,6 +4,7 @@ use super::access_context;
 use super::command_description::{description, irreversible, row_warnings};
 use crate::access::render::{hex, scope_text};
 use crate::keys::impact_report::impact;
+use crate::keys::name_warnings;
 use crate::keys::render::name_of;
 use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
@@ -91,7 +92,7 @@ pub fn approval(
                 description(state, record, instance) + &row_warnings(state, record, point.now)
             }
             _ => description(state, record, instance),
-        },
+        } + &name_warnings::of_request(state, record),
         irreversible: match now {
             ApprovalState::Open => {
                 irreversible(state, record, instance, point.now.at_ms).unwrap_or_default()
@@ -158,6 +159,9 @@ pub fn detailed(
     let mut context = if may_list { access_context::of(state, point, record) } else { Vec::new() };
     if may_list && shown.state == ApprovalState::Open.name() {
         context.extend(super::lockout::warning(state, point, record));
+    }
+    if may_see && shown.state == ApprovalState::Open.name() {
+        context.extend(crate::keys::holders::of_request(state, record, point.now.at_ms));
     }
 
     v1::Approval { key_details, context, credential_problem, ..shown }

@@ -3,7 +3,7 @@
 use super::description::minute;
 use super::mail::prefixed;
 use crate::approvals::{access_context, render};
-use crate::keys::impact_report::RECENT_DAYS;
+use crate::keys::holders::{self, RECENT_DAYS};
 use crate::request::read_point::ViewAndTime;
 use crate::time::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
@@ -26,7 +26,11 @@ impl ApprovalRequestSummary {
     pub(super) fn of(state: &State<'_>, point: &ViewAndTime, record: &ApprovalRecord) -> Self {
         Self {
             request: v1::Approval {
-                context: access_context::of(state, point, record),
+                context: [
+                    access_context::of(state, point, record),
+                    holders::of_request(state, record, point.now.at_ms),
+                ]
+                .concat(),
                 ..render::approval(state, point, record, PrincipalId::NOBODY)
             },
             impact: render::key_details(state, point, record).and_then(|key| key.impact),
@@ -80,6 +84,7 @@ impl ApprovalRequestSummary {
                 "recent": recent.collect::<Vec<_>>(),
                 "usage_gaps": impact.usage_gaps.iter().map(gap_json).collect::<Vec<_>>(),
                 "registrations": registrations.collect::<Vec<_>>(),
+                "holder_notes": holder_notes(impact),
                 "registration_count": impact.registrations.len(),
             })
         });
@@ -117,7 +122,12 @@ fn usage_text(impact: &v1::ImpactAnswer) -> String {
         false => section(&heading, &impact.recent, use_text),
     };
     text.extend(impact.usage_gaps.iter().map(|gap| prefixed("! ", "  ", &gap.description)));
+    text.extend(holder_notes(impact).iter().map(|note| prefixed("! ", "  ", note)));
     text
+}
+
+fn holder_notes(impact: &v1::ImpactAnswer) -> &[String] {
+    impact.holders.as_ref().map_or(&[], |holders| &holders.notes)
 }
 
 fn gap_json(gap: &v1::UsageGap) -> Value {

@@ -239,11 +239,11 @@ fn of_key(
             let limit = limit.unwrap_or(VERSIONS_PER_KEY);
             let (meaning, command) = match limit {
                 MAX_VERSIONS_PER_KEY => (
-                    "At the limit, the key can no longer be rotated. Trim old versions, or create a new key for new data.",
+                    "At the limit, the key can no longer be rotated. Create a new key for new data, or trim old versions that no stored data key or backup needs.",
                     "conclave key create".to_owned(),
                 ),
                 _ => (
-                    "At the limit, the key can no longer be rotated. Raise the limit, or trim old versions.",
+                    "At the limit, the key can no longer be rotated. Raise the limit, or trim old versions that no stored data key or backup needs.",
                     format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}"),
                 ),
             };

@@ -80,11 +80,13 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::DiskNearlyFull
         | AlarmKind::DiskRunsOut
         | AlarmKind::DiskSlow
+        | AlarmKind::DuplicateNames
         | AlarmKind::ErasureFails
         | AlarmKind::ErasureOverdue
         | AlarmKind::KeyExpires
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
+        | AlarmKind::ObjectDeleted
         | AlarmKind::OffsiteBackupFails
         | AlarmKind::OffsiteRecipientsDiffer
         | AlarmKind::OffsiteRetentionFails

@@ -4,6 +4,7 @@ mod alarm_monitor;
 pub(crate) mod backup_alarm;
 mod custodian_names;
 pub mod deadlines;
+pub mod deleted_objects;
 pub mod diagnose;
 pub mod member_changes;
 pub mod member_reports;
@@ -136,6 +137,8 @@ impl ClusterHealth {
         found.extend([self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.calendar(reports).alarms(self.ctx.local().now));
         found.extend(self.unconfirmed_restore());
+        found.extend(deleted_objects::alarm(&State(&*self.ctx.replica().state())));
+        found.extend(self.duplicate_names());
         // A sealed cluster cannot commit receipts.
         found.extend(self.erasures.alarm(&self.ctx, reports).filter(|_| !is_sealed(reports)));
         found.extend(self.unsatisfiable_policy());
@@ -177,6 +180,16 @@ impl ClusterHealth {
         let next = "restore the keys and reopen the instances that are still needed; then have an \
              Administrator confirm the restore: `ConfirmRestore`";
         Some((AlarmKind::RestoreUnconfirmed, text, next.to_owned()))
+    }
+
+    /// Returns an alarm if an earlier release has stored duplicate names. It names none, since all tenants see alarms.
+    fn duplicate_names(&self) -> Option<(AlarmKind, String, String)> {
+        let text =
+            "KMIP objects of one key ring have the same name, so a client may get the wrong key";
+        let next = "delete none of them, because each may protect data; list them: conclave kmip name duplicates";
+
+        let is_found = State(&*self.ctx.replica().state()).has_duplicate_names();
+        is_found.then(|| (AlarmKind::DuplicateNames, text.to_owned(), next.to_owned()))
     }
 
     fn recovery(&self) -> Option<(AlarmKind, String, String)> {

@@ -1,5 +1,6 @@
 //! Reports what depends on a key, for review before the key is disabled or deleted.
 
+use super::holders::{self, ObjectName, RECENT_DAYS};
 use super::render;
 use super::usage_gaps::usage_gaps;
 use crate::request::read_point::ViewAndTime;
@@ -16,9 +17,6 @@ use conclave_proto::v1;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Number of days of key usage that an impact report covers.
-pub(crate) const RECENT_DAYS: u32 = 30;
-
 /// The recent uses and the registrations of a key, and when a deletion would take effect.
 pub fn impact(state: &State<'_>, point: &ViewAndTime, key: &KeyRecord) -> v1::ImpactAnswer {
     let now_ms = point.now.at_ms;
@@ -29,6 +27,7 @@ pub fn impact(state: &State<'_>, point: &ViewAndTime, key: &KeyRecord) -> v1::Im
         recent: recent(state, &point.view, key.id, now_ms),
         data_keys: state.last_use(key.id).map_or(0, |last| last.data_keys_since_yesterday(now_ms)),
         usage_gaps: usage_gaps(state, key, point.now, Some(RECENT_DAYS)),
+        holders: Some(holders::of_key(state, key, now_ms, ObjectName::Shown)),
         blocked_by: blocked_by(key, now_ms),
         destroys_at: destroys_at_ms.map(timestamp),
         purge_at: purge_at_ms.map(timestamp),

@@ -1,6 +1,8 @@
 //! Background jobs on keys, and keys as API messages.
 
+pub mod holders;
 pub mod impact_report;
+pub(crate) mod name_warnings;
 pub mod public_jwks;
 pub mod render;
 pub mod render_object;
@@ -9,4 +11,4 @@ pub mod scheduled_rotation;
 pub mod usage_counters;
 pub mod usage_gaps;
 pub(crate) mod usage_gate;
-pub(crate) mod usage_reporter;
+pub mod usage_reporter;

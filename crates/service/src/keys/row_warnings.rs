@@ -3,6 +3,7 @@
 //! None of these changes is refused, because each can be an emergency measure. A warning is the same before and after its
 //! change, so approvers see it too.
 
+use super::holders::version_warning;
 use crate::time::rfc3339;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::transit::TransitChange;
@@ -83,6 +84,18 @@ impl RowRisk {
 
     /// Returns the warning with its next step, if the risk concerns `key`.
     pub fn warning(self, state: &State<'_>, key: &KeyRecord, now: EntryTime) -> Option<String> {
+        self.row_warning(state, key, now).or_else(|| match self {
+            Self::DisabledVersion(version) => {
+                version_warning(state, key, version..=version, now.at_ms)
+            }
+            Self::MinimumVersion(oldest) if oldest > 1 => {
+                version_warning(state, key, 1..=oldest - 1, now.at_ms)
+            }
+            _ => None,
+        })
+    }
+
+    fn row_warning(self, state: &State<'_>, key: &KeyRecord, now: EntryTime) -> Option<String> {
         let id = key.id;
         let is_local = key.has_local_messages();
 

@@ -155,6 +155,9 @@ pub(super) async fn run(
     if let BulkChange::Rotate { .. } = change {
         report::warn_of_rotations(&keys);
     }
+    if let BulkChange::Disable = change {
+        report::warn_of_objects(&keys, client).await;
+    }
     if selection.dry_run {
         return Ok(report::output(change, &keys, true, &[]));
     }

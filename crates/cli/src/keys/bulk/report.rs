@@ -5,13 +5,15 @@ use super::selection::SelectedKey;
 use crate::io::output::{self, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::counted;
-use conclave_client::Error;
+use conclave_client::{Client, Error, v1};
 use conclave_conventions::exit;
 use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Maximum number of keys listed before the confirmation prompt; a longer list would bury the prompt.
 const MAX_LISTED_KEYS: usize = 20;
+/// Maximum number of objects that get a warning of their own. Each takes a call, and disabling keys can be urgent.
+const MAX_DESCRIBED_OBJECTS: usize = 5;
 
 pub(super) enum KeyResult {
     /// The change has not been tried.
@@ -39,6 +41,26 @@ pub(super) fn warn_of_rotations(keys: &[SelectedKey]) {
             count => format!(" and {count} more"),
         };
         output::warn(&format!("{}{more}: {warning}", listed.join(", ")));
+    }
+}
+
+/// Warns of the KMIP objects among the keys that will be disabled, with their clients and last fetches.
+pub(super) async fn warn_of_objects(keys: &[SelectedKey], client: &Client) {
+    let objects: Vec<_> = keys.iter().filter(|key| key.is_planned() && key.is_object).collect();
+
+    for key in objects.iter().take(MAX_DESCRIBED_OBJECTS) {
+        // A caller who may not read the impact can still disable the key.
+        let Ok(v1::ImpactAnswer { holders: Some(holders), .. }) = client.get_impact(&key.id).await
+        else {
+            break;
+        };
+        output::warn(&format!("{}: {}", key.id, holders.notes.join(" ")));
+    }
+    if !objects.is_empty() {
+        let count = counted(objects.len() as u64, "KMIP object");
+        output::warn(&format!(
+            "the selection has {count}; a client that holds a disabled object fails at its next start"
+        ));
     }
 }
 

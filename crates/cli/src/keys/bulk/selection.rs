@@ -43,6 +43,7 @@ pub(super) struct SelectedKey {
     pub(super) ring: String,
     pub(super) aliases: Vec<String>,
     pub(super) rotation_warning: String,
+    pub(super) is_object: bool,
     pub(super) result: KeyResult,
 }
 
@@ -135,6 +136,7 @@ impl KeySelection {
                 ring: key.ring,
                 aliases: key.aliases,
                 rotation_warning: key.rotation_warning,
+                is_object: key.object.is_some(),
                 result,
             }
         };

@@ -114,6 +114,7 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         // Routine work. A rekey needs a threshold of custodians anyway.
         Command::CreateInstance(_)
         | Command::CreateRing(_)
+        | Command::AcknowledgeDeletions(_)
         | Command::SetQuota(_)
         | Command::CreateImportParams(_)
         | Command::TakeImportParams(_)

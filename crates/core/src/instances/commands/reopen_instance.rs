@@ -20,6 +20,7 @@ impl CommandRules for ReopenInstance {
         }
         if instance.closing.is_some() {
             instances::set_closing(step, &instance, None);
+            step.state.clear_deleted_object(instance.id.0);
         }
         Ok(Effect::Instance(self.instance))
     }

@@ -112,13 +112,17 @@ fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
         last.at_ms = last.at_ms.max(last_ms);
     }
     records.values().for_each(|record| step.state.put_usage(id, record));
-    step.state.put_last_use(id, &last);
+
     let today = hour_of(last.at_ms) / HOURS;
     let daily = if today > day_before { limits::USAGE_PER_DAY } else { 0 };
     // A key with more versions can add more records on one day than that removes.
     let extra = if key.version_count() > limits::VERSIONS_PER_KEY { 2 * records.len() } else { 0 };
     if daily + extra > 0 {
         let kept = today.saturating_sub(limits::USAGE_DAYS - 1);
-        step.state.delete_usage_before(id, kept, daily + extra);
+        let expired = step.state.delete_usage_before(id, kept, daily + extra);
+        if step.machine.feature_level() >= feature_levels::KEY_HOLDERS {
+            last.keep_fetches(&expired);
+        }
     }
+    step.state.put_last_use(id, &last);
 }

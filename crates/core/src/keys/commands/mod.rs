@@ -1,5 +1,6 @@
 //! Commands on keys.
 
+mod acknowledge_deletions;
 mod authorize_key_use;
 mod cancel_deletion;
 mod count_uses;
@@ -41,6 +42,7 @@ use super::lifecycle::DeletionPolicyChange;
 use super::model::ImportExportFlags;
 use super::object::Revocation;
 use super::object::attributes::Attribute;
+use super::object::dates::DateKind;
 use super::operation::Operation;
 use super::transit::{NewTransitKey, TransitChange};
 use super::usage_counts::UsageReportId;
@@ -622,6 +624,9 @@ pub struct SetCertificate {
     /// The chain, or `None` to remove it.
     #[n(2)]
     pub chain: Option<CertificateChain>,
+    /// Set if the caller acts as the key's creator, who needs the action `CreateKey` instead of `UpdateKey`.
+    #[n(3)]
+    pub as_creator: Option<bool>,
 }
 
 /// Allows or forbids clients to cache branch keys; see [`super::client_cache`].
@@ -675,10 +680,27 @@ pub enum ObjectChange {
     /// Revokes the object, with a message. A second revocation has an effect only if it is the first to report a compromise.
     #[n(4)]
     Revoke(#[n(0)] Revocation, #[n(1)] String),
-    /// Undoes a revocation, if there is one.
+    /// Undoes a revocation, if there is one, and removes the end dates that have been reached.
     #[n(5)]
     Reinstate,
     /// Hides a pinned client's own object under `dual-control`, and requests its deletion.
     #[n(6)]
     Hide,
+    /// Sets a date that has not been reached, unless the object is deactivated.
+    #[n(7)]
+    SetDate(#[n(0)] DateKind, #[n(1)] u64),
+    /// Like `Reinstate`, and removes all dates except that of the activation.
+    #[n(8)]
+    ReinstateWithoutDates,
+}
+
+/// Ends the alarm for deleted objects. An ID without an unacknowledged deletion is ignored.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AcknowledgeDeletions {
+    /// The deleted objects.
+    #[n(0)]
+    pub keys: Vec<KeyId>,
+    /// The instances that were closed with their objects.
+    #[n(1)]
+    pub instances: Vec<InstanceId>,
 }

@@ -2,11 +2,13 @@
 
 use super::set_alias::{alias_successor, hand_over};
 use super::{AliasRelease, DeleteKey};
+use crate::access::caller::CredentialRef;
 use crate::approvals::description::format_values::duration;
 use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::feature_levels;
 use crate::keys::lifecycle::{self, DeletionPolicy, KeyAction};
 use crate::keys::model::{Deletion, KeyRecord};
+use crate::keys::object::deleted::DeletedObject;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
@@ -55,6 +57,9 @@ impl CommandRules for DeleteKey {
                     return Err(Refusal::NotFound { what: ObjectKind::Key });
                 }
                 successor = Some((key.clone(), found));
+            }
+            if !Mutant::DeletionRaisesNoAlarm.active() {
+                record_deleted_object(step, who, key);
             }
             key.deletion = Some(Deletion {
                 requested_at_ms: now_ms,
@@ -117,6 +122,33 @@ impl CommandRules for DeleteKey {
         // A deletion that is pending in the restored state is always cancelled.
         RestoreRule::Holds(&[ReappliedChange::DisabledKeys, ReappliedChange::PurgedKeys])
     }
+}
+
+/// Records the deletion of an object in service, unless its own client destroys it before activating it, as KMIP allows.
+fn record_deleted_object(step: &mut ApplyContext, who: &Authenticated, key: &KeyRecord) {
+    if step.machine.feature_level() < feature_levels::KEY_HOLDERS || !key.is_object_in_service() {
+        return;
+    }
+
+    let is_active = key.object_status().is_some_and(|status| status.is_active(step.now_ms));
+    if is_active || !is_by_client(step, who, key) {
+        let place = Some((key.ring, key.id));
+        let deleted = DeletedObject { instance: key.instance, key: place, at_ms: step.now_ms };
+        step.state.put_deleted_object(&deleted);
+    }
+}
+
+/// Whether the requester has used a certificate, as every KMIP client does, and has the object's key ring as its home.
+fn is_by_client(step: &ApplyContext, who: &Authenticated, key: &KeyRecord) -> bool {
+    let state = step.read();
+    let credential = match who.credential() {
+        Some(CredentialRef::Approval(id)) => state.approval(*id).map(|request| request.credential),
+        other => other.cloned(),
+    };
+
+    let requester = state.principal(who.caller().principal());
+    matches!(credential, Some(CredentialRef::Certificate(..)))
+        && requester.is_some_and(|client| client.home_ring(key.instance) == Some(key.ring))
 }
 
 /// Refuses to delete a key that is under retention, or that has registered resources unless `force` is set.

@@ -1,16 +1,26 @@
 //! Objects: secrets whose bytes never change, and which have attributes and a status. Clients of KMIP store their keys as
-//! objects. The state machine does not interpret the attributes.
+//! objects. The state machine interprets only their names, types and links.
 
 pub mod attributes;
+pub mod dates;
+pub mod deleted;
+pub(crate) mod duplicates;
+pub mod earlier_id;
 pub(crate) mod hide;
+pub mod names;
+pub mod pair;
+pub mod provenance;
+pub mod replacement;
 
 use minicbor::{Decode, Encode};
 
 use super::lifecycle::KeyState;
 use super::model::KeyRecord;
 use super::operation::Operation;
+use crate::ids::KeyId;
 use crate::machine::outcome::KeyKindProblem;
 use attributes::Attribute;
+use dates::ObjectDates;
 
 /// What makes a new secret an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -24,6 +34,41 @@ pub struct NewObject {
     /// When the object becomes active; 0 stands for its creation.
     #[n(2)]
     pub active_from_ms: Option<u64>,
+    /// Set if the object moves here from another server.
+    #[n(3)]
+    pub provenance: Option<provenance::Provenance>,
+    /// The dates that limit the object's use.
+    #[n(4)]
+    pub dates: Option<ObjectDates>,
+    /// The object whose names and dates the new one takes over.
+    #[n(5)]
+    pub replaces: Option<Replacement>,
+    /// Set for the public half of a key pair.
+    #[n(6)]
+    pub completes: Option<PairCompletion>,
+}
+
+/// Names the object that a new one replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Replacement {
+    /// The existing object.
+    #[n(0)]
+    pub key: KeyId,
+    /// The time from the creation of the new object to its activation. The other dates keep their distance from the
+    /// activation. Without an offset, all dates are copied.
+    #[n(1)]
+    pub offset_ms: Option<u64>,
+}
+
+/// What the creation of a public half does to the private one.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PairCompletion {
+    /// The private half.
+    #[n(0)]
+    pub private: KeyId,
+    /// The values of its attribute `Name`.
+    #[n(1)]
+    pub names: Vec<Attribute>,
 }
 
 /// The operations for which an object's bytes may serve as an AES key.
@@ -52,6 +97,15 @@ pub struct ObjectRecord {
     /// The client's explanation of the revocation.
     #[n(3)]
     pub revocation_message: String,
+    /// The identifier that the object had on another server.
+    #[n(4)]
+    pub earlier_id: Option<String>,
+    /// When that server created the object.
+    #[n(5)]
+    pub first_created_at_ms: Option<u64>,
+    /// The names that the object last lost because others had taken them while it was hidden.
+    #[n(6)]
+    pub lost_names: Option<Vec<String>>,
 }
 
 /// The status of an object. Ledgers store it and outlast an erasure, so it has no text.
@@ -70,6 +124,9 @@ pub struct ObjectStatus {
     /// How often the attributes have changed.
     #[n(3)]
     pub attribute_changes: u64,
+    /// The dates that limit the object's use, if it has any.
+    #[n(4)]
+    pub dates: Option<ObjectDates>,
 }
 
 /// Why an object is revoked.
@@ -86,22 +143,31 @@ pub struct Revocation {
 impl NewObject {
     /// Returns the record of the new object.
     pub fn record(&self, now_ms: u64) -> ObjectRecord {
-        ObjectRecord {
+        let mut record = ObjectRecord {
             attributes: self.attributes.clone(),
             ciphers: self.ciphers,
+            lost_names: None,
             status: ObjectStatus {
                 active_from_ms: self.active_from_ms.map(|ms| if ms == 0 { now_ms } else { ms }),
+                dates: self.dates.and_then(ObjectDates::if_any),
                 ..ObjectStatus::default()
             },
             revocation_message: String::new(),
+            earlier_id: None,
+            first_created_at_ms: None,
+        };
+
+        if let Some(provenance) = &self.provenance {
+            provenance.apply_to(&mut record, now_ms);
         }
+        record
     }
 }
 
 impl ObjectStatus {
-    /// Whether the object may protect new data, if its key is enabled.
+    /// Whether the object has been activated, and not deactivated since.
     pub fn is_active(&self, now_ms: u64) -> bool {
-        self.revoked.is_none() && self.active_from_ms.is_some_and(|from_ms| from_ms <= now_ms)
+        !self.is_deactivated(now_ms) && self.active_from_ms.is_some_and(|from_ms| from_ms <= now_ms)
     }
 
     /// Updates the status for a key that enters `state`.
@@ -115,16 +181,21 @@ impl ObjectStatus {
 impl ObjectRecord {
     /// The texts of the attribute `Name`, by which people know the object.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.attributes.iter().filter_map(|it| match &it.value {
-            attributes::AttributeValue::Text(text) if it.name == "Name" => Some(&**text),
-            _ => None,
-        })
+        self.attributes.iter().filter_map(Attribute::as_name)
     }
 
     /// Returns why the object cannot perform an operation other than its export.
     pub(super) fn problem_with(&self, operation: Operation, now_ms: u64) -> Option<KeyKindProblem> {
         match operation {
-            Operation::Decrypt if self.ciphers.decrypts => None,
+            Operation::Decrypt if self.ciphers.decrypts => {
+                let is_early = self.status.dates().process_from_ms > Some(now_ms);
+                is_early.then_some(KeyKindProblem::ObjectNotStarted)
+            }
+            Operation::Encrypt
+                if self.ciphers.encrypts && self.status.dates().has_ended(now_ms) =>
+            {
+                Some(KeyKindProblem::ObjectEnded)
+            }
             Operation::Encrypt if self.ciphers.encrypts => {
                 (!self.status.is_active(now_ms)).then_some(KeyKindProblem::ObjectInactive)
             }

@@ -268,6 +268,9 @@ pub enum Effect {
     /// Auto-unseal was disabled, or its use was recorded.
     #[n(32)]
     AutoUnseal,
+    /// Deletions of objects were acknowledged.
+    #[n(33)]
+    DeletionsAcknowledged,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {

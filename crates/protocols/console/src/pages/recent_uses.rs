@@ -17,6 +17,8 @@ pub(super) struct RecentUses {
     pub(super) data_keys: u64,
     /// The periods in which uses may be missing.
     pub(super) gaps: Vec<v1::UsageGap>,
+    /// Who may hold the key despite its silence.
+    pub(super) holder_notes: Vec<String>,
 }
 
 impl RecentUses {
@@ -35,6 +37,10 @@ impl RecentUses {
             recent: recent.collect(),
             omitted: impact.map_or(0, |impact| impact.recent.len().saturating_sub(ROWS)),
             data_keys: impact.map_or(0, |impact| impact.data_keys),
+            holder_notes: impact
+                .and_then(|impact| impact.holders.clone())
+                .unwrap_or_default()
+                .notes,
             gaps: impact.map(|impact| impact.usage_gaps.clone()).unwrap_or_default(),
         }
     }

@@ -88,7 +88,13 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::AlreadyExists { what: ObjectKind::Alias } => {
             "choose another name; a deleted key keeps its aliases until it is purged"
         }
+        Refusal::AlreadyExists { what: ObjectKind::ObjectIdentifier } => {
+            "keep the two objects in different key rings; a deleted object keeps its identifier until it is purged"
+        }
         Refusal::AlreadyExists { .. } => "choose another name",
+        Refusal::NameTaken { .. } => {
+            "use that object, or choose another name; to move the name, see: conclave manual clients/kmip"
+        }
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
             KeyKindProblem::Secret => "export the secret: `ExportKey`; or use another key",
@@ -105,12 +111,26 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             }
             KeyKindProblem::CacheOff => "allow clients to cache branch keys: `SetCacheAge`",
             KeyKindProblem::NoObject => "use a key that was created through KMIP",
-            KeyKindProblem::ObjectBytes => "let the KMIP client create a new object",
+            KeyKindProblem::ObjectBytes => {
+                "let the KMIP client create a new object, or replace it with ReKey"
+            }
             KeyKindProblem::ObjectUsage => "use an AES object whose usage mask has the operation",
             KeyKindProblem::ObjectInactive => {
                 "let the KMIP client activate it, or undo its revocation: `UpdateObject`"
             }
             KeyKindProblem::ObjectActivated => "see its status: `GetKey`",
+            KeyKindProblem::ObjectNotStarted => {
+                "wait for that date, or let the KMIP client change it"
+            }
+            KeyKindProblem::ObjectEnded => {
+                "let the KMIP client send ReKey with an Offset or new dates, or remove the date: `UpdateObject`"
+            }
+            KeyKindProblem::ObjectDateFinal => {
+                "create a new object, or undo the deactivation: `UpdateObject`"
+            }
+            KeyKindProblem::ObjectReplaced => {
+                "use its replacement, which its attribute Link names: `GetKey`"
+            }
             KeyKindProblem::FixedAttribute => "change another attribute, or create a new object",
             KeyKindProblem::ChosenIv => "omit the IV, so that the node generates one",
             KeyKindProblem::CacheUnderLimit => {
@@ -169,13 +189,13 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::Transit(_) => "read the key's versions and transit settings: `GetKey`",
         Refusal::VersionLimit { limit: Some(conclave_core::limits::MAX_VERSIONS_PER_KEY) } => {
-            "trim old versions, which makes room once they are erased, or create a new key"
+            "create a new key, or trim old versions that no stored data key or backup needs, which makes room once they are erased"
         }
         Refusal::VersionLimit { .. } => {
-            "trim old versions, which makes room once they are erased, or raise the key's limit (--max-versions): `SetVersionLimit`"
+            "trim old versions that no stored data key or backup needs, which makes room once they are erased, or raise the key's limit (--max-versions): `SetVersionLimit`"
         }
         Refusal::VersionLimitRange { .. } => {
-            "choose a limit in that range; for a lower one, trim old versions and wait until they are erased"
+            "choose a limit in that range; for a lower one, trim old versions that no stored data key or backup needs, and wait until they are erased"
         }
         Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
         Refusal::NodeRemoved { .. } => "give the new node a different node ID",

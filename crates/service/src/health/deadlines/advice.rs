@@ -1,10 +1,9 @@
 //! Describes a deadline for people, with the command that prevents it.
 
 use super::credentials::{final_ms, lifetime_ms};
+use super::{certificate_advice, undated};
 use crate::access::render::{self, name_of, scope_text};
 use crate::request::read_point::ViewAndTime;
-use conclave_core::access::credentials::Credential;
-use conclave_core::access::model::PrincipalRecord;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::approvals::ApprovalPolicySource;
 use conclave_core::approvals::roster::{VoterLogin, visit_voters};
@@ -15,7 +14,6 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::limits::{DAY_MS, MAX_VERSIONS_PER_KEY, TOKEN_LIFE_MS};
 use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
-use conclave_formats::names::CertName;
 use conclave_formats::values::duration;
 use conclave_formats::values::shell::options;
 use conclave_formats::values::time::UtcTime;
@@ -49,6 +47,7 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         | DeadlineKind::CaCertificate
         | DeadlineKind::KeyExpiry => "expires",
         DeadlineKind::Share | DeadlineKind::SiteDrill => "is due for a drill",
+        DeadlineKind::ObjectEnd => "reaches the end date that its KMIP client has set",
         DeadlineKind::KeyCertificate => "needs a new certificate",
         DeadlineKind::VersionLimit => "runs out of versions",
         DeadlineKind::UsageLimit => "reaches its usage limit",
@@ -86,6 +85,11 @@ impl<'a> Advisor<'a> {
                 "conclave operator drill --without-site NAME",
             ),
             DeadlineSubject::Cluster => advice("the Administrators' access", "", RECOVER),
+            DeadlineSubject::Token(_, owner) if detail == undated::NO_CREDENTIAL => {
+                let who = self.argument(*owner);
+                let with = options([("token-out", format!("{who}-new.token"))]);
+                self.of_locked_out(*owner, &format!("conclave token create {who}{with}"))
+            }
             DeadlineSubject::Token(id, owner) => match self.state.token(*id) {
                 Some(token) => self.of_token(&token),
                 None => {
@@ -93,7 +97,9 @@ impl<'a> Advisor<'a> {
                     advice(format!("the token {id} of {name}"), id, "conclave operator upcoming")
                 }
             },
-            DeadlineSubject::Certificate(owner) => self.of_certificate(*owner),
+            DeadlineSubject::Certificate(owner) => {
+                self.of_certificate(*owner, deadline.at_ms, detail)
+            }
             DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline.at_ms),
             DeadlineSubject::Node(id) => of_node(deadline.kind, *id, detail),
             DeadlineSubject::Share(index) => advice(
@@ -242,33 +248,38 @@ impl<'a> Advisor<'a> {
         advice(format!("the token {id} of {name}"), id, next)
     }
 
-    fn of_certificate(&self, owner: PrincipalId) -> Advice {
+    fn of_certificate(&self, owner: PrincipalId, at_ms: u64, detail: &str) -> Advice {
         let name = name_of(self.state, owner);
-        let credentials = self.state.principal(owner).into_iter();
-        // The name in a certificate need not be that of its principal.
-        let named =
-            credentials.flat_map(|it| it.credentials().collect::<Vec<_>>()).find_map(|it| {
-                let Credential::Certificate(uri) = it else { return None };
-                CertName::parse(&uri).ok()?;
-                uri.rsplit('/').next().map(str::to_owned)
-            });
-        let is_pinned =
-            |it: &PrincipalRecord| named.is_none() && it.credentials().any(|it| it.is_pin());
-        let command = match self.state.principal(owner).filter(is_pinned) {
-            Some(client) => {
-                let home = client.home_instance.and_then(|it| self.state.instance(it));
-                format!(
-                    "conclave kmip enroll {name}{} --dir {name}-renewed",
-                    options([("instance", home.map(|it| it.name).unwrap_or_default())])
-                )
+        let subject = format!("the client certificate of {name}");
+
+        match self.state.principal(owner) {
+            Some(client) if detail == undated::NO_CREDENTIAL => {
+                self.of_locked_out(owner, &certificate_advice::pin_file(self.state, &client))
             }
-            None => format!(
-                "conclave pki issue --dir pki{} --renew",
-                options([("principal", named.unwrap_or_else(|| name.clone()))])
-            ),
-        };
-        let next = format!("{command}  # then give the files to the client");
-        advice(format!("the client certificate of {name}"), &name, next)
+            Some(client) if detail == undated::NO_DATE => {
+                let next = certificate_advice::missing_date(self.state, &client);
+                advice(format!("{subject}, whose expiry is unknown"), name, next)
+            }
+            client => {
+                let now_ms = self.point.now.rights_ms();
+                let next = client.and_then(|client| {
+                    certificate_advice::renewal(self.state, &client, at_ms, now_ms)
+                });
+                advice(subject, name, next.as_deref().unwrap_or("conclave operator upcoming"))
+            }
+        }
+    }
+
+    fn of_locked_out(&self, owner: PrincipalId, command: &str) -> Advice {
+        let name = name_of(self.state, owner);
+        let next = format!(
+            "{command}  # or another credential; disable the principal instead if it is retired"
+        );
+        advice(
+            format!("the principal {name}, which has no credential for its next start"),
+            name,
+            next,
+        )
     }
 
     fn of_binding(&self, grant: &Grant, at_ms: u64) -> Advice {
@@ -323,11 +334,14 @@ impl<'a> Advisor<'a> {
                 limit.saturating_mul(10).min(MAX_VERSIONS_PER_KEY)
             )
         } else {
-            "conclave key create  # a new key for new data; or trim old versions through the transit API"
+            "conclave key create  # a new key for new data; keep the old one for the data keys under it"
                 .to_owned()
         };
         let next = match (kind, &key) {
             (DeadlineKind::VersionLimit, _) => more_versions,
+            (DeadlineKind::ObjectEnd, _) => {
+                format!("conclave kmip reinstate {id} --remove-dates  # unless its client replaces the key")
+            }
             (DeadlineKind::KeyCertificate, _) => {
                 format!(
                     "conclave key certificate set {id} FILE  # with a renewed certificate from your CA"
@@ -349,6 +363,9 @@ impl<'a> Advisor<'a> {
             (DeadlineKind::UsageLimit, _) => format!("conclave key rotate {id}"),
             (_, Some(key)) if key.has_expired_material(self.point.now.at_ms) => {
                 format!("aws kms import-key-material --key-id {id} ...  # with the same material")
+            }
+            (_, Some(key)) if key.object.is_some() && key.expires_at_ms.is_some_and(|at_ms| at_ms <= self.point.now.at_ms) => {
+                "have the KMIP client rotate to a new object and revoke this one, which it can still fetch".to_owned()
             }
             (_, Some(key)) if key.expires_at_ms.is_some_and(|it| it <= self.point.now.at_ms) => {
                 "conclave key create  # a new key for new data; the expired one still decrypts"

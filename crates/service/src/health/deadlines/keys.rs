@@ -6,6 +6,7 @@ use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
 use conclave_core::keys::certificates::Validity;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::object::replacement::is_replaced;
 use conclave_core::keys::timers;
 use conclave_core::keys::trims::PendingTrim;
 use conclave_core::keys::usage_counts::PrincipalOperationCount;
@@ -34,9 +35,11 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
         // A key that was in use up to its expiry has left an application without a key.
         let was_busy = |(used_ms, _): &(u64, u64)| used_ms.saturating_add(DAY_MS) >= at_ms;
         let is_recent = now_ms < at_ms.saturating_add(EXPIRED_SHOWN_MS);
-        let is_shown = is_recent
-            && (key.material_expires.is_some()
-                || daily_uses(state, &key, None, now_ms).iter().any(was_busy));
+        let is_shown = key.is_object_in_service()
+            || is_recent
+                && (key.material_expires.is_some()
+                    || last_wrap_ms(state, &key, None).is_some()
+                    || daily_uses(state, &key, None, now_ms).iter().any(was_busy));
         return Vec::from_iter(
             is_shown.then(|| entry(DeadlineKind::KeyExpiry, key.created_at_ms, at_ms)),
         );
@@ -59,18 +62,32 @@ pub(super) fn of_key(state: &State<'_>, stored: &KeyRecord, now_ms: u64) -> Vec<
         certificate
             .map(|it| entry(DeadlineKind::KeyCertificate, it.not_before_ms, it.not_after_ms)),
     );
+    let end_ms = object_end_ms(state, &key, now_ms);
+    found.extend(end_ms.map(|at_ms| entry(DeadlineKind::ObjectEnd, key.created_at_ms, at_ms)));
     let Some(expires_ms) = key.expires_at_ms else { return found };
     found.retain(|it| it.deadline.at_ms < expires_ms);
     let mut expiry = entry(DeadlineKind::KeyExpiry, key.created_at_ms, expires_ms);
-    // A key that no longer protects new data has been replaced, and its expiry stops nothing. Expired material
-    // stops decryption too.
+    // The expiry stops nothing if no client will protect new data with the key. Expired material stops decryption too.
     let is_near = expiry.warns_at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-    if is_near && key.material_expires.is_none() && daily_uses(state, &key, None, now_ms).is_empty()
+    if is_near
+        && key.material_expires.is_none()
+        && !key.is_object_in_service()
+        && last_wrap_ms(state, &key, None).is_none()
+        && daily_uses(state, &key, None, now_ms).is_empty()
     {
         expiry.warns_at_ms = None;
     }
     found.push(expiry);
     found
+}
+
+/// Returns the next end date of a KMIP object, or else a recent one, unless its client has revoked or replaced it.
+fn object_end_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<u64> {
+    let dates = key.object_status().filter(|status| status.revoked.is_none())?.dates?;
+    let ends = [dates.first_end_ms(), dates.active_until_ms].into_iter().flatten();
+    let end_ms = ends.clone().find(|at_ms| *at_ms > now_ms).or(ends.max())?;
+
+    (now_ms < end_ms.saturating_add(EXPIRED_SHOWN_MS) && !is_replaced(state, key)).then_some(end_ms)
 }
 
 /// Returns the validity of the certificate of the newest enabled version that has one, which replaces the older ones.
@@ -169,7 +186,10 @@ fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64
         u64::try_from((left * u128::from(span_ms)).checked_div(u128::from(uses))?).ok()
     });
     let at_ms = match left {
-        0 => days.last()?.0,
+        0 => days
+            .last()
+            .map(|(at_ms, _)| *at_ms)
+            .or_else(|| last_wrap_ms(state, key, Some(version.version)))?,
         _ => now_ms.saturating_add(left_ms.min()?),
     };
     let has_room = key.version_count() < key.version_limit();
@@ -179,6 +199,17 @@ fn usage_stop_ms(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<(u64
         None => rotates_ms.map(|due| due.saturating_add(key.publication().ahead_ms)),
     };
     replaced_ms.is_none_or(|it| at_ms <= it).then_some((version.created_at_ms, at_ms))
+}
+
+/// Returns when a principal that is not retired last encrypted with a key, or with one version of it, however long ago. A seal
+/// encrypts whenever its server starts, and may be silent in between.
+fn last_wrap_ms(state: &State<'_>, key: &KeyRecord, version: Option<u32>) -> Option<u64> {
+    let last = state.last_fetches(key.id).into_iter().find(|fetch| {
+        fetch.operation.key_use().is_some_and(|spec| spec.counts_against_limit)
+            && version.is_none_or(|version| version == fetch.newest_version)
+            && state.principal(fetch.principal).is_none_or(|principal| !principal.disabled)
+    });
+    last.map(|fetch| fetch.at_ms)
 }
 
 /// Returns the last use and the number of uses for each recent day on which a key, or one version of it, protected new data.

@@ -51,7 +51,7 @@ fn object(alias: &str) -> CreateKey {
     CreateKey { ring: ring_id("kmip"), origin, ..create_object(alias, Default::default()) }
 }
 
-fn client(script: &mut ScriptedCluster) -> ScriptedCaller<'_> {
+pub fn client(script: &mut ScriptedCluster) -> ScriptedCaller<'_> {
     script.by_certificate("db", &pin_id(&PIN), PIN)
 }
 
@@ -104,17 +104,24 @@ fn changing_what_a_client_finds_takes_two_unless_the_client_does_it() {
     let mut script = with_client(ApprovalPreset::DualControl);
     let rename = update_object("disk", ObjectChange::AddAttribute(attribute("Name", "master")));
 
-    for command in [Command::CreateKey(object("planted")), rename] {
+    let successor = create_object("successor", crate::core::object_rotation::replacing("disk"));
+    let rekey = Command::CreateKey(CreateKey { ring: ring_id("kmip"), ..successor });
+
+    for command in [Command::CreateKey(object("planted")), rename, rekey] {
         waits(script.admin().send(command.clone()));
         let effect = client(&mut script).send(command).unwrap();
         assert!(matches!(effect, Effect::Key { .. }), "{effect:?}");
     }
 
-    for (name, ring, must_wait) in [
-        ("master", ring_id("kmip"), true),
-        ("unused", ring_id("kmip"), true),
-        ("elsewhere", home().default_ring(), false),
-    ] {
+    let same_name =
+        NewObject { attributes: vec![attribute("Name", "master")], ..Default::default() };
+    let second = CreateKey { ring: ring_id("kmip"), ..create_object("second", same_name) };
+    let refused = script.admin().send(Command::CreateKey(second));
+    assert_eq!(refused, Err(Refusal::NameTaken { holder: key_id("successor") }));
+
+    for (name, ring, must_wait) in
+        [("unused", ring_id("kmip"), true), ("elsewhere", home().default_ring(), false)]
+    {
         let new = NewObject { attributes: vec![attribute("Name", name)], ..Default::default() };
         let origin = Some(ImportExportFlags { imported: false, exportable: true });
         let generated = CreateKey { ring, origin, ..create_object(name, new) };

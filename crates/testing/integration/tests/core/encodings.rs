@@ -120,6 +120,8 @@ fn the_encoding_of_records_is_stable() {
     hex(&mut table, "ImportParams", &codec::encode(&import_params()));
     hex(&mut table, "UsageRecord", &codec::encode(&usage_record()));
     hex(&mut table, "LastUse", &codec::encode(&last_use()));
+    hex(&mut table, "LastUse with an old fetch", &codec::encode(&last_use_with_fetch()));
+    hex(&mut table, "DeletedObject", &codec::encode(&deleted_object()));
     hex(&mut table, "ReportsRecord", &codec::encode(&reports_record()));
     hex(&mut table, "SubscriptionRecord", &codec::encode(&subscription_record()));
     hex(&mut table, "DeliveryRecord", &codec::encode(&delivery_record()));
@@ -296,6 +298,8 @@ fn every_example_round_trips() {
     comes_back(&import_params());
     comes_back(&usage_record());
     comes_back(&last_use());
+    comes_back(&last_use_with_fetch());
+    comes_back(&deleted_object());
     comes_back(&reports_record());
     comes_back(&subscription_record());
     comes_back(&delivery_record());

@@ -5,9 +5,9 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{Resource, authenticate, authorize};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
-    CancelDeletion, ClearClaim, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow,
-    DisableAutoUnseal, DisableKey, EnableKey, OnboardPrincipal, PurgeKey, RestoreKey,
-    RotationChange, ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
+    AcknowledgeDeletions, CancelDeletion, ClearClaim, Command, ConfirmRestore, CreateKey,
+    DeleteKey, DeleteNow, DisableAutoUnseal, DisableKey, EnableKey, OnboardPrincipal, PurgeKey,
+    RestoreKey, RotationChange, ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
@@ -225,6 +225,14 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
                 home: None,
                 roles: Vec::new(),
                 ..crate::core::onboarding::newcomer("nora", Scope::Cluster)
+            }),
+            nothing,
+        ),
+        (
+            "",
+            Command::AcknowledgeDeletions(AcknowledgeDeletions {
+                keys: vec![key],
+                instances: Vec::new(),
             }),
             nothing,
         ),

@@ -2,6 +2,7 @@
 
 use crate::core::script::*;
 use conclave_core::audit::journal::Operation;
+use conclave_core::feature_levels::KEY_HOLDERS;
 use conclave_core::ids::{MemberId, PrincipalId};
 use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::limits;
@@ -141,4 +142,54 @@ fn data_keys_of_the_last_day_are_known() {
     assert_eq!(last.data_keys_since_yesterday(script.now_ms), 25 * 10);
     assert_eq!(last.data_keys_since_yesterday(script.now_ms + 20 * HOUR), 5 * 10);
     assert_eq!(last.data_keys_since_yesterday(script.now_ms + 25 * HOUR), 0);
+}
+
+/// Returns the principal, the operation and the time of each last fetch.
+fn fetches(script: &ScriptedCluster) -> Vec<(PrincipalId, Operation, u64)> {
+    let all = script.machine.state().last_fetches(key_id("orders"));
+    all.iter().map(|fetch| (fetch.principal, fetch.operation, fetch.at_ms)).collect()
+}
+
+#[test]
+fn a_fetch_from_before_the_upgrade_outlasts_its_usage_counts() {
+    for is_upgraded in [true, false] {
+        let mut script = ScriptedCluster::at_level(KEY_HOLDERS - 1);
+        script.admin().create_key("orders").unwrap();
+        let fetched_ms = script.time().at_ms;
+        let fetch = used("ann", Operation::ExportKey, 1, fetched_ms);
+        script.cluster().send(report("a", 1, vec![fetch])).unwrap();
+
+        let expected = (principal_id("ann"), Operation::ExportKey, fetched_ms);
+        assert_eq!(fetches(&script), [expected]);
+        if is_upgraded {
+            script.raise_to(KEY_HOLDERS);
+        }
+
+        for number in 2..5 {
+            script.wait_ms(365 * DAY);
+            let other = used("bob", Operation::Rewrap, 1, script.time().at_ms);
+            script.cluster().send(report("a", number, vec![other])).unwrap();
+        }
+        assert_eq!(shown(&script).len(), 1);
+        // Members of the earlier release must compute the same record.
+        assert_eq!(fetches(&script), Vec::from_iter(is_upgraded.then_some(expected)));
+    }
+}
+
+#[test]
+fn old_fetches_beyond_the_limit_lose_only_their_principals() {
+    let mut script = shop();
+    let mut expected = Vec::new();
+
+    for number in 1..=limits::OLD_FETCHES_PER_KEY as u64 + 5 {
+        script.wait_ms(100 * DAY);
+        let fetch = used(&format!("host-{number}"), Operation::Decrypt, 1, script.time().at_ms);
+        expected.insert(0, (fetch.principal, fetch.operation, fetch.last_ms));
+        script.cluster().send(report("a", number, vec![fetch])).unwrap();
+    }
+
+    // One fetch still has its usage count, and one stands for the four oldest.
+    expected.truncate(limits::OLD_FETCHES_PER_KEY + 2);
+    expected.last_mut().unwrap().0 = PrincipalId::NOBODY;
+    assert_eq!(fetches(&script), expected);
 }

@@ -115,14 +115,10 @@ async fn a_usage_limit_is_forecast_only_for_a_key_that_refuses_at_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_expiring_key_raises_the_alarm_only_while_it_protects_new_data() {
+async fn an_expiring_key_raises_the_alarm_only_if_it_has_protected_data() {
     let (cluster, carol) = cluster().await;
     let key = key(&carol, 0, Some(99)).await;
-    let ciphertext = carol.encrypt_bytes(&key, b"x").await.unwrap();
-    pass_ms(&cluster, 0).await;
     pass_ms(&cluster, 69 * DAY_MS).await;
-    carol.decrypt_bytes(&ciphertext).await.unwrap();
-    pass_ms(&cluster, 0).await;
     assert_eq!(carol.days("key_expiry").await, [(99, false)]);
     carol.encrypt_bytes(&key, b"x").await.unwrap();
     pass_ms(&cluster, 0).await;
@@ -169,6 +165,38 @@ async fn a_certificate_is_announced_also_after_its_key_has_rotated() {
     assert_eq!(carol.days("key_certificate").await, [(90, true)]);
     pass_ms(&cluster, 30 * DAY_MS).await;
     assert_eq!(carol.days("key_certificate").await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_dates_of_a_silent_object_are_announced_until_it_is_replaced() {
+    use v1::create_object_request::Source;
+
+    let (cluster, carol) = cluster().await;
+    let start_ms = cluster.time().at_ms;
+    let day = |number: u64| Some(conclave_service::time::timestamp(start_ms + number * DAY_MS));
+    let first = v1::CreateObjectRequest {
+        source: Some(Source::RandomBytes(32)),
+        active_from: day(0),
+        dates: Some(v1::ObjectDates {
+            process_from: None,
+            protect_until: day(90),
+            active_until: day(100),
+        }),
+        ..Default::default()
+    };
+    let key = carol.create_object(first).await.unwrap().key_id;
+    assert_eq!(carol.days("object_end").await, [(90, false)]);
+
+    pass_ms(&cluster, 95 * DAY_MS).await;
+    assert_eq!(carol.days("object_end").await, [(100, true)]);
+
+    let source =
+        Source::Replacement(v1::ObjectReplacement { key, random_bytes: 32, offset_s: Some(0) });
+    carol
+        .create_object(v1::CreateObjectRequest { source: Some(source), ..Default::default() })
+        .await
+        .unwrap();
+    assert_eq!(carol.days("object_end").await, [(185, false)]);
 }
 
 /// Returns a signing key whose new versions wait for 30 days.

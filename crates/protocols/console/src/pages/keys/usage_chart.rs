@@ -27,6 +27,8 @@ pub(super) struct UsageChart {
     pub(super) is_known: bool,
     /// The periods in which uses may be missing.
     pub(super) gaps: Vec<v1::UsageGap>,
+    /// Who may hold the key despite its silence.
+    pub(super) holder_notes: Vec<String>,
 }
 
 /// One segment of a stacked bar in the usage chart: the uses of one colour's principals on one day.
@@ -89,6 +91,7 @@ pub(super) fn of(usage: &v1::UsageAnswer, now_ms: u64) -> UsageChart {
         data_keys: usage.data_keys,
         // The response to a refused call is empty.
         is_known: usage.log_index > 0,
+        holder_notes: usage.holders.clone().unwrap_or_default().notes,
         gaps: usage.usage_gaps.clone(),
     }
 }

@@ -286,6 +286,7 @@ pub fn commands() -> Vec<Command> {
             jwt_algorithm: Some("RS256".into()),
         }),
         Command::SetCertificate(SetCertificate {
+            as_creator: None,
             key: key_id("orders"),
             version: 2,
             chain: Some(crate::core::script::certificate_chain("shop")),
@@ -316,6 +317,10 @@ pub fn commands() -> Vec<Command> {
         suspend("bob"),
         Command::OnboardPrincipal(crate::core::onboarding::newcomer("nora", Scope::Cluster)),
         set_message_format("orders", 2),
+        Command::AcknowledgeDeletions(AcknowledgeDeletions {
+            keys: vec![key_id("orders")],
+            instances: vec![home()],
+        }),
     ]
 }
 
@@ -496,6 +501,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::SetSuspension(_) => 105,
         Command::OnboardPrincipal(_) => 106,
         Command::SetMessageFormat(_) => 107,
+        Command::AcknowledgeDeletions(_) => 108,
     }
 }
 
@@ -571,6 +577,10 @@ pub fn new_object() -> NewObject {
     NewObject {
         attributes: attributes.collect(),
         ciphers: CipherUses { encrypts: false, decrypts: true },
+        provenance: None,
+        completes: None,
         active_from_ms: Some(DAY),
+        dates: None,
+        replaces: None,
     }
 }

@@ -58,6 +58,7 @@ pub fn effects() -> Vec<Effect> {
         Effect::RestoreConfirmed,
         Effect::HistoryDropped,
         Effect::AutoUnseal,
+        Effect::DeletionsAcknowledged,
     ]
 }
 
@@ -90,6 +91,7 @@ pub fn place_of_effect(effect: &Effect) -> usize {
         Effect::ImportParams { .. } => 24,
         Effect::BackupsScheduled => 25,
         Effect::RestoreConfirmed => 30,
+        Effect::DeletionsAcknowledged => 33,
         Effect::HistoryDropped => 31,
         Effect::AutoUnseal => 32,
         Effect::Subscription(_) => 26,
@@ -173,6 +175,7 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::ExpiryInThePast,
         Refusal::VersionLimitRange { versions: 150 },
         Refusal::Limit { what: LimitKind::Labels, limit: 20 },
+        Refusal::NameTaken { holder: key_id("disk") },
         Refusal::NodeRemoved { node_id: 6 },
         Refusal::Precondition(PreconditionProblem::HoldsKeys(2)),
         Refusal::NotReadmitted { why: ReadmissionRefusal::TooOften },
@@ -246,11 +249,12 @@ pub fn position_of_refusal(refusal: &Refusal) -> usize {
         Refusal::ExpiryInThePast => 59,
         Refusal::VersionLimitRange { .. } => 60,
         Refusal::Limit { .. } => 61,
-        Refusal::NodeRemoved { .. } => 62,
-        Refusal::Precondition(_) => 63,
-        Refusal::NotReadmitted { .. } => 64,
-        Refusal::TimeHeld => 65,
-        Refusal::Superseded => 66,
+        Refusal::NameTaken { .. } => 62,
+        Refusal::NodeRemoved { .. } => 63,
+        Refusal::Precondition(_) => 64,
+        Refusal::NotReadmitted { .. } => 65,
+        Refusal::TimeHeld => 66,
+        Refusal::Superseded => 67,
     }
 }
 

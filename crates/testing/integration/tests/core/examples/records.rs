@@ -25,6 +25,7 @@ use conclave_core::instances::model::{
     ImportParams, ImportParamsFetchLimit, InstanceClosure, InstanceRecord, KeyPolicySweepCursor,
     KeyStateCounts, Quota, RingRecord,
 };
+use conclave_core::keys::fetches::Fetch;
 use conclave_core::keys::history::{
     CustodianRecoveryStatus, EventKind, EventRecord, HistoryRecord, Tombstone,
 };
@@ -33,6 +34,7 @@ use conclave_core::keys::model::{
     Deletion, DeletionTimerHold, ImportExportFlags, KeyRecord, RegistrationRecord, Rotation,
     UsageLimit, VersionRecord,
 };
+use conclave_core::keys::object::deleted::DeletedObject;
 use conclave_core::keys::usage_counts::{
     LastUsageReportIds, LastUse, PrincipalOperationCount, UsageRecord, UsageReportId,
 };
@@ -276,7 +278,22 @@ pub fn usage_record() -> UsageRecord {
 }
 
 pub fn last_use() -> LastUse {
-    LastUse { at_ms: START_MS, data_keys: BTreeMap::from([(500_000, 7)]) }
+    LastUse { at_ms: START_MS, data_keys: BTreeMap::from([(500_000, 7)]), old_fetches: None }
+}
+
+pub fn last_use_with_fetch() -> LastUse {
+    let PrincipalOperationCount { principal, operation, last_ms, .. } = usage_record().uses[0];
+    let fetch =
+        Fetch { principal, operation, at_ms: last_ms, oldest_version: 1, newest_version: 2 };
+    LastUse { old_fetches: Some(vec![fetch]), ..last_use() }
+}
+
+pub fn deleted_object() -> DeletedObject {
+    DeletedObject {
+        instance: home(),
+        key: Some((ring_id("kmip"), key_id("disk"))),
+        at_ms: START_MS,
+    }
 }
 
 pub fn report() -> UsageReportId {
@@ -301,11 +318,13 @@ pub fn principal_record() -> PrincipalRecord {
                 credential: subject("okta", "bob@shop"),
                 since: 300,
                 inherited: Some([200].into()),
+                pin: None,
             },
             CredentialRecord {
                 credential: Credential::SigningKey([0x22; 32]),
                 since: 301,
                 inherited: None,
+                pin: None,
             },
         ]),
         mail: Some("bob@shop.example".into()),
@@ -531,6 +550,7 @@ pub fn machine_record() -> MachineRecord {
         backup_saved_ms: Some(START_MS),
         changes: None,
         version_limits_after: None,
+        names_scanned_to: None,
         last_opening_ms: None,
     }
 }

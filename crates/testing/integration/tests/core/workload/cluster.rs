@@ -126,6 +126,17 @@ impl Workload {
         self.by_staff(Command::ClearClaim(ClearClaim { claim }))
     }
 
+    pub(super) fn acknowledge_deletions(&mut self) -> (Caller, Command) {
+        let mut command = AcknowledgeDeletions { keys: Vec::new(), instances: Vec::new() };
+        for deleted in self.state().deleted_objects(None, 2) {
+            match deleted.key {
+                Some((_, key)) => command.keys.push(key),
+                None => command.instances.push(deleted.instance),
+            }
+        }
+        self.by_staff(Command::AcknowledgeDeletions(command))
+    }
+
     pub(super) fn note_backup(&mut self) -> (Caller, Command) {
         (Caller::Cluster, Command::NoteBackup(NoteBackup))
     }

@@ -120,6 +120,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::RaiseFeatureLevel => (1, Workload::raise_feature_level),
         K::ScheduleBackups => (1, Workload::schedule_backups),
         K::ChangeSites => (2, Workload::change_sites),
+        K::AcknowledgeDeletions => (1, Workload::acknowledge_deletions),
         K::ClearClaim => (1, Workload::clear_claim),
         K::NoteBackup => (1, Workload::note_backup),
         K::RecordBucket => (1, Workload::record_bucket),

@@ -166,6 +166,7 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
         SetMessageFormat => json!({"key": w.key().await.id, "messageFormat": w.pick(&[0, 1, 2])}),
         SetCacheAge => json!({"key": w.key().await.id, "maxCacheAgeS": w.maybe(60)}),
 CreateObject => json!({"material": w.material(w.pick(&[32, 32, 7])), "decrypts": w.maybe(true)}),
+ImportObject => json!({"identifier": w.below(40).to_string(), "object": {"material": w.material(w.pick(&[32, 32, 7])), "decrypts": w.maybe(true)}}),
 LocateObjects => json!({"attributes": [{"name": "Name", "text": w.name()}]}),
 UpdateObject if w.chance(50) => json!({"key": object(w).await, "revoke": {"code": 1}}),
 UpdateObject => json!({"key": object(w).await, w.pick(&["addAttribute", "deleteAttribute"]): {"name": "Name", "text": "disk"}}),
@@ -534,6 +535,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         InviteWitness => json!({"node": 9}),
         SetSite => json!({"node": 1, "site": w.maybe("east")}),
         EndOffsiteBackups => json!({}),
+        AcknowledgeDeletions => json!({"keyIds": [id]}),
         PreferSite | RecordSiteDrill => json!({"site": w.maybe("east")}),
         ScheduleBackups => {
             json!({"schedule": w.maybe(json!({"everyS": DAY_S, "keep": 3, "folder": "/backups"}))})
@@ -547,6 +549,7 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
         | PreviewBackupSchedule
         | Diagnose
         | ListDeadlines
+        | ListDeletedObjects
         | Reload => return None,
     }))
 }

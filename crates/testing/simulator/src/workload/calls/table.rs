@@ -61,6 +61,7 @@ pub(super) fn row(call: Call) -> Row {
         }
         CreateObject | UpdateObject | LocateObjects | ExportObject | EncryptWithObject
         | DecryptWithObject => generated!(keys::object),
+        ImportObject => generated!(keys::imported_object),
 
         BatchEncrypt | RotateKey | Rewrap | BatchRewrap | BatchDecrypt => {
             generated!(crypto::rewrap)
@@ -134,6 +135,7 @@ pub(super) fn row(call: Call) -> Row {
         }
 
         InviteWitness | SetSite | PreferSite | RecordSiteDrill => generated!(sites::layout),
+        ListDeletedObjects | AcknowledgeDeletions => generated!(operator::deleted_objects),
         ClearClaim => generated!(sites::claim),
         EndOffsiteBackups => generated!(sites::end_of_uploads),
 

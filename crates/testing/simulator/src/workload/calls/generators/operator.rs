@@ -67,3 +67,13 @@ pub async fn subscription(client: &mut CallClient) -> Step {
     client.send(Operator, RemoveSubscription, json!({"name": name})).await?;
     Ok(())
 }
+
+pub async fn deleted_objects(client: &mut CallClient) -> Step {
+    let listed = client.send(Operator, ListDeletedObjects, json!({})).await?;
+
+    // The cluster ignores an ID without an unacknowledged deletion.
+    let first = listed["deletions"][0]["keyId"].as_str().filter(|id| !id.is_empty());
+    let key = first.unwrap_or("00000000-0000-4000-8000-000000000001");
+    client.send(Admin, AcknowledgeDeletions, json!({"keyIds": [key]})).await?;
+    Ok(())
+}
