@@ -81,7 +81,7 @@ pub const SECTION: Section = Section {
         count(
             "AWS: JSON values in a request",
             aws::MAX_JSON_VALUES,
-            Size(|node, n| node.aws("ListKeys", values(n))),
+            Size(|node, n| node.aws("ListKeys", values(n).replace("values", "GrantTokens"))),
         ),
         size(
             "AWS: plaintext or message",

@@ -153,10 +153,11 @@ def tls_context(site, name="db", ca="pki/ca.pem", newest=ssl.TLSVersion.TLSv1_3)
 class Client:
     """One connection, with the certificate in the directory `name`."""
 
-    def __init__(self, site, name="db", minor=4, node=1, context=None, **tls):
-        plain = socket.create_connection((site.ip(node), PORT), timeout=60)
+    def __init__(self, site, name="db", minor=4, node=1, context=None, address=None, **tls):
+        address = address or (site.ip(node), PORT)
+        plain = socket.create_connection(address, timeout=60)
         context = context or tls_context(site, name, **tls)
-        self.socket = site.cleanup.enter_context(context.wrap_socket(plain, server_hostname=site.ip(node)))
+        self.socket = site.cleanup.enter_context(context.wrap_socket(plain, server_hostname=address[0]))
         self.minor, self.header = minor, {}
 
     def exchange(self, message):

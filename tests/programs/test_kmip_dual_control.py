@@ -8,6 +8,7 @@ from kmip.core.factories.attributes import AttributeFactory
 from kmip.pie.client import ProxyKmipClient
 from kmip.pie.exceptions import KmipOperationFailure
 from kmip.pie.objects import SymmetricKey
+from kmip_support import Client, creation, field, named
 
 AES = enums.CryptographicAlgorithm.AES
 KEY = bytes(range(32))
@@ -64,7 +65,12 @@ def test_a_client_lives_without_waiting_and_people_approve_the_rest(site):
     [deletion] = open_requests()
     sign(deletion)
     site.run("key", "cancel-deletion", created)
-    sign(waits("key", "enable", created))
+    request = waits("key", "enable", created)
+    assert "will be without the name" in site.run("approval", "show", request).stdout
+    sign(request)
+    assert "came back without its name" in site.run("approval", "show", request).stdout
+    assert site.json("kmip", "create", "master", "--ring", "kmip-db")["key"]["id"] == successor
+    assert client.locate(attributes=[name("master")]) == [successor]
     assert client.get(created).value == material
 
     # A renewal is one request, and repeating the first enrollment does not undo the revocation of its pin.
@@ -75,6 +81,15 @@ def test_a_client_lives_without_waiting_and_people_approve_the_rest(site):
     assert "has been revoked" in site.run(*enroll, check=False).stderr
     client = connect("renewed")
     assert client.get(registered).value == KEY and open_requests() == []
+
+    # Undo waits for nobody either. After a failure, people approve the deletion of the hidden object.
+    appliance = Client(site, address=("127.0.0.1", int(port)), name="renewed", ca="renewed/ca.pem")
+    xts = [creation(named("data")), ("get",), creation(named("tweak")), ("get",)]
+    failing = [*xts[:2], ("get", field("unique_identifier", "missing"))]
+    for items, statuses in (failing, [3, 3, 1]), (xts, [0, 0, 0, 0]):
+        results = appliance.batch(*items, batch_error_continuation_option=enums.BatchErrorContinuationOption.UNDO)
+        assert [result["result_status"] for result in results] == statuses
+    assert len(appliance.locate(named("data"))) == len(open_requests()) == 1
 
     # Neither a token nor a role on another ring has the exemption.
     sign(waits("token", "create", "db", "--token-out", "db.token"))

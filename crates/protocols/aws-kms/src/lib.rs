@@ -14,6 +14,7 @@ mod input;
 mod key_spec;
 mod keys;
 pub mod limits;
+mod list_params;
 mod material_id;
 mod request;
 pub mod signature;
@@ -100,6 +101,7 @@ impl AwsKms {
 async fn run(operation: &str, request: &mut AwsRequest, body: &[u8]) -> AwsResult<String> {
     request.parse_body(body).await?;
     let is_dry_run = dry_run::begin(request, operation)?;
+    list_params::check(operation, request.input())?;
     let outcome = route(operation, request).await;
     if is_dry_run { Err(dry_run::response(request, outcome)) } else { outcome }
 }

@@ -111,6 +111,11 @@ impl ConsoleRequest {
         self.query.get(name).map_or("", String::as_str)
     }
 
+    /// Returns the query string as it was sent, with its empty and repeated parameters.
+    pub(crate) fn raw_query(&self) -> &str {
+        self.address.split_once('?').map_or("", |(_, query)| query)
+    }
+
     /// Returns a trimmed form field, or an empty string if it is absent.
     pub(crate) fn form(&self, name: &str) -> &str {
         self.exact_form(name).trim()

@@ -7,8 +7,10 @@
 
 mod connect;
 mod error;
+pub mod follow_up;
 pub mod http_helpers;
 mod in_process_client;
+pub mod list_params;
 mod params;
 mod router;
 mod routes;

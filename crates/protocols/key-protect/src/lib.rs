@@ -114,6 +114,12 @@ async fn route(asked: &RestRequest) -> RestResult {
     }
     let operation = Operation::at((method, &path[..]));
     asked.caller.set_operation(operation);
+
+    asked.check_ring()?;
+    if let ("GET" | "HEAD", Some(supported)) = (method, list_params(&path)) {
+        asked.check_query(supported)?;
+    }
+
     // If the request names a key ring, a key in any other ring is reported as not found.
     if let ["keys", key, ..] = path[..]
         && key != "registrations"
@@ -123,6 +129,22 @@ async fn route(asked: &RestRequest) -> RestResult {
         return Err(subresources::not_in_ring(asked, ring).await);
     }
     dispatch((method, &path[..]), asked).await
+}
+
+/// Returns the query parameters of the listing at `path`.
+fn list_params(path: &[&str]) -> Option<&'static [&'static str]> {
+    Some(match path {
+        ["keys"] => {
+            &["state", "extractable", "filter", "search", "sort", "limit", "offset", "totalCount"]
+        }
+        ["keys", "registrations"] | ["keys", _, "registrations"] => {
+            &["urlEncodedResourceCRNQuery", "preventKeyDeletion", "limit", "offset", "totalCount"]
+        }
+        ["keys", _, "versions"] => &["allKeyStates", "limit", "offset", "totalCount"],
+        ["keys", _, "policies"] | ["instance", "policies"] => &["policy"],
+        ["key_rings"] => &["limit", "offset", "totalCount"],
+        _ => return None,
+    })
 }
 
 /// Fetches a key with the permission that the native `call` needs. Most calls have the name of their action.

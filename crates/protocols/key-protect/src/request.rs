@@ -8,12 +8,12 @@ use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::http_helpers::{JsonBodyError, fields, json_object, path_segments, read_body};
-use conclave_front::{CallError, InProcessClient, Params};
+use conclave_front::{CallError, InProcessClient, Params, list_params};
 use conclave_proto::{rpc, v1};
 use http::header::HOST;
 use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderMap, Method};
+use http::{HeaderMap, Method, Uri};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -22,6 +22,8 @@ use tonic::codegen::Bytes;
 
 /// The request header that selects the instance.
 pub(crate) const INSTANCE: &str = "bluemix-instance";
+/// The request header that restricts a request to a key ring.
+const RING: &str = "x-kms-key-ring";
 
 /// A parsed Key Protect request, with the means to make API calls as its sender.
 pub(crate) struct RestRequest {
@@ -29,6 +31,7 @@ pub(crate) struct RestRequest {
     /// The path segments, without the `/api/v2` prefix.
     pub(crate) path: Vec<String>,
     query: BTreeMap<String, String>,
+    uri: Uri,
     pub(crate) headers: HeaderMap,
     /// The host and port to which the client sent the request.
     pub(crate) authority: Option<Authority>,
@@ -97,6 +100,7 @@ impl RestRequest {
             method,
             path,
             query,
+            uri,
             headers,
             authority,
             body,
@@ -146,6 +150,21 @@ impl RestRequest {
         })
     }
 
+    /// Refuses the query parameters of a listing that are not among `supported`.
+    pub(crate) fn check_query(&self, supported: &[&str]) -> Result<(), RestError> {
+        list_params::check_query(self.uri.query().unwrap_or_default(), supported)
+            .map_err(|error| RestError::query(&error.name, &error.problem))
+    }
+
+    /// Refuses a key ring that [`Self::ring`] would miss, so that the request does not reach the keys of other rings.
+    pub(crate) fn check_ring(&self) -> Result<(), RestError> {
+        let ring = self.ring().unwrap_or_default();
+        if self.headers.get_all(RING).iter().any(|given| given.as_bytes() != ring.as_bytes()) {
+            return Err(RestError::header("X-Kms-Key-Ring", "must be the ID of one key ring"));
+        }
+        Ok(())
+    }
+
     pub(crate) fn query(&self, name: &str) -> Option<&str> {
         self.query.get(name).map(String::as_str)
     }
@@ -177,7 +196,7 @@ impl RestRequest {
 
     /// Returns the key ring named in the `x-kms-key-ring` header, if any.
     pub(crate) fn ring(&self) -> Option<&str> {
-        self.header("x-kms-key-ring").filter(|ring| !ring.is_empty())
+        self.header(RING).filter(|ring| !ring.is_empty())
     }
 
     /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.

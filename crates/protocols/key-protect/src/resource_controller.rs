@@ -15,6 +15,11 @@ const INSTANCES: &str = "/v2/resource_instances";
 const GROUP: &str = "default";
 /// The annotation with the name that the client gave, which need be neither unique nor a valid instance name.
 const NAME: &str = "key-protect/name";
+/// The ID of Key Protect in IBM's catalog, by which clients tell its instances from those of other services.
+const SERVICE: &str = "ee41347f-b18e-4ca6-bf80-b5467c63f9a6";
+/// The query parameters that select instances by the field of the same name.
+const FILTERS: [&str; 7] =
+    ["name", "guid", "type", "sub_type", "state", "resource_id", "resource_group_id"];
 const PAGE: usize = 100;
 /// How much of a given name goes into the instance's name. This leaves room for a suffix.
 const NAME_BYTES: usize = 50;
@@ -47,8 +52,14 @@ conclave_front::routes! {
 
 async fn groups(asked: &RestRequest) -> RestResult {
     RestRequest::principal(&asked.caller).await?;
+    // A cluster is one account, and `date` and `include_deleted` concern only deleted groups.
+    asked.check_query(&["name", "default", "account_id", "date", "include_deleted"])?;
+
     let group = json!({ "id": GROUP, "name": "Default", "default": true, "state": "ACTIVE" });
-    Ok(response::plain(StatusCode::OK, JSON, &json!({ "resources": [group] })))
+    let is_wanted = (asked.query("default").is_none() || asked.is_set("default")?)
+        && asked.query("name").is_none_or(|name| name.eq_ignore_ascii_case(GROUP));
+    let groups = Vec::from_iter(is_wanted.then_some(group));
+    Ok(response::plain(StatusCode::OK, JSON, &json!({ "resources": groups })))
 }
 
 async fn get(asked: &RestRequest, id: &str) -> RestResult {
@@ -73,6 +84,7 @@ fn shown(asked: &RestRequest, instance: &v1::Instance) -> Value {
         "sub_type": "kms",
         "account_id": "conclave",
         "region_id": "local",
+        "resource_id": SERVICE,
         "resource_group_id": GROUP,
         "created_at": date(instance.created_at.as_ref()),
         "created_by": instance.created_by,
@@ -97,12 +109,17 @@ async fn find(asked: &RestRequest, id: &str) -> Result<v1::Instance, RestError> 
 }
 
 async fn list(asked: &RestRequest) -> RestResult {
-    let filters = [("name", name as fn(&v1::Instance) -> &str), ("guid", |it| &it.id)];
-    let fits = |it: &&v1::Instance| {
-        it.closing.is_none()
-            && filters
-                .iter()
-                .all(|(filter, of)| asked.query(filter).is_none_or(|wanted| wanted == of(it)))
+    asked.check_query(&[&FILTERS[..], &["account_id", "limit", "start"]].concat())?;
+    // A creation accepts any group. An empty list would make its client create the instance again.
+    if asked.query("resource_group_id").is_some_and(|group| group != GROUP) {
+        let problem = "all instances are in the group `default`; name that group, or none";
+        return Err(RestError::query("resource_group_id", problem));
+    }
+
+    let fits = |row: &Value| {
+        FILTERS
+            .into_iter()
+            .all(|field| asked.query(field).is_none_or(|wanted| row[field] == wanted))
     };
     let limit = asked.number("limit", PAGE, PAGE)?.max(1);
     let start = asked.query("start").map(|_| asked.number("start", 0, usize::MAX)).transpose()?;
@@ -112,15 +129,17 @@ async fn list(asked: &RestRequest) -> RestResult {
     // Clients take an empty page for the last one.
     loop {
         let page = asked.caller.call::<rpc::ListInstances>(request).await?;
-        rows.extend(page.instances.iter().filter(fits).map(|it| shown(asked, it)));
+        let open = page.instances.iter().filter(|instance| instance.closing.is_none());
+        rows.extend(open.map(|instance| shown(asked, instance)).filter(fits));
         request.cursor = page.next_cursor;
         if !rows.is_empty() || request.cursor.is_none() {
             break;
         }
     }
     let next_url = request.cursor.map(|cursor| {
-        let kept = ["name", "guid", "limit"]
+        let kept = FILTERS
             .into_iter()
+            .chain(["limit"])
             .filter_map(|name| Some((name, asked.query(name)?)));
         let mut query = form_urlencoded::Serializer::new(String::new());
         format!(

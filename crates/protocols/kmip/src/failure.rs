@@ -61,6 +61,18 @@ impl Failure {
         )
     }
 
+    /// Whether another object has the name.
+    pub(crate) fn is_name_taken(&self) -> bool {
+        self.cause == Reason::AlreadyExists && self.reason == ResultReason::InvalidField
+    }
+
+    /// The standard has Invalid Field for the taken name of a new object, but Illegal Operation for that of an existing one.
+    pub(crate) fn of_attribute_change(self) -> Self {
+        let reason =
+            if self.is_name_taken() { ResultReason::IllegalOperation } else { self.reason };
+        Self { reason, ..self }
+    }
+
     pub(crate) fn unsupported(what: impl std::fmt::Display) -> Self {
         ResultReason::FeatureNotSupported.with(format!("{what} is not supported"))
     }
@@ -70,7 +82,9 @@ impl From<DecodeError> for Failure {
     fn from(error: DecodeError) -> Self {
         let reason = match error {
             DecodeError::Missing(_) => ResultReason::MissingData,
-            DecodeError::WrongType(_) => ResultReason::InvalidField,
+            DecodeError::WrongType(_)
+            | DecodeError::Repeated(_)
+            | DecodeError::Unexpected { .. } => ResultReason::InvalidField,
             _ => ResultReason::InvalidMessage,
         };
         reason.with(error.to_string())
@@ -94,6 +108,7 @@ impl From<CallError> for Failure {
             Reason::NotFound if error.object() == Some("Attribute") => R::ItemNotFound,
             Reason::Unauthenticated | Reason::TokenExpired => R::AuthenticationNotSuccessful,
             Reason::InvalidArgument | Reason::TooLarge => R::InvalidField,
+            Reason::AlreadyExists if error.object() == Some("ObjectName") => R::InvalidField,
             Reason::AlreadyExists => R::IllegalOperation,
             Reason::CiphertextInvalid => R::CryptographicFailure,
             Reason::NoQuorum

@@ -1,10 +1,13 @@
 //! Runs the batch of one request, and builds its response.
 
 use conclave_core::audit::client_request::ClientRequestId;
+use conclave_core::machine::dry_run::DryRun;
 use conclave_front::InProcessClient;
 
 use crate::failure::{Failure, ResultReason};
 use crate::limits::{MAX_BATCH_ITEMS, MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES};
+use crate::operations::batch_rules::{BatchRules, Effect};
+use crate::operations::undo::{self, CreatedObjects};
 use crate::operations::{
     self, Call, Operation, Outcome, ResponseLimit, read_version, version_item,
 };
@@ -13,6 +16,10 @@ use crate::wire::{HEADER_LEN, Item, Tag, Value, Version};
 /// Values of the Batch Error Continuation Option. The default is to stop.
 const CONTINUE: u32 = 1;
 const UNDO: u32 = 3;
+
+/// The fields of a batch item. Any other could be a filter or an identifier that belongs into the payload.
+const ITEM_FIELDS: [Tag; 4] =
+    [Tag::Operation, Tag::UniqueBatchItemId, Tag::RequestPayload, Tag::MessageExtension];
 
 /// Where a request has its version, if the fields are in the standard's order.
 const VERSION_BYTES: std::ops::Range<usize> = 16..56;
@@ -75,6 +82,12 @@ pub async fn respond(
     }
 }
 
+enum ResultStatus {
+    Success = 0,
+    Failed = 1,
+    Undone = 3,
+}
+
 struct Batch<'a> {
     version: Version,
     /// The items, each with the number of its operation.
@@ -110,107 +123,218 @@ impl<'a> Batch<'a> {
     }
 
     async fn run(&self, now_s: i64, new_client: &(dyn Fn() -> InProcessClient + Sync)) -> Response {
-        let (mut results, mut problem, mut placeholder) = (Vec::new(), None, None);
+        let clients: Vec<_> = self
+            .items
+            .iter()
+            .map(|(operation, _)| self.labeled(new_client(), *operation))
+            .collect();
+        let mut refusal = self.check_options(&clients).await.err();
+
+        let mut results = Vec::new();
         let mut size = message(self.version, now_s, Vec::new()).encoded_len();
-        let mut fatal: Option<Failure> = None;
-        for &(operation, item) in &self.items {
-            let outcome = match &fatal {
+        let mut placeholder = None;
+        let mut created = CreatedObjects::default();
+        let mut problem = None;
+        let mut is_node_unavailable = false;
+
+        for (&(operation, item), client) in self.items.iter().zip(&clients) {
+            let used_bytes = size + result_item(Some(item), Ok(Vec::new())).encoded_len();
+            let outcome = match &refusal {
                 Some(failure) => Err(failure.clone()),
-                None => {
-                    let used_bytes = size + result_item(Some(item), Ok(Vec::new())).encoded_len();
-                    let limit = ResponseLimit { max_bytes: self.max_bytes, used_bytes };
-                    self.run_item(operation, item, &mut placeholder, limit, new_client()).await
-                }
+                None => self.run_item(operation, item, &mut placeholder, used_bytes, client).await,
             };
+            match &outcome {
+                Ok(fields) if self.on_error == Some(UNDO) && creates(operation) => {
+                    created.add(fields, client)
+                }
+                Err(failure) if refusal.is_none() || results.is_empty() => {
+                    client.record_refusal(failure.cause).await
+                }
+                _ => {}
+            }
+
             let failure = outcome.as_ref().err().cloned();
             let result = result_item(Some(item), outcome);
             size += result.encoded_len();
             results.push(result);
-            let Some(Failure { reason, ref message, .. }) = failure else { continue };
-            if reason != ResultReason::ItemNotFound {
+            let Some(failure) = failure else { continue };
+
+            if failure.reason != ResultReason::ItemNotFound {
                 problem
-                    .get_or_insert_with(|| format!("{}: {message}", operations::name(operation)));
+                    .get_or_insert_with(|| format!("{}: {failure}", operations::name(operation)));
             }
+            is_node_unavailable |= failure.is_node_unavailable();
             // Without a leader, each further item would be held again.
-            if matches!(
-                reason,
-                ResultReason::GeneralFailure | ResultReason::AuthenticationNotSuccessful
-            ) {
-                fatal = failure;
+            if is_fatal(&failure) {
+                refusal = Some(failure);
+            }
+
+            if self.on_error == Some(UNDO) {
+                let succeeded = results.len() - 1;
+                let remains = Box::pin(self.undo(created, &mut results[..succeeded])).await;
+                problem = remains.or(problem);
+                break;
             }
             if self.on_error != Some(CONTINUE) {
                 break;
             }
         }
-        let is_node_unavailable = fatal.is_some_and(|it| it.is_node_unavailable());
-        Response {
-            bytes: message(self.version, now_s, results).encode(),
-            problem,
-            is_node_unavailable,
-        }
+
+        let bytes = message(self.version, now_s, results).encode();
+        Response { bytes, problem, is_node_unavailable }
     }
 
-    /// Runs one operation, and records its refusal.
+    /// Tells a client how the audit log names its item.
+    fn labeled(&self, client: InProcessClient, operation: u32) -> InProcessClient {
+        client.set_operation(Operation::at(operation));
+        if let Some(id) = self.correlation {
+            client.set_request_id(ClientRequestId::parse(id.as_bytes()));
+        }
+        client
+    }
+
+    /// Runs one operation. `used_bytes` is the size of the response without its payload.
     async fn run_item(
         &self,
         operation: u32,
         item: &Item,
         placeholder: &mut Option<String>,
-        limit: ResponseLimit,
-        client: InProcessClient,
+        used_bytes: usize,
+        client: &InProcessClient,
     ) -> Outcome {
-        client.set_operation(Operation::at(operation));
-        if let Some(id) = self.correlation {
-            client.set_request_id(ClientRequestId::parse(id.as_bytes()));
-        }
-
+        let rules = BatchRules::of(operation);
+        let limit = ResponseLimit { max_bytes: self.max_bytes, used_bytes };
         let empty = Item::structure(Tag::RequestPayload, []);
-        let mut call = Call {
-            client: client.with_errors(Failure::from),
-            version: self.version,
-            payload: item.find(Tag::RequestPayload).unwrap_or(&empty),
-            placeholder,
-            limit,
-        };
-        let outcome = match self.check_options() {
-            Ok(()) => operations::run(operation, &mut call).await,
-            Err(failure) => Err(failure),
-        };
-        let outcome = outcome.and_then(|fields| limit.check(0, &fields).map(|()| fields));
 
-        if let Err(failure) = &outcome {
-            call.client.record_refusal(failure.cause).await;
+        let outcome: Outcome = async {
+            item.allow_only(&ITEM_FIELDS)?;
+            let payload = item.optional(Tag::RequestPayload, Ok)?.unwrap_or(&empty);
+            rules.check_payload(payload)?;
+
+            let mut call = Call {
+                client: client.clone().with_errors(Failure::from),
+                version: self.version,
+                payload,
+                placeholder: &mut *placeholder,
+                limit,
+            };
+            let fields = operations::run(operation, &mut call).await?;
+            limit.check(0, &fields).map(|()| fields)
+        }
+        .await;
+
+        // The later items must not act on an earlier object instead.
+        if outcome.is_err() && rules.sets_placeholder {
+            *placeholder = None;
         }
         outcome
     }
 
-    fn check_options(&self) -> Result<(), Failure> {
-        if self.on_error == Some(UNDO) && self.items.len() > 1 {
-            return Err(Failure::unsupported("the batch option Undo"));
+    /// Refuses the whole batch, before any change, if one of its options cannot be honored.
+    async fn check_options(&self, clients: &[InProcessClient]) -> Result<(), Failure> {
+        for (_, item) in &self.items {
+            for extension in item.all(Tag::MessageExtension) {
+                if extension.optional(Tag::CriticalityIndicator, Item::boolean)? == Some(true) {
+                    return Err(Failure::unsupported("a critical message extension"));
+                }
+            }
         }
-        let is_critical =
-            |it: &Item| it.optional(Tag::CriticalityIndicator, Item::boolean) == Ok(Some(true));
-        if self.items.iter().any(|(_, item)| item.all(Tag::MessageExtension).any(is_critical)) {
-            return Err(Failure::unsupported("a critical message extension"));
+
+        if self.on_error == Some(UNDO) {
+            // Nothing can fail after the last item, so it never has to be undone.
+            let earlier = &self.items[..self.items.len() - 1];
+            undo::check_reversible(earlier)?;
+            if earlier.iter().any(|(operation, _)| creates(*operation)) {
+                Box::pin(self.try_creations(clients)).await?;
+            }
         }
         Ok(())
     }
+
+    /// Creates and destroys the batch's objects in a dry run, since a role or a policy may allow only the first step.
+    async fn try_creations(&self, clients: &[InProcessClient]) -> Result<(), Failure> {
+        let dry_run = DryRun::default();
+        let mut created = CreatedObjects::default();
+        for (index, &(operation, item)) in self.items.iter().enumerate() {
+            if !creates(operation) {
+                continue;
+            }
+
+            let client = clients[index].attaching(dry_run.clone());
+            let outcome = self.run_item(operation, item, &mut None, 0, &client).await;
+            let fields = outcome.map_err(|failure| Failure {
+                message: format!(
+                    "nothing was run, because item {} would fail: {failure}",
+                    index + 1
+                ),
+                ..failure
+            })?;
+            created.add(&fields, &client);
+        }
+
+        created.destroy().await.map_err(|(_, failure)| match is_fatal(&failure) {
+            true => failure,
+            false => ResultReason::FeatureNotSupported.with(format!(
+                "nothing was run, because a creation could not be undone ({failure}); use the batch option Stop"
+            )),
+        })
+    }
+
+    /// Undoes the items that have succeeded, and replaces their results, so that the client gets no key that is destroyed.
+    /// Returns the problem if objects may remain.
+    async fn undo(&self, created: CreatedObjects, results: &mut [Item]) -> Option<String> {
+        let problem = created.destroy().await.err().map(|(id, failure)| {
+            format!("the batch could not be undone ({failure}); destroy {id} and the objects that the batch created before it")
+        });
+
+        for (result, (_, item)) in results.iter_mut().zip(&self.items) {
+            *result = match &problem {
+                Some(problem) => {
+                    result_item(Some(item), Err(ResultReason::GeneralFailure.with(problem)))
+                }
+                None => batch_item(Some(item), ResultStatus::Undone, []),
+            };
+        }
+        problem
+    }
+}
+
+fn creates(operation: u32) -> bool {
+    BatchRules::of(operation).effect == Effect::Creates
+}
+
+/// Whether any other operation would fail in the same way.
+fn is_fatal(failure: &Failure) -> bool {
+    matches!(
+        failure.reason,
+        ResultReason::GeneralFailure | ResultReason::AuthenticationNotSuccessful
+    )
 }
 
 fn result_item(request: Option<&Item>, outcome: Outcome) -> Item {
+    match outcome {
+        Ok(fields) => {
+            let payload = Item::structure(Tag::ResponsePayload, fields);
+            batch_item(request, ResultStatus::Success, [payload])
+        }
+        Err(failure) => {
+            let reason = Item(Tag::ResultReason, Value::Enumeration(failure.reason as u32));
+            let message = Item(Tag::ResultMessage, Value::Text(failure.message));
+            batch_item(request, ResultStatus::Failed, [reason, message])
+        }
+    }
+}
+
+fn batch_item(
+    request: Option<&Item>,
+    status: ResultStatus,
+    rest: impl IntoIterator<Item = Item>,
+) -> Item {
     let echoed =
         [Tag::Operation, Tag::UniqueBatchItemId].into_iter().filter_map(|tag| request?.find(tag));
     let mut fields: Vec<Item> = echoed.cloned().collect();
-    fields.push(Item(Tag::ResultStatus, Value::Enumeration(outcome.is_err().into())));
-    match outcome {
-        Ok(payload) => fields.push(Item::structure(Tag::ResponsePayload, payload)),
-        Err(Failure { reason, message, .. }) => {
-            fields.extend([
-                Item(Tag::ResultReason, Value::Enumeration(reason as u32)),
-                Item(Tag::ResultMessage, Value::Text(message)),
-            ]);
-        }
-    }
+    fields.push(Item(Tag::ResultStatus, Value::Enumeration(status as u32)));
+    fields.extend(rest);
     Item::structure(Tag::BatchItem, fields)
 }
 

@@ -2,6 +2,9 @@
 
 use crate::params::Params;
 
+/// The parameters of the list of keys, which refuses any other.
+pub(crate) const OF_KEY_LIST: &[&str] = &["list", "after", "limit"];
+
 /// The most names in a warning.
 const MAX_NAMED: usize = 20;
 
@@ -40,7 +43,7 @@ fn known(endpoint: &[&str]) -> &'static [&'static str] {
         ["hmac", ..] => &["input", "batch_input", "key_version", "algorithm"],
         ["hash", ..] => &["input", "algorithm", "format"],
         ["random", ..] => &["bytes", "format"],
-        ["keys"] => &["list", "after", "limit"],
+        ["keys"] => OF_KEY_LIST,
         ["keys", _] => &[
             "type", "derived", "convergent_encryption", "exportable", "allow_plaintext_backup", "auto_rotate_period",
             "key_size", "parameter_set", "context",

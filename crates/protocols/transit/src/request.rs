@@ -11,6 +11,7 @@ use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{JsonBodyError, fields};
+use conclave_front::list_params::check_query;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::{rpc, v1};
 use http::header::AUTHORIZATION;
@@ -44,6 +45,7 @@ pub(crate) struct TransitRequest {
     namespace: String,
     /// The body of a write; otherwise the query.
     params: Map<String, Value>,
+    query: String,
     /// What a successful response warns of.
     pub(crate) warnings: Vec<String>,
     /// The warnings of the change that the request has made to a key.
@@ -73,7 +75,8 @@ impl TransitRequest {
                 "response wrapping is not supported; send the request without X-Vault-Wrap-TTL",
             ));
         }
-        let params = of_form(parts.uri.query().unwrap_or_default().as_bytes());
+        let query = parts.uri.query().unwrap_or_default().to_owned();
+        let params = of_form(query.as_bytes());
         let verb = match parts.method.as_str() {
             "GET" if Params::new(&params).flag("list")? => Verb::List,
             "GET" | "HEAD" => Verb::Read,
@@ -88,7 +91,12 @@ impl TransitRequest {
             client = client.with_token(token);
         }
         client.copy_headers(&parts.headers, &[approval_reason::HEADER]);
-        let namespace = header("x-vault-namespace").unwrap_or_default().trim_matches('/');
+        // A namespace that cannot be read must not select the root's keys.
+        let namespace =
+            parts.headers.get("x-vault-namespace").map_or(Ok(""), |value| value.to_str());
+        let namespace = namespace
+            .map_err(|_| Failure::bad("X-Vault-Namespace must have only ASCII characters"))?
+            .trim_matches('/');
         let namespace = if namespace == "root" { "" } else { namespace }.to_owned();
         Ok(Self {
             verb,
@@ -96,6 +104,7 @@ impl TransitRequest {
             instance: String::new(),
             namespace,
             params,
+            query,
             warnings: Vec::new(),
             key_warnings: OnceLock::new(),
             client: client.with_errors(Failure::from),
@@ -123,6 +132,11 @@ impl TransitRequest {
         }
         self.params = self.parse_json(body, MAX_JSON_VALUES, malformed).await?;
         Ok(())
+    }
+
+    /// Refuses the query parameters of a listing that are not among `supported`. Programs would not notice a warning.
+    pub(crate) fn check_query(&self, supported: &[&str]) -> TransitResult<()> {
+        check_query(&self.query, supported).map_err(|error| Failure::bad(error.to_string()))
     }
 
     /// Keeps the warnings of a change for the response, and returns the changed key.
@@ -174,7 +188,17 @@ impl TransitRequest {
     pub(crate) fn without_token(&self) -> Self {
         let (client, (token, instance, namespace, params, warnings, key_warnings)) =
             (self.client.clone().without_token(), Default::default());
-        Self { token, client, instance, namespace, params, warnings, key_warnings, verb: self.verb }
+        Self {
+            token,
+            client,
+            instance,
+            namespace,
+            params,
+            warnings,
+            key_warnings,
+            query: String::new(),
+            verb: self.verb,
+        }
     }
 
     /// Returns a client whose mutations are checked and see each other's effects, but change nothing.

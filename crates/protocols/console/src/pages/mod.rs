@@ -11,6 +11,7 @@ mod erasures;
 mod fields;
 mod instances;
 mod keys;
+mod list_params;
 mod new_instance;
 mod overview;
 mod policies;
@@ -96,6 +97,8 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         visit.caller.set_operation(Form::at(form));
         return submit(form, visit).await;
     }
+
+    list_params::check(visit, &path)?;
     match &path[..] {
         ["keys", rest @ ..] => keys::show(visit, rest).await,
         [] => overview::show(visit).await,

@@ -14,6 +14,7 @@ mod server_streaming;
 
 use crate::http_helpers::{fields, response};
 use crate::in_process_client::{InProcessClient, check_status};
+use crate::list_params;
 use crate::router::{FrontEnd, ResponseFuture};
 use body_encoding::{BodyEncoding, RpcMessageTypes};
 use conclave_formats::limits::MAX_MESSAGE;
@@ -99,6 +100,7 @@ impl Connect {
         if form.is_streaming {
             return Box::pin(server_streaming::answer(form.clone(), parts, body, client)).await;
         }
+        check_list_query(&parts)?;
         let (codec, coding, body) = match parts.method {
             Method::POST => {
                 let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;
@@ -131,6 +133,23 @@ impl Connect {
         parts.headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         Ok(Response::from_parts(parts, Body::new(Full::new(body))))
     }
+}
+
+/// Refuses a filter in the URL of a listing, which reads only its message.
+fn check_list_query(parts: &Parts) -> Result<(), ConnectError> {
+    let Some(query) = parts.uri.query() else { return Ok(()) };
+    if !["/List", "/Locate", "/Read"].iter().any(|verb| parts.uri.path().contains(verb)) {
+        return Ok(());
+    }
+
+    let supported: &[&str] = match parts.method {
+        Method::GET => &["connect", "encoding", "message", "base64", "compression"],
+        _ => &["connect", "encoding"],
+    };
+    list_params::check_query(query, supported).map_err(|error| {
+        let next = "put filters into the request message, not into the query string";
+        ConnectError::field(&error.name, &error.problem, Some(next))
+    })
 }
 
 /// Returns the encoding, compression and message of a GET request.

@@ -44,6 +44,10 @@ pub enum DecodeError {
     Missing(Tag),
     #[error("{0} has the wrong type")]
     WrongType(Tag),
+    #[error("{0} has two different values; send it once")]
+    Repeated(Tag),
+    #[error("{field} is not supported in this {structure}; remove it")]
+    Unexpected { field: Tag, structure: Tag },
 }
 
 impl Item {
@@ -51,8 +55,15 @@ impl Item {
     ///
     /// # Errors
     /// The bytes are malformed, or exceed a limit.
-    pub fn decode(mut bytes: &[u8]) -> Result<Self, DecodeError> {
-        let item = Self::read(&mut bytes, MAX_DEPTH, &mut { MAX_FIELDS })?;
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_up_to(bytes, MAX_FIELDS)
+    }
+
+    pub(crate) fn decode_up_to(
+        mut bytes: &[u8],
+        mut max_fields: usize,
+    ) -> Result<Self, DecodeError> {
+        let item = Self::read(&mut bytes, MAX_DEPTH, &mut max_fields)?;
         if bytes.is_empty() { Ok(item) } else { Err(DecodeError::Trailing) }
     }
 
@@ -139,16 +150,30 @@ impl Item {
     }
 
     pub(crate) fn field(&self, tag: Tag) -> Result<&Self, DecodeError> {
-        self.find(tag).ok_or(DecodeError::Missing(tag))
+        self.optional(tag, Ok)?.ok_or(DecodeError::Missing(tag))
     }
 
-    /// Reads a field with `read`, if it is present.
+    /// Reads a field with `read`, if it is present. Of two different values, neither may be ignored.
     pub(crate) fn optional<'a, T>(
         &'a self,
         tag: Tag,
         read: fn(&'a Self) -> Result<T, DecodeError>,
     ) -> Result<Option<T>, DecodeError> {
-        self.find(tag).map(read).transpose()
+        let mut fields = self.all(tag);
+        let Some(first) = fields.next() else { return Ok(None) };
+        if fields.any(|other| other != first) {
+            return Err(DecodeError::Repeated(tag));
+        }
+        read(first).map(Some)
+    }
+
+    /// Checks that this is a structure whose fields all have one of `tags`.
+    pub(crate) fn allow_only(&self, tags: &[Tag]) -> Result<(), DecodeError> {
+        let Value::Structure(fields) = &self.1 else { return Err(DecodeError::WrongType(self.0)) };
+        match fields.iter().find(|field| !tags.contains(&field.0)) {
+            Some(field) => Err(DecodeError::Unexpected { field: field.0, structure: self.0 }),
+            None => Ok(()),
+        }
     }
 }
 
@@ -163,6 +188,7 @@ macro_rules! accessors {
 }
 
 accessors! {
+    interval: u32 = Value::Interval(seconds) => *seconds;
     integer: i32 = Value::Integer(it) => *it;
     count: usize = Value::Integer(it @ 0..) => it.unsigned_abs() as usize;
     enumeration: u32 = Value::Enumeration(it) => *it;

@@ -130,6 +130,8 @@ async fn for_each(
 }
 
 async fn list(request: &TransitRequest) -> TransitResult {
+    request.check_query(crate::known_params::OF_KEY_LIST)?;
+
     let (after, limit) = (request.params().text("after")?, request.params().number("limit")?);
     let mut names = Vec::new();
     for_each(request, &mut |key| {

@@ -18,11 +18,13 @@ pub(crate) async fn tuning(request: &mut TransitRequest, mount: &[&str]) -> Tran
 }
 
 pub(crate) async fn list(request: &TransitRequest) -> TransitResult {
+    request.check_query(&["list"])?;
     Ok(Reply::flattened(by_path(request, describe).await?))
 }
 
 /// Serves `sys/internal/ui/mounts`, from which the `vault` command learns what a token can reach.
 pub(crate) async fn list_visible(request: &TransitRequest) -> TransitResult {
+    request.check_query(&["list"])?;
     Ok(Reply::data(&json!({ "auth": {}, "secret": by_path(request, describe_for_ui).await? })))
 }
 

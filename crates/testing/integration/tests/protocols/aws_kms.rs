@@ -300,7 +300,7 @@ async fn the_permissions_of_every_operation_and_role_match_the_snapshot() {
     insta::assert_snapshot!("permissions", lines.join("\n"));
 }
 
-/// Prepares keys, and returns a valid call of each operation. Operations ignore the parameters of others.
+/// Prepares keys, and returns a valid call of each operation. All but the listings ignore the parameters of others.
 async fn calls(api: &Api, admin: &Credentials, name: &str) -> Vec<(&'static str, Value)> {
     let (native, mut calls) = (&api.0.admin, Vec::new());
     let (key, other) = (native.key(name).await, native.key(&format!("{name}-2")).await);
@@ -319,7 +319,11 @@ async fn calls(api: &Api, admin: &Credentials, name: &str) -> Vec<(&'static str,
         DisableKey EnableKey ScheduleKeyDeletion CancelKeyDeletion";
     let moved = json!({"AliasName": format!("alias/{name}"), "TargetKeyId": other});
     calls.extend(["UpdateAlias", "DeleteAlias"].map(|it| (it, moved.clone())));
-    calls.extend(operations.split(' ').map(|it| (it, general.clone())));
+    calls.extend(operations.split(' ').map(|operation| match operation {
+        "ListKeys" | "ListRetirableGrants" => (operation, json!({})),
+        _ if operation.starts_with("List") => (operation, json!({"KeyId": key})),
+        _ => (operation, general.clone()),
+    }));
     for (algorithm, parameter, scheme, operations) in [
         ("ed25519", "SigningAlgorithm", "ED25519_SHA_512", ["Sign", "Verify"]),
         ("hmac-sha224", "MacAlgorithm", "HMAC_SHA_224", ["GenerateMac", "VerifyMac"]),

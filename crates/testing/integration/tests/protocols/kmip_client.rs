@@ -1,6 +1,6 @@
 //! Sends KMIP requests that are written in JSON, so that tests can treat them like those of the other protocols.
 //!
-//! A member's name is its tag, and an array repeats the tag. The prefixes `enum:`, `time:` and `bytes:` (Base64) give a
+//! A member's name is its tag, and an array repeats the tag. The prefixes `enum:`, `time:`, `interval:` and `bytes:` (Base64) give a
 //! string another type than text.
 
 use super::fixture::{Node, Reply};
@@ -57,6 +57,28 @@ pub async fn send(node: &Node, token: &str, operation: &str, mut fields: Value) 
     Reply(http::Response::builder().status(status).body(result.to_string().into()).unwrap())
 }
 
+/// Returns an item for [`send_batch`].
+pub fn batch_item(operation: Operation, payload: impl Into<Value>) -> Value {
+    json!({"Operation": format!("enum:{}", number(operation)), "RequestPayload": payload.into()})
+}
+
+/// Sends several items with a Batch Error Continuation Option, and returns those of the response.
+pub async fn send_batch(node: &Node, token: &str, option: &str, items: &[Value]) -> Vec<Value> {
+    let header = json!({
+        "ProtocolVersion": {"ProtocolVersionMajor": 1, "ProtocolVersionMinor": 4},
+        "BatchErrorContinuationOption": option,
+        "BatchCount": items.len(),
+    });
+    let message = json!({"RequestHeader": header, "BatchItem": items});
+
+    let request = to_ttlv(Tag::RequestMessage, &message)[0].encode();
+    let (_, connection, ()) = node.nobody.request(()).into_parts();
+    let new_client = || node.router.client(connection.clone()).with_token(token);
+    let response = conclave_kmip::respond(&request, 0, &new_client).await;
+
+    Item::decode(&response.bytes).unwrap().all(Tag::BatchItem).map(to_json).collect()
+}
+
 pub fn attribute(name: &str, value: impl Into<Value>) -> Value {
     json!({"AttributeName": name, "AttributeValue": value.into()})
 }
@@ -65,6 +87,15 @@ pub fn attribute(name: &str, value: impl Into<Value>) -> Value {
 pub fn template(algorithm: &str, bits: u32) -> Value {
     let algorithm = attribute("Cryptographic Algorithm", algorithm);
     json!({"Attribute": [algorithm, attribute("Cryptographic Length", bits)]})
+}
+
+/// Returns the attributes of an AES-256 key, for the native call `CreateObject`.
+pub fn native_aes_attributes() -> Vec<Value> {
+    vec![
+        json!({"name": "Object Type", "text": "Symmetric Key", "fixed": true}),
+        json!({"name": "Cryptographic Algorithm", "text": "AES", "fixed": true}),
+        json!({"name": "Cryptographic Length", "integer": 256, "fixed": true}),
+    ]
 }
 
 /// Returns the payload that registers an AES-256 key, which is given in Base64.
@@ -78,6 +109,11 @@ pub fn registration(material: &str) -> Value {
     json!({"ObjectType": SYMMETRIC_KEY, "SymmetricKey": {"KeyBlock": block}})
 }
 
+/// Like [`registration`], for an Import under `identifier`.
+pub fn import(identifier: &str, material: &str) -> Value {
+    json!({"UniqueIdentifier": identifier, "SymmetricKey": registration(material)["SymmetricKey"]})
+}
+
 /// Returns the fields that encrypt or decrypt one block with a chosen IV.
 pub fn one_block(mode: &str) -> Value {
     let block = format!("bytes:{}", BASE64.encode(&[7; 16]));
@@ -89,6 +125,7 @@ fn number(operation: Operation) -> u32 {
         Operation::Create => 0x01,
         Operation::CreateKeyPair => 0x02,
         Operation::Register => 0x03,
+        Operation::ReKey => 0x04,
         Operation::Locate => 0x08,
         Operation::Get => 0x0A,
         Operation::GetAttributes => 0x0B,
@@ -103,6 +140,7 @@ fn number(operation: Operation) -> u32 {
         Operation::DiscoverVersions => 0x1E,
         Operation::Encrypt => 0x1F,
         Operation::Decrypt => 0x20,
+        Operation::Import => 0x2A,
     }
 }
 
@@ -123,6 +161,7 @@ fn to_ttlv(tag: Tag, json: &Value) -> Vec<Item> {
         Value::String(text) => match text.split_once(':') {
             Some(("enum", number)) => Ttlv::Enumeration(number.parse().unwrap()),
             Some(("time", seconds)) => Ttlv::DateTime(seconds.parse().unwrap()),
+            Some(("interval", seconds)) => Ttlv::Interval(seconds.parse().unwrap()),
             Some(("bytes", base64)) => Ttlv::Bytes(BASE64.decode(base64.as_bytes()).unwrap()),
             _ => Ttlv::Text(text.clone()),
         },

@@ -2,7 +2,7 @@
 
 use super::rings;
 use crate::display::{KeyStateLabel, labels_of, name_of, query_string, some_names, time};
-use crate::error::{ConsoleError, PageResult};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
@@ -57,25 +57,36 @@ struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    fn of(visit: &'a ConsoleRequest, viewer: &Viewer, listable: &[&'a str]) -> Selection<'a> {
+    fn of(
+        visit: &'a ConsoleRequest,
+        viewer: &Viewer,
+        listable: &[&'a str],
+    ) -> Result<Self, PageError> {
         // Lists print a key as `finance/payroll`, and a key ring in the same way.
         let search = visit.query("search").trim();
         let qualified = search.split_once('/').filter(|(instance, _)| listable.contains(instance));
         let (instance, name) = qualified.unwrap_or((visit.query("instance"), search));
         let (ring_of, ring) =
             visit.query("ring").split_once('/').unwrap_or(("", visit.query("ring")));
+        // The form sends an empty instance for "all". Without that, a key ring selects its instance.
+        let wants_all = visit.raw_query().split('&').any(|pair| pair == "instance=");
         let mut instances = match instance {
+            "" if !ring_of.is_empty() && !wants_all => vec![ring_of],
             // The node then says why there is nothing to list.
             "" if listable.is_empty() => vec![DEFAULT],
             "" => listable.to_vec(),
             named => vec![named],
         };
+        if ring_of.is_empty() && !ring.is_empty() && instances.len() > 1 {
+            return Err(PageError::field("ring: add the instance, as in shop/billing."));
+        }
+
         // The form still has the key ring of the instance that was selected before.
         let is_here = matches!(instances[..], [only] if ring_of.is_empty() || ring_of == only);
         if !visit.query("counted").is_empty() {
             instances.retain(|it| viewer.counts_and_lists(it));
         }
-        Selection { instances, ring: if is_here { ring } else { "" }, name }
+        Ok(Selection { instances, ring: if is_here { ring } else { "" }, name })
     }
 
     fn only_instance(&self) -> Option<&'a str> {
@@ -86,13 +97,13 @@ impl<'a> Selection<'a> {
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let viewer = Viewer::of(visit).await?;
     let listable = viewer.instances_with(Action::ListKeys);
-    let selection = Selection::of(visit, &viewer, &listable);
+    let selection = Selection::of(visit, &viewer, &listable)?;
     let mut partly_visible = selection.instances.clone();
     partly_visible.retain(|it| !viewer.may(Action::ListKeys, Place::Instance(it)));
     let orders = if partly_visible.is_empty() { &ORDERS[..] } else { &ORDERS[..2] };
     let order = orders.iter().find(|(name, ..)| *name == visit.query("order"));
     let request = v1::ListKeysRequest {
-        states: states(visit.query("state")).into_iter().map(Into::into).collect(),
+        states: states(visit.query("state"))?.into_iter().map(Into::into).collect(),
         ring: selection.ring.to_owned(),
         search: selection.name.to_owned(),
         text: visit.query("text").trim().to_owned(),
@@ -114,6 +125,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         let opens = viewer.opens_key(Place::of_key(&key));
         (key, opens)
     };
+    let applied_ring = if selection.ring.is_empty() { "" } else { visit.query("ring") };
     let filters = ["ring", "search", "text", "state", "after"];
     Ok(ConsoleResponse::page(&KeyListPage {
         frame: PageLayout::new(visit, &viewer, "/keys"),
@@ -125,20 +137,29 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         has_several_instances: listable.len() > 1,
         searched: some_names(&selection.instances),
         partly_visible: some_names(&partly_visible),
-        next: after.map(|after| visit.url_with(&[("after", &after)])),
+        next: after.map(|after| visit.url_with(&[("ring", applied_ring), ("after", &after)])),
         new_key: creates.then(|| format!("{ROOT}/keys/new?{place}")),
         is_filtered: filters.iter().any(|it| !visit.query(it).is_empty()),
     }))
 }
 
 /// Returns the states that the query parameter `state` selects.
-fn states(code: &str) -> Vec<KeyState> {
+fn states(code: &str) -> Result<Vec<KeyState>, PageError> {
     let is_wanted = |it: &KeyStateLabel| match code {
         "" => it.0 != KeyState::Destroyed,
         "any" => true,
         code => it.code() == code,
     };
-    KeyStateLabel::ALL.into_iter().filter(is_wanted).map(|it| it.0).collect()
+    let states: Vec<_> =
+        KeyStateLabel::ALL.into_iter().filter(is_wanted).map(|label| label.0).collect();
+
+    if states.is_empty() {
+        let codes = KeyStateLabel::ALL.map(|label| label.code()).join(", ");
+        return Err(PageError::field(&format!(
+            "state: this is no state of a key; use {codes} or any."
+        )));
+    }
+    Ok(states)
 }
 
 /// Leaves out the instances whose counts show that they have no key in the requested states.
