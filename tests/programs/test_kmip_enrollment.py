@@ -1,5 +1,6 @@
 """`conclave kmip enroll`, and TLS on the KMIP port."""
 
+import shlex
 import signal
 import ssl
 
@@ -25,6 +26,12 @@ def works(site, name):
     for newest in VERSIONS:
         client = Client(site, name, newest=newest)
         assert len(client.get(client.new(creation()))) == 32
+
+
+def suggested_renewal(site, name):
+    items = site.json("operator", "upcoming", "--within", "400d")["items"]
+    [command] = [item["next"] for item in items if item["principal"] == name]
+    return shlex.split(command, comments=True)[1:]
 
 
 def test_each_kind_of_certificate(site):
@@ -53,7 +60,14 @@ def test_each_kind_of_certificate(site):
         site.run(
             "kmip", "enroll", name, *(["--cert", "file/client.pem"] if name == "file" else ["--fingerprint", printed])
         )
-    for name in "db", "rsa", "csr", "file", "fingerprint":
+    for name, options in [
+        ("db", "--days 365"),
+        ("rsa", "--rsa --pki pki --days 365"),
+        ("csr", "--csr FILE --pki pki --days 365"),
+        ("file", "--cert FILE"),
+        ("fingerprint", "--cert FILE"),
+    ]:
+        assert f"kmip enroll {name} --instance default {options}" in " ".join(suggested_renewal(site, name))
         works(site, name)
 
     without_token = {name: it for name, it in site.environment.items() if "TOKEN" not in name}
@@ -104,6 +118,37 @@ def test_renewal_revocation_and_a_new_ca(site):
     assert [it["result_status"] for it in results] == [1, 1]
     site.replace_ca()
     assert Client(site, "renewed").locate() == [uid]
+
+
+def test_suggested_commands_keep_a_standby_working(site):
+    start(site)
+    site.run("instance", "create", "storage")
+    enroll = ["kmip", "enroll", "--instance", "storage"]
+    site.run(*enroll, "primary")
+    first = site.json(*enroll, "standby", "--ring", "kmip-primary", "--rsa", "--pki", "pki", "--days", "30")
+    uid = Client(site, "primary").new(creation())
+    assert first["expires_at"] in site.run("principal", "show", "standby").stdout
+    assert site.json("role", "suggest", "standby")["changes"] == []
+
+    # A pin that is added again, as after a restore, keeps its kind.
+    renewal = suggested_renewal(site, "standby")
+    site.run("principal", "credential", "revoke", first["credential_id"])
+    site.run(*enroll, "standby", "--cert", "standby/client.pem")
+    assert suggested_renewal(site, "standby") == renewal
+
+    renewed = site.json(*renewal)["dir"]
+    assert "rsaEncryption" in site.execute("openssl", "x509", "-in", f"{renewed}/client.pem", "-text").stdout
+    assert len(Client(site, renewed).get(uid)) == 32
+
+    place = ["--principal", "standby", "--instance", "storage", "--scope", "ring:kmip-primary"]
+    site.run("role", "bind", "Manager", *place, "--only", "GetKey,ListKeys,CreateKey")
+    refuses("PERMISSION_DENIED", Client(site, renewed).get, uid)
+    repeated = site.run(*enroll, "standby")
+    assert "lacks ExportKey" in repeated.stderr and "revoke" not in repeated.stdout
+
+    site.run(*shlex.split(repeated.stderr.split("run: conclave")[1]))
+    assert site.json(*enroll, "standby")["missing_actions"] == []
+    assert len(Client(site, renewed).get(uid)) == 32
 
 
 def test_a_server_certificate_of_its_own_and_failed_handshakes(site):

@@ -76,7 +76,7 @@ def prepare(site: Site) -> Workload:
 
 def apply(site: Site, principal: str) -> str:
     """Runs the suggestion where no instance is selected, and returns it."""
-    script = site.run("role", "suggest", principal).stdout
+    script = site.run("role", "suggest", principal, "--recent-only").stdout
     (site.directory / "bin").mkdir()
     (site.directory / "bin/conclave").symlink_to(Path(CONCLAVE).resolve())
     environment = {name: value for name, value in site.environment.items() if name != "CONCLAVE_INSTANCE"}

@@ -150,6 +150,22 @@ crate::named_enum::named_enum! {
     LoginRevocationsNotLoaded => "login_revocations_not_loaded",
     /// The index of objects keeps the entries of former attributes and of destroyed objects.
     StaleObjectIndex => "stale_object_index",
+    /// No command is refused over the name of an object.
+    TakenNameAccepted => "taken_name_accepted",
+    /// An object that becomes visible again keeps a name that another one has taken.
+    ReturnKeepsTakenName => "return_keeps_taken_name",
+    /// A hidden object cannot return while another one has its name.
+    TakenNameBlocksReturn => "taken_name_blocks_return",
+    /// A restore drops the name of a returning object before it has hidden the name's holder.
+    RestoreDropsNamesEarly => "restore_drops_names_early",
+    /// An import can take the earlier identifier of a hidden object.
+    HidingFreesIdentifier => "hiding_frees_identifier",
+    /// The deletion of an object in service is not recorded for the alarm.
+    DeletionRaisesNoAlarm => "deletion_raises_no_alarm",
+    /// A role suggestion keeps only the rights that were used recently.
+    SuggestOnlyRecent => "suggest_only_recent",
+    /// The calendar leaves out the credentials that no client has presented.
+    IgnoreUnusedCredentials => "ignore_unused_credentials",
     /// Only the first check of a `WatchKeys` stream waits for a read barrier.
     WatchSkipsBarrier => "watch_skips_barrier",
     /// A watch does not notice that a key or a version has changed.

@@ -2,9 +2,11 @@
 
 use super::{AccessService, parse_credentials, parse_restriction};
 use crate::events::parse;
-use conclave_core::access::credentials::Credential;
+use conclave_core::access::credentials::{Credential, pin_id};
+use conclave_core::access::last_use::Validity;
 use conclave_core::access::model::PrincipalRecord;
 use conclave_core::access::onboarding::{NewHome, NewRole, NewToken, Newcomer};
+use conclave_core::access::pins::{CertificateOrigin, DescribedPin, PinDetails};
 use conclave_core::access::roles::Action;
 use conclave_core::limits::{GROUPS_PER_PRINCIPAL, ROLES_PER_ONBOARDING};
 use conclave_core::machine::command::{Command, Grant, OnboardPrincipal, Subject};
@@ -41,6 +43,7 @@ impl AccessService {
             groups: groups.collect::<Result<_, _>>()?,
             home: None,
             roles: Vec::new(),
+            pin: pin(request)?.map(Box::new),
         };
 
         let mut prepare = |basis: &PrepareContext<'_>| {
@@ -92,6 +95,27 @@ fn credentials(
     ];
 
     given.iter().flatten().map(|one| parse_credentials::credential(Some(one), config)).collect()
+}
+
+fn pin(request: &v1::OnboardPrincipalRequest) -> Result<Option<DescribedPin>, ApiError> {
+    let Some(given) = &request.cert_details else { return Ok(None) };
+    let invalid = |problem: &str| ApiError::field("cert_details", problem);
+
+    let sha256 = validate::sha256("cert_sha256", &request.cert_sha256)?;
+    let sha256 = sha256.ok_or_else(|| invalid("requires cert_sha256"))?;
+
+    let first_ms = validate::time("cert_details.not_before", given.not_before)?;
+    let last_ms = validate::time("cert_details.not_after", given.not_after)?;
+    let period = first_ms.zip(last_ms).filter(|(first_ms, last_ms)| first_ms <= last_ms);
+    let (since_ms, last_ms) =
+        period.ok_or_else(|| invalid("requires not_before, and a not_after that is no earlier"))?;
+
+    let origin = CertificateOrigin::ALL.into_iter().find(|known| known.as_str() == given.origin);
+    let origin = origin.ok_or_else(|| invalid("origin must be client, csr, self-signed or ca"))?;
+
+    // A certificate is valid throughout its last second.
+    let validity = Validity { since_ms, until_ms: last_ms.saturating_add(1_000) };
+    Ok(Some(DescribedPin { sha256, details: PinDetails { validity, origin, is_rsa: given.rsa } }))
 }
 
 fn token(request: &v1::OnboardPrincipalRequest) -> Result<Option<NewToken>, ApiError> {
@@ -195,6 +219,7 @@ fn remainder(
 
     onboarding.principal = Newcomer::Existing(principal.id);
     onboarding.credentials.retain(|new| principal.credentials().all(|held| held != *new));
+    onboarding.pin.take_if(|pin| principal.pin_details(&pin_id(&pin.sha256)).is_some());
     onboarding.token.take_if(has_token);
     onboarding.groups.retain(|group| !principal.groups.contains(group));
     onboarding.home.take_if(has_home);

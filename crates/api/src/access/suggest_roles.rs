@@ -32,6 +32,8 @@ impl AccessService {
             state.principal(selector.resolve(&state)?)
         };
         let principal = principal.ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
-        suggestion::suggest(&self.ctx, call, who.caller().principal(), principal, point.now).await
+        let caller = who.caller().principal();
+        suggestion::suggest(&self.ctx, call, caller, principal, point.now, request.recent_only)
+            .await
     }
 }

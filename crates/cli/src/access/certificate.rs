@@ -15,6 +15,8 @@ pub(crate) struct Certificate {
     pub(crate) sha256: Vec<u8>,
     /// SHA-256 of its public key.
     pub(crate) key_sha256: Vec<u8>,
+    /// Start of the validity, in seconds since the Unix epoch.
+    pub(crate) starts_s: i64,
     /// Expiry time, in seconds since the Unix epoch.
     pub(crate) ends_s: i64,
     /// The URI subject alternative names, such as `conclave://prod/node/3`.
@@ -40,6 +42,7 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
     Ok(Certificate {
         sha256: sha256(&der),
         key_sha256: sha256(parsed.public_key().raw),
+        starts_s: parsed.validity().not_before.timestamp(),
         ends_s: parsed.validity().not_after.timestamp(),
         names: names.filter_map(uri).collect(),
         rsa_bytes: match parsed.public_key().parsed() {

@@ -10,6 +10,6 @@ pub(crate) mod prepared_token;
 pub(crate) mod principal;
 pub(crate) mod public_credentials;
 pub(crate) mod role;
-mod role_suggestion;
+pub(crate) mod role_suggestion;
 mod saved_secret;
 pub(crate) mod token;

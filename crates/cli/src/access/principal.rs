@@ -300,6 +300,9 @@ fn principal_text(principal: &v1::Principal) -> String {
         ),
     ]);
     text.extend(principal.credentials.iter().map(credential_text));
+    if !principal.disabled && principal.credentials.iter().any(|held| held.kind == "cert-pin") {
+        text += "A KMIP client may connect only when it starts, so silence does not mean disuse.\n";
+    }
     text
 }
 

@@ -73,6 +73,10 @@ pub enum RoleSubcommand {
     Suggest {
         /// Name or ID of the principal
         principal: String,
+        /// Keep only the key uses of the last 90 days. A client that unwraps its data key only when it starts, such as
+        /// Kubernetes or another product's seal, may then fail at its next start
+        #[arg(long)]
+        recent_only: bool,
     },
     /// Check whether a principal may perform an action, and why; the exit code is 0 either way
     Check {
@@ -193,8 +197,9 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
             Ok(pagination::answer("bindings", &shown, bindings_text(&bindings), next))
         }
-        RoleSubcommand::Suggest { principal } => {
-            let answer = client.suggest_roles(v1::SuggestRolesRequest { principal }).await?;
+        RoleSubcommand::Suggest { principal, recent_only } => {
+            let answer =
+                client.suggest_roles(v1::SuggestRolesRequest { principal, recent_only }).await?;
             Ok(role_suggestion::output(&answer))
         }
         RoleSubcommand::Check { principal, action, key, context } => {

@@ -101,7 +101,8 @@ fn script(answer: &v1::SuggestRolesAnswer) -> String {
     text
 }
 
-fn command(principal: &str, change: &v1::SuggestedChange) -> String {
+/// Returns the command line that makes a change.
+pub(crate) fn command(principal: &str, change: &v1::SuggestedChange) -> String {
     let restriction = change.restriction.clone().unwrap_or_default();
     let mut options = vec![
         ("principal", principal.to_owned()),

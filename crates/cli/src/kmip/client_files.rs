@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use conclave_core::access::pins::CertificateOrigin;
 use conclave_crypto::x509::chain;
 use zeroize::Zeroizing;
 
@@ -11,6 +12,7 @@ use crate::io::text_file;
 use crate::pki::pinned::ClientCertificate;
 
 pub(super) const CERTIFICATE: &str = "client.pem";
+const PYKMIP_CONFIG: &str = "pykmip.conf";
 /// Marks a directory whose certificate has been pinned, so that a repeated command cannot undo a revocation.
 pub(super) const ENROLLED: &str = ".enrolled";
 /// Marks a directory whose certificate waits for approval together with its principal. If that exists, it has been pinned.
@@ -42,7 +44,7 @@ pub(super) fn write(
             std::path::absolute(dir).map_err(|error| CliError::file(dir, "written", &error))?;
         files.push(("client.key", key.clone()));
         files.push(("client-with-key.pem", [issued.pem.as_str(), key.as_str()].concat().into()));
-        files.push(("pykmip.conf", pykmip_config(&absolute, servers).into()));
+        files.push((PYKMIP_CONFIG, pykmip_config(&absolute, servers).into()));
     }
     files.push((CERTIFICATE, issued.pem.clone().into()));
     make_private_dir(dir)?;
@@ -52,6 +54,22 @@ pub(super) fn write(
     };
     let written = files.iter().map(write).collect::<Result<Vec<_>, _>>()?;
     written.into_iter().try_for_each(|file| file.finish(OverwritePolicy::Keep).map(drop))
+}
+
+/// Returns the directory of a certificate that an earlier enrollment has made.
+pub(super) fn directory_of(certificate: &Path) -> Option<&Path> {
+    let dir = certificate.parent().filter(|_| certificate.ends_with(CERTIFICATE))?;
+    [ENROLLED, REQUESTED].iter().any(|name| dir.join(name).exists()).then_some(dir)
+}
+
+/// Says how the certificate in `dir` was made. The options of a repeated enrollment need not say so.
+pub(super) fn origin(dir: &Path, is_self_issued: bool) -> CertificateOrigin {
+    // Only a generated key comes with a configuration. The key itself may have been moved to the client.
+    match (is_self_issued, dir.join(PYKMIP_CONFIG).exists()) {
+        (true, _) => CertificateOrigin::SelfSigned,
+        (false, true) => CertificateOrigin::Ca,
+        (false, false) => CertificateOrigin::Csr,
+    }
 }
 
 fn pykmip_config(dir: &Path, servers: &Servers<'_>) -> String {

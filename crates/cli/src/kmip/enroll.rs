@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use conclave_client::{Client, Error, Reason};
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::access::pins::CertificateOrigin;
 use prost_types::Timestamp;
 use serde_json::json;
 
@@ -88,9 +89,9 @@ async fn enroll(
     client: &Client,
 ) -> CliResult {
     let principal = ClientPrincipal::plan(client, &args.name, instance, args.ring).await?;
-    let ((fingerprint, expires_at), dir) = match (args.fingerprint, args.cert) {
+    let ((fingerprint, details), dir) = match (args.fingerprint, args.cert) {
         (Some(fingerprint), _) => ((fingerprint, None), None),
-        (None, Some(path)) => (valid_certificate(&path)?, None),
+        (None, Some(path)) => (valid_certificate(&path, client_files::directory_of(&path))?, None),
         (None, None) => {
             let dir = args.dir.unwrap_or_else(|| PathBuf::from(&args.name));
             let path = dir.join(CERTIFICATE);
@@ -103,7 +104,7 @@ async fn enroll(
             } else {
                 client_files::write(&dir, &args.new.issue(&args.name).await?, servers)?;
             }
-            (valid_certificate(&path)?, Some(dir))
+            (valid_certificate(&path, Some(&dir))?, Some(dir))
         }
     };
     if !principal.has_pin(&fingerprint) {
@@ -127,7 +128,11 @@ async fn enroll(
     }
     warn_of_policies(client, &principal.instance).await;
 
-    let enrolled = principal.enroll(client, &fingerprint).await;
+    principal.role.warn_of_missing_actions(&principal.name);
+
+    let expires_at = details.as_ref().and_then(|details| details.not_after);
+    let is_dated = details.is_some() && principal.is_atomic;
+    let enrolled = principal.enroll(client, &fingerprint, details).await;
     match (&enrolled, &dir) {
         (Ok(_), Some(dir)) => mark(dir, ENROLLED)?,
         (Err(failure), Some(dir))
@@ -145,6 +150,12 @@ async fn enroll(
     }
 
     let pin = enrolled?;
+    if !is_dated && !principal.has_pin(&fingerprint) {
+        output::warn(
+            "the cluster cannot warn of this certificate's expiry until the client has connected once",
+        );
+    }
+
     let dir = dir.map(|it| it.display().to_string());
     let ClientPrincipal { name, instance, ring, .. } = &principal;
     let mut text = table::fields(&[
@@ -154,12 +165,12 @@ async fn enroll(
         ("expires", time_or_empty(expires_at)),
         ("files", dir.clone().unwrap_or_default()),
     ]);
-    for other in principal.earlier_pins().filter(|it| *it != pin) {
+    for other in principal.pins_before(&pin) {
         text += &format!(
-            "next: once its other certificate is out of use: conclave principal credential revoke {other}\n"
+            "next: once the client has switched to this certificate: conclave principal credential revoke {other}\n"
         );
     }
-    let json = json!({"principal": name, "instance": instance, "ring": ring, "credential_id": pin, "expires_at": time_json(expires_at), "dir": dir});
+    let json = json!({"principal": name, "instance": instance, "ring": ring, "credential_id": pin, "expires_at": time_json(expires_at), "dir": dir, "missing_actions": principal.role.missing_actions()});
     Ok(CommandOutput::new(json, text))
 }
 
@@ -171,8 +182,11 @@ fn mark(dir: &Path, name: &str) -> Result<(), CliError> {
     std::fs::write(&marker, "").map_err(|error| CliError::file(&marker, "written", &error))
 }
 
-/// Returns the fingerprint and the expiry of a certificate.
-fn valid_certificate(path: &Path) -> Result<([u8; 32], Option<Timestamp>), CliError> {
+/// Returns the fingerprint and the details of a certificate. `dir` is its directory, if an enrollment has made it.
+fn valid_certificate(
+    path: &Path,
+    dir: Option<&Path>,
+) -> Result<([u8; 32], Option<v1::PinDetails>), CliError> {
     let found = certificate::read(path)?;
     let problems = [
         (found.ends_s < jiff::Timestamp::now().as_second(), "has expired"),
@@ -191,10 +205,15 @@ fn valid_certificate(path: &Path) -> Result<([u8; 32], Option<Timestamp>), CliEr
             "pass another certificate, or a new --dir",
         ));
     }
-    Ok((
-        std::array::from_fn(|at| found.sha256[at]),
-        Some(Timestamp { seconds: found.ends_s, nanos: 0 }),
-    ))
+
+    let origin = dir.map(|dir| client_files::origin(dir, found.is_self_issued));
+    let details = v1::PinDetails {
+        not_before: Some(Timestamp { seconds: found.starts_s.max(0), nanos: 0 }),
+        not_after: Some(Timestamp { seconds: found.ends_s, nanos: 0 }),
+        origin: origin.unwrap_or(CertificateOrigin::Client).as_str().to_owned(),
+        rsa: found.rsa_bytes.is_some(),
+    };
+    Ok((std::array::from_fn(|at| found.sha256[at]), Some(details)))
 }
 
 async fn warn_of_policies(client: &Client, instance: &str) {

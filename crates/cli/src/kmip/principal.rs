@@ -2,31 +2,19 @@
 
 use conclave_client::{Client, Reason, v1};
 use conclave_core::access::credentials::{PIN_PREFIX, pin_id};
-use conclave_core::access::roles::{Action, Role};
 use conclave_core::feature_levels;
 use conclave_formats::names;
 
+use super::client_role::ClientRole;
 use crate::error::CliError;
 use crate::io::output;
-
-/// What KMIP's operations need. None of these undoes what an operator has done, or changes a policy.
-const ACTIONS: [Action; 9] = [
-    Action::CreateKey,
-    Action::GetKey,
-    Action::ListKeys,
-    Action::ExportKey,
-    Action::Encrypt,
-    Action::Decrypt,
-    Action::UpdateKey,
-    Action::DisableKey,
-    Action::DeleteKey,
-];
 
 /// A client's principal and its place, none of which need exist yet.
 pub(super) struct ClientPrincipal {
     pub(super) name: String,
     pub(super) instance: String,
     pub(super) ring: String,
+    pub(super) role: ClientRole,
     existing: Option<v1::Principal>,
     /// Whether the cluster can enroll the client in one command.
     pub(super) is_atomic: bool,
@@ -47,9 +35,7 @@ impl ClientPrincipal {
             Err(error) if error.reason == Reason::NotFound => None,
             found => found?.principal,
         };
-        if existing.as_ref().is_some_and(|it| {
-            it.disabled || it.credentials.iter().any(|it| !it.id.starts_with(PIN_PREFIX))
-        }) {
+        if existing.as_ref().is_some_and(|found| found.disabled || is_for_other_use(found)) {
             return Err(CliError::usage(
                 format!(
                     "the principal {name} is disabled, or has credentials that are not for KMIP"
@@ -82,8 +68,9 @@ impl ClientPrincipal {
             CliError::usage(error.to_string(), "name the client's key ring with --ring")
         })?;
 
+        let role = ClientRole::read(client, existing.as_ref(), &instance, &ring).await?;
         let is_atomic = client.get_caller().await?.feature_level >= feature_levels::ONBOARDING;
-        Ok(Self { name: name.to_owned(), instance, ring, existing, is_atomic })
+        Ok(Self { name: name.to_owned(), instance, ring, role, existing, is_atomic })
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -95,6 +82,7 @@ impl ClientPrincipal {
         &self,
         client: &Client,
         fingerprint: &[u8; 32],
+        details: Option<v1::PinDetails>,
     ) -> Result<String, CliError> {
         if !self.is_atomic {
             return self.enroll_in_steps(client, fingerprint).await.inspect_err(|_| {
@@ -107,28 +95,15 @@ impl ClientPrincipal {
         let request = v1::OnboardPrincipalRequest {
             name: self.name.clone(),
             cert_sha256: fingerprint.to_vec(),
+            cert_details: details,
             home_ring: self.ring.clone(),
             create_home_ring: true,
-            roles: self.missing_role(client).await?.into_iter().collect(),
+            roles: self.role.to_bind().into_iter().collect(),
             allow_existing: self.existing.is_some(),
             ..Default::default()
         };
         client.onboard_principal(request).await?;
         Ok(pin_id(fingerprint))
-    }
-
-    /// Returns the client's role, unless it has one on its ring: an operator may have narrowed that.
-    async fn missing_role(&self, client: &Client) -> Result<Option<v1::OnboardingRole>, CliError> {
-        let subject = format!("principal:{}", self.name);
-        let scope = format!("ring:{}/{}", self.instance, self.ring);
-        let is_its_role = |bound: &v1::Binding| bound.subject == subject && bound.scope == scope;
-        if self.existing.is_some() && client.list_bindings().await?.iter().any(is_its_role) {
-            return Ok(None);
-        }
-
-        let actions = ACTIONS.map(|action| action.to_string()).into();
-        let restriction = Some(v1::Restriction { actions, ..Default::default() });
-        Ok(Some(v1::OnboardingRole { role: Role::Manager.to_string(), scope, restriction }))
     }
 
     /// Enrolls the client in a cluster that is not upgraded yet.
@@ -171,9 +146,7 @@ impl ClientPrincipal {
                 })
                 .await?;
         }
-        if let Some(v1::OnboardingRole { role, scope, restriction }) =
-            self.missing_role(client).await?
-        {
+        if let Some(v1::OnboardingRole { role, scope, restriction }) = self.role.to_bind() {
             let subject = Some(v1::bind_narrowed_role_request::Subject::Principal(name.clone()));
             let request = v1::BindNarrowedRoleRequest {
                 role,
@@ -205,12 +178,23 @@ impl ClientPrincipal {
     }
 
     pub(super) fn has_pin(&self, fingerprint: &[u8; 32]) -> bool {
-        self.earlier_pins().any(|it| it == pin_id(fingerprint))
+        self.existing.iter().flat_map(pins).any(|id| id == pin_id(fingerprint))
     }
 
-    pub(super) fn earlier_pins(&self) -> impl Iterator<Item = &str> {
-        self.existing.iter().flat_map(|it| &it.credentials).map(|it| &*it.id)
+    /// Returns the pins that `pin` replaces. Repeating an old enrollment must not suggest revoking its renewal.
+    pub(super) fn pins_before(&self, pin: &str) -> Vec<&str> {
+        self.existing.iter().flat_map(pins).take_while(|id| *id != pin).collect()
     }
+}
+
+/// Returns the IDs of a principal's pins, oldest first.
+fn pins(principal: &v1::Principal) -> impl Iterator<Item = &str> {
+    let ids = principal.credentials.iter().map(|credential| credential.id.as_str());
+    ids.filter(|id| id.starts_with(PIN_PREFIX))
+}
+
+fn is_for_other_use(principal: &v1::Principal) -> bool {
+    !principal.credentials.is_empty() && pins(principal).next().is_none()
 }
 
 /// Refuses another principal's certificate before anything is created, because a principal cannot be deleted.

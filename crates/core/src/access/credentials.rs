@@ -1,6 +1,7 @@
 //! Credentials other than API tokens.
 
 use super::model::PrincipalRecord;
+use super::pins::PinDetails;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -95,6 +96,9 @@ pub struct CredentialRecord {
     /// The log indexes inherited if its holder created it, see [`crate::approvals::entitlement::Entitlement::index`].
     #[n(2)]
     pub inherited: Option<BTreeSet<u64>>,
+    /// The dates and the kind of a pinned certificate, if its enrollment has given them.
+    #[n(3)]
+    pub pin: Option<PinDetails>,
 }
 
 impl PrincipalRecord {

@@ -1,10 +1,12 @@
 //! What audit records say about the values inside commands on access.
 
+use super::credentials::pin_id;
 use super::document::{AccessDocument, Allowance};
 use super::grant::{BindingSource, DocumentId, Grant, Scope, Subject};
 use super::issuers::{IssuerRecord, JwtAlgorithm};
 use super::model::AccessKey;
 use super::onboarding::{NewHome, NewRole, NewToken, Newcomer};
+use super::pins::{DescribedPin, PinDetails};
 use super::restriction::{ContextCondition, Restriction};
 use super::roles::{Action, Role};
 use crate::audit::attributes::AuditFacts;
@@ -167,6 +169,32 @@ impl NewRole {
                     Some(restriction) => restriction.declare(record),
                     None => {}
                 }
+            } = self
+        );
+    }
+}
+
+impl DescribedPin {
+    pub(crate) fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                sha256: record.fact("pin", &pin_id(sha256)),
+                details: details.declare(record)
+            } = self
+        );
+    }
+}
+
+impl PinDetails {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                validity: {
+                    record.fact("pin_since_ms", &validity.since_ms);
+                    record.fact("pin_until_ms", &validity.until_ms);
+                },
+                origin: record.fact("pin_origin", &origin.as_str()),
+                is_rsa: record.flag("pin_rsa", *is_rsa)
             } = self
         );
     }

@@ -20,6 +20,7 @@ pub(crate) mod login_rules;
 pub mod model;
 pub mod onboarding;
 mod onboarding_parts;
+pub mod pins;
 pub(crate) mod principal_helpers;
 pub mod request_charges;
 mod resource;

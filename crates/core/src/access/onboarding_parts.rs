@@ -33,7 +33,8 @@ impl OnboardPrincipal {
 
     /// The commands that the onboarding runs, in their order.
     pub fn parts(&self) -> Vec<Command> {
-        let Self { seed: _, principal: newcomer, credentials, token, groups, home, roles } = self;
+        let Self { seed: _, principal: newcomer, credentials, token, groups, home, roles, pin: _ } =
+            self;
         let principal = self.principal_id();
         let mut parts = Vec::new();
 

@@ -120,6 +120,7 @@ impl<'a> Restore<'a> {
         raise_level(step, feature_levels::RESTORE_HOLDS);
         step.machine.releases_holds = None;
         reapply_access::cluster(step, &mut self.merge);
+        reapply_access::name_lost_clients(step, &mut self.merge);
         self.pass = Some(0);
     }
 
@@ -130,6 +131,11 @@ impl<'a> Restore<'a> {
         for (key, value) in &page {
             restore(step, &mut self.merge, key, value);
         }
+
+        if page.is_empty() && !self.merge.hidden_objects.is_empty() {
+            return reapply_keys::hidden_objects(step, &mut self.merge, PAGE);
+        }
+
         self.after = page.pop().map(|(key, _)| key);
         if self.after.is_none() {
             self.pass = Some(pass + 1);

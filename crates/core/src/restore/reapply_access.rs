@@ -13,7 +13,7 @@ use crate::access::roles::Action;
 use crate::access::{HeldRoles, Resource, document_change, principal_helpers};
 use crate::events::model::SubscriptionRecord;
 use crate::feature_levels;
-use crate::ids::RecipientId;
+use crate::ids::{PrincipalId, RecipientId};
 use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::state::record_store::Table;
@@ -199,6 +199,30 @@ pub(super) fn principal(
         step.state.put_principal(&principal);
     }
     note_administrator(step, merge, &principal);
+}
+
+/// Names the KMIP clients that were enrolled after the backup, which may notice their loss only at their next start. A ledger
+/// has no names, so the key ring says which client it was.
+pub(super) fn name_lost_clients(step: &ApplyContext, merge: &mut RestoreContext) {
+    let Some(ledger) = merge.ledger else { return };
+    let state = step.read();
+
+    for (id, fact) in ledger.principal_facts() {
+        let LedgerFact::Principal { disabled: false, credentials, home_rings, .. } = fact else {
+            continue;
+        };
+        let has_pin = credentials.iter().any(|held| held.starts_with(PIN_PREFIX));
+        if !has_pin || state.principal(PrincipalId(id)).is_some() {
+            continue;
+        }
+
+        let home = home_rings.into_iter().flatten().find_map(|(instance, ring)| {
+            let ring = state.ring(instance, ring)?.name;
+            Some(format!(" with --instance {} --ring {ring}", state.instance(instance)?.name))
+        });
+        let name = format!("(enrolled after the backup{})", home.unwrap_or_default());
+        merge.name(RestoreProblem::PinLost, name, Some(id));
+    }
 }
 
 /// Records whether this principal is an Administrator that can still log in after the restore.

@@ -119,6 +119,7 @@ impl Appointee {
             groups: BTreeSet::new(),
             home: None,
             roles: roles.iter().map(role).collect(),
+            pin: None,
         }
     }
 

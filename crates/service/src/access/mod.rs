@@ -1,5 +1,6 @@
 //! Authentication: who a caller is, by token, JWT or certificate.
 
+pub(crate) mod client_certificates;
 pub mod client_identity;
 pub mod credential;
 pub(crate) mod credential_uses;
@@ -9,5 +10,6 @@ pub mod jwt_verifier;
 pub(crate) mod login_contents;
 pub mod logins;
 pub mod render;
+pub(crate) mod silent_clients;
 pub mod suggestion;
 mod token_cache;

@@ -1,5 +1,6 @@
 //! Converts principals, tokens, issuers and role bindings to API messages.
 
+use super::client_certificates::pin_expiry_ms;
 use crate::time::timestamp;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::document::DocumentRecord;
@@ -25,7 +26,7 @@ pub fn principal(
     let credentials = record.credentials().map(|credential| v1::Credential {
         kind: kind(&credential).to_owned(),
         id: credential.id(),
-        expires_at: None,
+        expires_at: pin_expiry_ms(state, &record, &credential).map(timestamp),
         last_used_at: state.credential_used_at_ms(&credential.id()).map(timestamp),
     });
     let credentials: Vec<_> = credentials.collect();

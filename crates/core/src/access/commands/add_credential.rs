@@ -65,7 +65,7 @@ impl CommandRules for AddCredential {
         let credentials = owner.credentials.get_or_insert_default();
         LimitKind::Credentials.check(credentials.len() + 1, limits::CREDENTIALS_PER_PRINCIPAL)?;
         let credential = self.credential.clone();
-        credentials.push(CredentialRecord { credential, since: step.index, inherited });
+        credentials.push(CredentialRecord { credential, since: step.index, inherited, pin: None });
         step.state.put_principal(&owner);
         Ok(Effect::Principal(self.principal))
     }

@@ -25,6 +25,7 @@ use super::document::AccessDocument;
 use super::grant::{DocumentId, Grant};
 use super::issuers::IssuerRecord;
 use super::onboarding::{NewHome, NewRole, NewToken, Newcomer};
+use super::pins::DescribedPin;
 use super::restriction::Restriction;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use minicbor::{Decode, Encode};
@@ -300,4 +301,7 @@ pub struct OnboardPrincipal {
     /// Its new role bindings.
     #[n(6)]
     pub roles: Vec<NewRole>,
+    /// The details of one of its pinned certificates.
+    #[n(7)]
+    pub pin: Option<Box<DescribedPin>>,
 }

@@ -60,7 +60,10 @@ impl CommandRules for OnboardPrincipal {
                 home: if let Some(home) = home {
                     home.declare(record)
                 },
-                roles: NewRole::declare_all(roles, record)
+                roles: NewRole::declare_all(roles, record),
+                pin: if let Some(pin) = pin {
+                    pin.declare(record)
+                }
             } = self
         );
 
@@ -74,7 +77,14 @@ impl CommandRules for OnboardPrincipal {
                 part => description::describe(part, &names),
             };
 
-            let parts: Vec<_> = self.parts().iter().map(describe).collect();
+            let mut parts: Vec<_> = self.parts().iter().map(describe).collect();
+            if let Some(pin) = pin {
+                parts.push(format!(
+                    "record that the certificate of {} expires at {}",
+                    names.principal(self.principal_id()),
+                    names.time(pin.details.validity.until_ms)
+                ));
+            }
             if parts.is_empty() {
                 return format!("leave {} unchanged", words.principal(&self.principal_id()));
             }
@@ -109,6 +119,14 @@ impl OnboardPrincipal {
 
             rules.apply(step, who)?;
             parts::audit(step, CommandName::OnboardPrincipal, &part, None);
+        }
+
+        if let Some(pin) = &self.pin {
+            let mut owner = access::principal_helpers::find(step.state, self.principal_id())?;
+            if !owner.describe_pin(pin) {
+                return Err(Refusal::NotFound { what: ObjectKind::Credential });
+            }
+            step.state.put_principal(&owner);
         }
 
         step.key = None;

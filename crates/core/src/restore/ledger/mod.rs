@@ -200,6 +200,13 @@ impl Ledger {
         found.filter_map(|(_, fact)| codec::decode(fact).ok()).collect()
     }
 
+    /// The facts of all principals, with their IDs.
+    pub(super) fn principal_facts(&self) -> impl Iterator<Item = (Uuid, LedgerFact)> {
+        let from = self.facts.range((Table::Principals, Vec::new())..);
+        let found = from.take_while(|((table, _), _)| *table == Table::Principals);
+        found.filter_map(|((_, id), fact)| Uuid::from_slice(id).ok().zip(codec::decode(fact).ok()))
+    }
+
     /// The facts of a key's versions, with their numbers.
     pub(super) fn version_facts(&self, key: KeyId) -> impl Iterator<Item = (u32, LedgerFact)> {
         let place = |version| (Table::Versions, version_key(key, version).to_vec());

@@ -1,5 +1,6 @@
 //! What the records show about a principal's use of each of its bindings.
 
+use crate::access::silent_clients;
 use conclave_core::access::Resource;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord};
 use conclave_core::access::roles::{Action, Role};
@@ -27,6 +28,11 @@ pub(super) struct Evidence {
     /// The scopes whose records were all read.
     pub(super) scanned: BTreeSet<Scope>,
     pub(super) has_voted: bool,
+    /// Whether the principal can fetch keys, and the caller has not ruled out that it holds any.
+    pub(super) may_hold_keys: bool,
+    pub(super) is_kmip_client: bool,
+    /// Whether rights are kept because the principal may hold a key or a data key.
+    pub(super) has_fetched: bool,
     pub(super) doubts: Doubts,
 }
 
@@ -66,7 +72,12 @@ pub(super) enum Granularity {
 
 impl Evidence {
     /// Starts with the principal's own bindings and those of its groups, and no use of them.
-    pub(super) fn new(state: &State<'_>, principal: PrincipalRecord, now: EntryTime) -> Self {
+    pub(super) fn new(
+        state: &State<'_>,
+        principal: PrincipalRecord,
+        now: EntryTime,
+        is_recent_only: bool,
+    ) -> Self {
         let groups = principal.groups.iter().cloned().map(Subject::Group);
         let subjects = [Subject::Principal(principal.id)].into_iter().chain(groups);
         let records = subjects.flat_map(|subject| state.bindings_of(&subject));
@@ -78,8 +89,22 @@ impl Evidence {
         for (at, binding) in bindings.iter().enumerate() {
             by_scope.entry(binding.record.grant.scope).or_default().push(at);
         }
+
+        let can_fetch = bindings.iter().any(|held| silent_clients::can_fetch(held.record.rights()));
         let (whole_rings, scanned, has_voted, doubts) = Default::default();
-        Self { principal, now, bindings, by_scope, whole_rings, scanned, has_voted, doubts }
+        Self {
+            is_kmip_client: silent_clients::is_kmip_client(state, &principal),
+            may_hold_keys: can_fetch && !is_recent_only,
+            has_fetched: false,
+            principal,
+            now,
+            bindings,
+            by_scope,
+            whole_rings,
+            scanned,
+            has_voted,
+            doubts,
+        }
     }
 
     /// The start of the first day whose usage counts are kept.

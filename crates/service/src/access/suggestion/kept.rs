@@ -1,6 +1,7 @@
 //! The bindings that a suggestion leaves as they are, and why.
 
 use super::evidence::{Evidence, UsedBinding};
+use super::next_start::is_silent;
 use crate::request::validate;
 use conclave_core::access::model::BindingRecord;
 use conclave_core::access::restriction::{ContextCondition, Rights};
@@ -12,6 +13,7 @@ use conclave_core::state::State;
 /// Why a binding is neither narrowed nor removed, in order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeptBecause {
+    KmipClient,
     Group,
     Source,
     Administration,
@@ -20,6 +22,7 @@ pub(super) enum KeptBecause {
     LastManager,
     NotScanned,
     NeededWhole,
+    Silent,
     Condition,
     GrantsLocked,
     Conflict,
@@ -37,7 +40,9 @@ impl KeptBecause {
         let (role, scope) = (record.grant.role, record.grant.scope);
         let condition = record.restriction.as_ref().and_then(|it| it.context.as_ref());
         let is_locked = |key| state.key(key).is_some_and(|key| key.has_locked_grants());
-        if matches!(record.grant.subject, Subject::Group(_)) {
+        if evidence.is_kmip_client {
+            Some(Self::KmipClient)
+        } else if matches!(record.grant.subject, Subject::Group(_)) {
             Some(Self::Group)
         } else if record.grant.source.is_some() {
             Some(Self::Source)
@@ -53,6 +58,8 @@ impl KeptBecause {
             Some(Self::NotScanned)
         } else if binding.is_needed_whole {
             Some(Self::NeededWhole)
+        } else if is_silent(evidence, binding) {
+            Some(Self::Silent)
         } else if !binding.is_used() {
             None
         } else if condition.is_some_and(|it| !can_be_typed(it)) {
@@ -65,6 +72,16 @@ impl KeptBecause {
     /// The cause for programs, and its description for people.
     pub(super) fn texts(self) -> (&'static str, &'static str) {
         match self {
+            Self::KmipClient => (
+                "kmip_client",
+                "The principal is a KMIP client. It may fetch its keys only when it starts and \
+                 replace them only after years, so silence does not mean disuse.",
+            ),
+            Self::Silent => (
+                "silent",
+                "No record shows for which keys it is needed, but a standby or a client that starts \
+                 rarely needs it at its next start. If the principal is neither, pass --recent-only.",
+            ),
             Self::Group => (
                 "group",
                 "The group's other members may need it. To drop it for this principal, bind the \

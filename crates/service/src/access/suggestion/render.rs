@@ -1,6 +1,7 @@
 //! Converts a suggestion to its API message.
 
 use super::evidence::{Evidence, UsedBinding};
+use super::next_start::is_silent;
 use super::plan::{Plan, Slot};
 use crate::access::render;
 use crate::time::timestamp;
@@ -25,8 +26,11 @@ pub(super) fn answer(
     let unbinds = plan.unbinds.iter();
     let unbinds =
         unbinds.map(|slot| v1::SuggestedChange { unbind: true, ..change(state, view, *slot) });
-    let is_measured =
-        |it: &&UsedBinding| it.is_measurable() && evidence.scanned.contains(&it.record.grant.scope);
+    let is_measured = |binding: &&UsedBinding| {
+        binding.is_measurable()
+            && evidence.scanned.contains(&binding.record.grant.scope)
+            && !is_silent(evidence, binding)
+    };
     let unused = evidence.bindings.iter().filter(is_measured).filter_map(|binding| {
         let actions: Vec<_> = binding.unused_actions().map(|it| it.to_string()).collect();
         (!actions.is_empty()).then(|| v1::UnusedRights { binding: shown(binding), actions })

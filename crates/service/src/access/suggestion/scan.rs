@@ -3,6 +3,7 @@
 //! The work runs off the API threads in small batches, each on a new snapshot, and ends before the call's deadline.
 
 use super::evidence::{Evidence, exists};
+use super::next_start::read_fetches;
 use super::recorded_changes::{actions_of, is_vote, needs_whole_binding, was_permitted};
 use crate::audit::search::blocking;
 use crate::error::ApiError;
@@ -55,7 +56,7 @@ impl<'a> Scanner<'a> {
     pub(super) async fn collect(&self, mut evidence: Evidence) -> Result<Evidence, ApiError> {
         let measurable = evidence.bindings.iter().filter(|it| it.is_measurable());
         let scopes: BTreeSet<_> = measurable.map(|it| it.record.grant.scope).collect();
-        if scopes.is_empty() {
+        if scopes.is_empty() || evidence.is_kmip_client {
             return Ok(evidence);
         }
         let mut is_done;
@@ -194,9 +195,10 @@ fn read_keys(
         if is_new_key_of(evidence, key) {
             note_creation(state, evidence, key);
         }
-        let (is_used, is_changed) =
-            (read_uses(state, evidence, key), read_history(state, evidence, key));
-        if (is_used || is_changed) && key.has_locked_grants() {
+        let is_used = read_uses(state, evidence, key);
+        let is_held = read_fetches(state, evidence, key);
+        let is_changed = read_history(state, evidence, key);
+        if (is_used || is_held || is_changed) && key.has_locked_grants() {
             evidence.whole_rings.insert(key.ring);
         }
     }
@@ -235,6 +237,8 @@ fn read_uses(state: &State<'_>, evidence: &mut Evidence, key: &KeyRecord) -> boo
             // Earlier releases counted a front end's encryption with an RSA key as `GetPublicKey`.
             if used.operation == Operation::GetPublicKey && is_for_decryption {
                 actions.insert(Action::Encrypt);
+                // A seal may have wrapped its data key with the public key, which is not recorded as a fetch.
+                actions.extend(evidence.may_hold_keys.then_some(Action::Decrypt));
             }
         }
     }

@@ -61,7 +61,7 @@ fn of_periods(evidence: &Evidence) -> impl Iterator<Item = Warning> {
 /// Each warning with whether it applies.
 type Conditional = (bool, &'static str, &'static str);
 
-fn of_evidence(evidence: &Evidence, plan: &Plan) -> [Conditional; 6] {
+fn of_evidence(evidence: &Evidence, plan: &Plan) -> [Conditional; 7] {
     let mut credentials = evidence.principal.credentials();
     [
         (
@@ -89,6 +89,12 @@ fn of_evidence(evidence: &Evidence, plan: &Plan) -> [Conditional; 6] {
             evidence.doubts.has_purged_keys,
             "purged_keys",
             "The principal has worked with keys that were purged, and their usage counts with them.",
+        ),
+        (
+            evidence.has_fetched,
+            "next_start",
+            "The principal may hold data keys, so it keeps the rights to wrap and unwrap with every \
+             key that it was ever recorded using. If it holds none, pass --recent-only.",
         ),
         (
             credentials.any(|it| it.issuer().is_some()),

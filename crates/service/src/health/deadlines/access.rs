@@ -1,10 +1,12 @@
 //! The deadlines of access: credentials, role bindings, the last Administrator and the last approvers of each policy.
 
-use super::CalendarEntry;
 use super::credentials::{self, End};
+use super::{CalendarEntry, undated};
 use crate::access::credential_uses::CredentialUses;
+use crate::access::{client_certificates, silent_clients};
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::restriction::Rights;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::roster::{self, Voter, VoterLogin};
 use conclave_core::approvals::{ApprovalPolicySource, PolicyInForce};
@@ -13,7 +15,7 @@ use conclave_core::ids::PrincipalId;
 use conclave_core::limits::DEADLINE_REMINDER_MS;
 use conclave_core::machine::command::{Scope, Subject};
 use conclave_core::state::State;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a principal can go on using a right, in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,9 +55,25 @@ pub(super) fn find(
     }
     let principals = Principals { state, all, now_ms };
     let mut found = Vec::new();
+    let fetching = bindings.iter().filter(|binding| is_for_fetching(binding, now_ms));
+    let fetching: BTreeSet<_> = fetching.map(|binding| &binding.grant.subject).collect();
     // The Administrator of a recovery is meant to last an hour.
     for (owner, tokens) in principals.all.values().filter(|(it, _)| it.until_ms.is_none()) {
-        found.extend(credentials::in_use(state, unreported, (owner, tokens), now_ms));
+        let groups = owner.groups.iter().cloned().map(Subject::Group);
+        let mut subjects = groups.chain([Subject::Principal(owner.id)]);
+        let may_be_silent = subjects.any(|subject| fetching.contains(&subject))
+            || silent_clients::is_kmip_client(state, owner);
+
+        found.extend(credentials::in_use(
+            state,
+            unreported,
+            (owner, tokens),
+            may_be_silent,
+            now_ms,
+        ));
+        if may_be_silent {
+            found.extend(undated::entry(state, owner, tokens, now_ms));
+        }
     }
     let is_held = |it: &&BindingRecord| match &it.grant.subject {
         Subject::Principal(id) => principals.all.get(id).is_some_and(|it| it.0.until_ms.is_none()),
@@ -83,6 +101,14 @@ pub(super) fn find(
     (found, records)
 }
 
+/// Whether a binding lets a program fetch keys. Whole Managers are taken for people, who notice an expiry themselves.
+fn is_for_fetching(binding: &BindingRecord, now_ms: u64) -> bool {
+    let rights = binding.rights();
+    binding.is_current(now_ms)
+        && silent_clients::can_fetch(rights)
+        && rights != Rights::of(Role::Manager)
+}
+
 fn of_binding(binding: &BindingRecord) -> Option<End> {
     Some(End::new(DeadlineSubject::Binding(binding.grant.clone()), None, binding.until_ms?))
 }
@@ -90,9 +116,9 @@ fn of_binding(binding: &BindingRecord) -> Option<End> {
 impl Principals<'_> {
     /// Returns how long a credential other than a token lasts; `None` for a certificate that no node has seen.
     fn of_credential(&self, who: &PrincipalRecord, credential: &Credential) -> Option<Lasts> {
-        let Credential::Certificate(name) = credential else { return Some(Lasts::Forever) };
-        let used = credentials::certificates(self.state, name).into_iter();
-        let latest = used.map(|(validity, _)| validity).max_by_key(|it| it.until_ms)?;
+        let Credential::Certificate(_) = credential else { return Some(Lasts::Forever) };
+        let used = client_certificates::known(self.state, who, credential).into_iter();
+        let latest = used.map(|certificate| certificate.validity).max_by_key(|it| it.until_ms)?;
         Some(credentials::of_certificate(who, latest).into())
     }
 

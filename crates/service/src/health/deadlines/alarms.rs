@@ -49,13 +49,16 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
             return Some((format!("the last Administrator will lose access at {at}"), NEXT));
         }
         DeadlineKind::Credential | DeadlineKind::ClientCertificate => {
-            ("used credential", "will expire", "expired")
+            ("credential", "will expire", "expired")
         }
         DeadlineKind::RoleBinding => ("role binding", "will expire", "expired"),
         DeadlineKind::LastApprovers => {
             ("scope", "will have too few approvers for a policy", "had too few approvers")
         }
         DeadlineKind::KeyExpiry => ("used key", "will expire", "expired"),
+        DeadlineKind::ObjectEnd => {
+            ("KMIP object", "will reach its end date", "reached its end date")
+        }
         DeadlineKind::KeyCertificate => ("certificate", "will expire", "expired"),
         DeadlineKind::VersionLimit => {
             ("key", "will have no room to rotate", "ran out of room to rotate")

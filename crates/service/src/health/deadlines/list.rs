@@ -43,7 +43,9 @@ impl ClusterHealth {
         let shown = calendar.entries().filter(is_near);
         let mut shown: Vec<_> =
             shown.filter(|it| it.deadline.is_shown_to(&state, me, &held)).collect();
-        shown.sort_by_key(|it| (it.deadline.at_ms, it.deadline.kind, &it.deadline.subject));
+        shown.sort_by_key(|entry| {
+            (entry.is_undated(), entry.deadline.at_ms, entry.deadline.kind, &entry.deadline.subject)
+        });
         let may_read_key = |key: &KeyRecord| {
             let rules = point.view.instance(key.instance).and_then(|it| it.rules.clone());
             held.permit(Action::GetKey, Resource::of_key(key)).is_ok()

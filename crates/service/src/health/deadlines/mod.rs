@@ -5,11 +5,13 @@
 mod access;
 pub(crate) mod advice;
 mod alarms;
+mod certificate_advice;
 mod credentials;
 mod key_scan;
 mod keys;
 mod list;
 pub mod space;
+mod undated;
 
 use super::ClusterHealth;
 use super::member_reports::{MemberReports, answers};
@@ -39,7 +41,8 @@ pub(crate) struct CalendarEntry {
     pub(crate) deadline: Deadline,
     /// When the warning period starts, on the deadline's clock; `None` if the deadline is only listed.
     pub(crate) warns_at_ms: Option<u64>,
-    /// The hosts of a node's certificate, or the name in another certificate that a node reports.
+    /// The hosts of a node's certificate, or the name in another certificate that a node reports. For an entry of
+    /// [`undated`], it says what is missing.
     pub(crate) detail: String,
 }
 

@@ -34,6 +34,7 @@ pub fn newcomer(name: &str, scope: Scope) -> OnboardPrincipal {
             NewRole { role: Role::Writer, scope: None, restriction: None },
             NewRole { role: Role::Manager, scope: Some(scope), restriction: None },
         ],
+        pin: None,
     }
 }
 

@@ -16,6 +16,7 @@ struct World {
     cluster: Arc<FakeCluster>,
     admin: TestCaller,
     app: TestCaller,
+    recent_only: bool,
 }
 
 impl World {
@@ -28,12 +29,18 @@ impl World {
         if !role.is_empty() {
             admin.bind_in("instance:default", role, "app").await.unwrap();
         }
-        Self { cluster, admin, app }
+        Self { cluster, admin, app, recent_only: true }
+    }
+
+    /// Like [`Self::new`], but the suggestions allow for a principal that holds data keys, as they do by default.
+    async fn with_holder(role: &str) -> Self {
+        Self { recent_only: false, ..Self::new(role).await }
     }
 
     async fn suggest_for(&self, principal: &str) -> v1::SuggestRolesAnswer {
         assert!(self.cluster.nodes[0].shared().reporter.report_all().await);
-        self.admin.suggest_roles(of(principal)).await.unwrap()
+        let request = v1::SuggestRolesRequest { recent_only: self.recent_only, ..of(principal) };
+        self.admin.suggest_roles(request).await.unwrap()
     }
 
     async fn suggest(&self) -> v1::SuggestRolesAnswer {
@@ -105,7 +112,7 @@ impl World {
 }
 
 fn of(principal: &str) -> v1::SuggestRolesRequest {
-    v1::SuggestRolesRequest { principal: principal.to_owned() }
+    v1::SuggestRolesRequest { principal: principal.to_owned(), recent_only: true }
 }
 
 fn binding(role: &str, scope: &str, only: &[&str], tenant: &str) -> v1::SuggestedChange {
@@ -401,4 +408,54 @@ async fn the_caller_must_be_allowed_to_see_both_bindings_and_usage() {
         assert_eq!(world.app.suggest_roles(of("admin")).await.is_ok(), is_allowed, "{only:?}");
     }
     assert_eq!(reason(&world.app.suggest_roles(of("nobody")).await.unwrap_err()), "NOT_FOUND");
+}
+
+#[tokio::test]
+async fn the_holder_of_a_data_key_keeps_both_directions_after_a_year_of_silence() {
+    for operation in [Operation::Encrypt, Operation::Decrypt, Operation::GenerateDataKey] {
+        let world = World::with_holder("Writer").await;
+        let orders = [world.admin.look("orders").await.unwrap().id];
+        world.count(&orders, &[world.app_id().await], operation).await;
+        let expected = ["+Encrypter orders", "+Decrypter orders", "-Writer instance:default"];
+        assert_eq!(changes(&world.suggest().await), expected);
+
+        // Another principal's use makes the cluster delete the old counts.
+        world.cluster.clock.advance_ms(364 * DAY_MS);
+        round_trip(&world.admin, "orders").await;
+        let answer = world.narrow(async |_| {}).await;
+        assert_eq!(changes(&answer), expected);
+        assert!(warnings(&answer).contains(&"next_start"));
+        round_trip(&world.app, "orders").await;
+    }
+}
+
+#[tokio::test]
+async fn a_seal_with_a_key_pair_keeps_the_public_key_and_the_decryption() {
+    for operation in [Operation::GetPublicKey, Operation::DecryptAsymmetric] {
+        let world = World::with_holder("Reader").await;
+        let request = v1::CreateKeyRequest {
+            alias: "seal".into(),
+            algorithm: "rsa-oaep-2048".into(),
+            ..Default::default()
+        };
+        let key = world.admin.key_with(request).await.unwrap();
+        world.count(&[key], &[world.app_id().await], operation).await;
+
+        let expected =
+            ["+Encrypter seal", "+Decrypter seal", "+Verifier seal", "-Reader instance:default"];
+        assert_eq!(changes(&world.suggest().await), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_standby_without_any_record_keeps_what_its_start_needs() {
+    let world = World::with_holder("Signer").await;
+    world.admin.bind_in("key:orders", "Encrypter", "app").await.unwrap();
+    assert_eq!(kept(&world.suggest().await), [""; 0], "it cannot unwrap anything");
+
+    world.admin.bind_in("key:orders", "Decrypter", "app").await.unwrap();
+    let answer = world.suggest().await;
+    assert_eq!(changes(&answer), ["-Signer instance:default"]);
+    assert_eq!(kept(&answer), ["Encrypter silent", "Decrypter silent"]);
+    assert_eq!(answer.unused.len(), 1);
 }

@@ -84,7 +84,7 @@ pub struct NodeIncarnation {
     pub(super) journal: Arc<CountingAuditJournal>,
     /// The node's control-plane audit log files.
     pub(crate) changes: Arc<ControlAuditFiles>,
-    pub(super) routes: Routes,
+    pub(crate) routes: Routes,
 }
 
 impl SimHost {

@@ -155,6 +155,13 @@ impl Review<'_> {
             actions.filter(|action| action.approval.is_some()).collect();
         actions.sort_by_key(|action| action.record);
 
+        // The credential of an enrollment has a row of its own, under the enrollment's approval.
+        let enrollments = actions.iter().filter(|action| action.action == "OnboardPrincipal");
+        let enrollments: Vec<_> = enrollments.map(|action| action.approval).collect();
+        actions.retain(|action| {
+            action.action != "AddCredential" || !enrollments.contains(&action.approval)
+        });
+
         let reported = actions.into_iter().map(|action| ApprovedChange {
             day: self.day_of(action.at),
             command: action.action.clone(),

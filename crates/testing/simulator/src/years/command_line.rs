@@ -11,7 +11,7 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Parses a line in which every option but `--renew` has a value.
+    /// Parses a line in which every option but `--renew` and `--rsa` has a value.
     pub(super) fn parse(line: &str) -> Result<CommandLine, String> {
         let mut words = line.split('\'').enumerate().flat_map(|(position, part)| {
             let is_quoted = position % 2 == 1;
@@ -23,7 +23,9 @@ impl CommandLine {
         let mut parsed = CommandLine::default();
         while let Some(word) = words.next() {
             match word.strip_prefix("--") {
-                Some("renew") => drop(parsed.options.insert("renew".to_owned(), String::new())),
+                Some(flag @ ("renew" | "rsa")) => {
+                    drop(parsed.options.insert(flag.to_owned(), String::new()))
+                }
                 Some(name) => {
                     let value = words.next().ok_or(format!("--{name} has no value"))?;
                     parsed.options.insert(name.to_owned(), value.to_owned());

@@ -142,6 +142,7 @@ fn growth_of(table: Table, keys: u64, site: &Site) -> Growth {
         | Table::Versions
         | Table::CertificateChains
         | Table::ObjectAttributes
+        | Table::DuplicateNames
         | Table::Aliases
         | Table::InstanceKeys
         | Table::RingKeys

@@ -14,6 +14,8 @@ use super::site::{ADMINISTRATORS, MANAGERS, Site, answer, principal};
 
 /// The operator comes once a week, and leaves alone whatever can wait for the next visit.
 const LATEST_ACTION_MS: u64 = 8 * DAY_MS;
+/// The instruction at which the operator installs a renewed KMIP certificate.
+const SWITCH: &str = "switch the client to its newer certificate ";
 
 impl Site {
     /// Reads the calendar as an Administrator and as a Manager, and the alarms in the status.
@@ -41,7 +43,7 @@ impl Site {
             let seen = self.observe().await?;
             let is_urgent = |item: &v1::Deadline| {
                 unix_ms(item.at) < seen.at_ms + LATEST_ACTION_MS
-                    && !followed.iter().any(|it| is_same(it, item))
+                    && !followed.iter().any(|earlier| is_same_step(earlier, item))
             };
             let Some(item) = seen.warnings.into_iter().find(is_urgent) else { return Ok(followed) };
             self.follow(&item).await?;
@@ -52,7 +54,16 @@ impl Site {
     /// Runs the command lines of a warning.
     pub(super) async fn follow(&mut self, item: &v1::Deadline) -> Result<(), String> {
         println!("day {}: {}: {}", self.day, item.subject, item.next);
-        for line in command_line::all_in(&item.next) {
+
+        let mut next = item.next.as_str();
+        if let Some((pin, rest)) =
+            next.strip_prefix(SWITCH).and_then(|rest| rest.split_once(", then: "))
+        {
+            self.install_pin(&item.principal, pin)?;
+            next = rest;
+        }
+
+        for line in command_line::all_in(next) {
             let done = async { self.run(CommandLine::parse(line)?, item).await }.await;
             done.map_err(|why| {
                 format!("`{line}`, which is to help {}, fails: {why}", item.subject)
@@ -105,6 +116,11 @@ impl Site {
                 let until_ms = line.take("until").map(|text| self.time_ms(&text)).transpose()?;
                 self.contract =
                     self.bind(&admin, (role, &scope), principal(&name), until_ms).await?;
+            }
+            ["kmip", "enroll", name] => self.renew_enrollment(&admin, name, &mut line).await?,
+            ["principal", "credential", "revoke", id] => {
+                let request = v1::RevokeCredentialRequest { request_id, id: id.to_owned() };
+                self.change::<rpc::RevokeCredential>(&admin, request).await?;
             }
             ["pki", "issue"] => self.issue_certificate(&mut line)?,
             ["operator", "reload"] => {}
@@ -191,6 +207,12 @@ impl Site {
 pub(super) fn is_same(one: &v1::Deadline, other: &v1::Deadline) -> bool {
     (&one.kind, &one.subject_id) == (&other.kind, &other.subject_id)
         && (one.estimated || one.at == other.at)
+        && (one.kind != "role_binding" || one.next == other.next)
+}
+
+/// The renewal of a KMIP certificate has two steps.
+fn is_same_step(one: &v1::Deadline, other: &v1::Deadline) -> bool {
+    is_same(one, other) && one.next.starts_with(SWITCH) == other.next.starts_with(SWITCH)
 }
 
 /// Returns the value of `--ttl` in seconds, or 0 for the default.

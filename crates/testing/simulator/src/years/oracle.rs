@@ -41,6 +41,8 @@ pub(super) struct Ending {
     /// The `subject_id` of that warning, if only one subject will do.
     subject_id: Option<String>,
     term: Term,
+    /// Whether the warning must stay after the end, because no task stops then.
+    is_lasting: bool,
 }
 
 impl Ending {
@@ -52,18 +54,19 @@ impl Ending {
             self.kinds.contains(&item.kind.as_str())
                 && self.subject_id.as_ref().is_none_or(|id| *id == item.subject_id)
         };
-        if !(until_ms - notice_ms..until_ms).contains(&seen.at_ms)
+        let last_ms = if self.is_lasting { u64::MAX } else { until_ms };
+        if !(until_ms - notice_ms..last_ms).contains(&seen.at_ms)
             || seen.warnings.iter().any(announces)
         {
             return Ok(());
         }
         let (kind, id) = (self.kinds[0], self.subject_id.as_deref().unwrap_or("the cluster"));
-        let hours = (until_ms - seen.at_ms) * 24 / DAY_MS;
+        let hours = until_ms.saturating_sub(seen.at_ms) * 24 / DAY_MS;
         Err(format!("no {kind} warning for {id}: on day {}, {hours} h were left", seen.day))
     }
 
     fn of(kinds: &'static [&'static str], subject_id: Option<&str>, term: Term) -> Ending {
-        Ending { kinds, subject_id: subject_id.map(str::to_owned), term }
+        Ending { kinds, subject_id: subject_id.map(str::to_owned), term, is_lasting: false }
     }
 }
 
@@ -98,6 +101,10 @@ pub(super) fn dated_endings(site: &Site) -> Vec<Ending> {
     all.extend([of_administrators(site), of_approvers(site)]);
     all.extend(of_contract(site));
     all.extend(site.keys.iter().filter_map(|key| of_key_expiry(site, key.alias)));
+    for (name, client) in &site.silent.installed {
+        let ending = Ending::of(&["client_certificate"], Some(name), client.term);
+        all.push(Ending { is_lasting: true, ..ending });
+    }
     for (node, term) in &site.node_certificates {
         all.push(Ending::of(&["node_certificate"], Some(&node.to_string()), *term));
     }

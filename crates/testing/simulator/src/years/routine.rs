@@ -122,7 +122,7 @@ impl Site {
         }
     }
 
-    async fn encrypt(
+    pub(super) async fn encrypt(
         &self,
         client: &SimApiClient,
         key: &str,

@@ -25,6 +25,8 @@ use tokio::time::{sleep, timeout};
 use super::approvals::{ApprovedChange, ClusterPolicy, Person};
 use super::credentials::{Credential, Term, anonymous, certificate_uri, unix_ms};
 use super::logbook::{Logbook, preset};
+use super::review::FORGOTTEN_KEY;
+use super::silent_clients::SilentClients;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, Reply, SimCluster};
 use crate::maintenance::backup::BackupFile;
 use crate::maintenance::renewal::RenewalDriver;
@@ -49,6 +51,8 @@ pub(super) struct Lifetimes {
     pub(super) approver: u64,
     /// Certificates, the access key, and the key that expires.
     pub(super) long: u64,
+    /// The credentials of the clients that call only when they start.
+    pub(super) silent: u64,
 }
 
 pub(super) struct Site {
@@ -63,6 +67,7 @@ pub(super) struct Site {
     /// The credential that each principal used before, until it is revoked.
     pub(super) replaced: BTreeMap<String, Credential>,
     pub(super) keys: Vec<SiteKey>,
+    pub(super) silent: SilentClients,
     /// The contractor's role binding, unless it has been made permanent.
     pub(super) contract: Option<Term>,
     pub(super) node_certificates: BTreeMap<u32, Term>,
@@ -126,6 +131,7 @@ impl Site {
             credentials: BTreeMap::new(),
             replaced: BTreeMap::new(),
             keys: Vec::new(),
+            silent: SilentClients::default(),
             contract: None,
             node_certificates: BTreeMap::new(),
             backup: BackupFile::default(),
@@ -137,6 +143,7 @@ impl Site {
         site.note_submitted_shares(CeremonyKind::Unseal, 1);
         site.add_principals(&admin, lifetimes).await.unwrap();
         site.add_keys(lifetimes).await.unwrap();
+        site.add_silent_clients(&admin, lifetimes.silent).await.unwrap();
         site.add_signing_keys(&admin.client).await.unwrap();
         site.add_policies(&admin.client).await.unwrap();
         if policy == ClusterPolicy::SignedDualControl {
@@ -369,7 +376,10 @@ impl Site {
                 archive: VecDeque::new(),
             });
         }
-        Ok(())
+
+        let request =
+            v1::CreateKeyRequest { alias: FORGOTTEN_KEY.to_owned(), ..Default::default() };
+        self.change::<rpc::CreateKey>(&self.person(MANAGERS[0]), request).await.map(drop)
     }
 
     /// Sets the approval policy, the backup schedule and a subscription, and retires the first Administrator.

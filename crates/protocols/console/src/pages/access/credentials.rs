@@ -88,7 +88,7 @@ impl CredentialRow {
                 is_own: principal.name == viewer.name,
                 is_current_session: false,
                 created: None,
-                ends: None,
+                ends: time(it.expires_at.as_ref()),
                 last_used: time(it.last_used_at.as_ref()),
             })
         };

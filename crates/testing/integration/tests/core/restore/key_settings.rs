@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::core::export_locks::{can_leave, exportable};
+use conclave_core::access::credentials::{Credential, pin_id};
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::keys::material_expiry::ImportTerms;
 use conclave_core::keys::model::ImportExportFlags;
@@ -219,6 +220,25 @@ fn the_oracle_finds_a_lock_that_a_restore_drops() {
 }
 
 #[test]
+fn a_kmip_client_that_was_enrolled_after_the_backup_is_named_with_its_ring() {
+    let mut backup = shop(preset(DeletionPreset::Layered));
+    backup.admin().send(create_ring("shop", "till")).unwrap();
+
+    let mut lost = backup.clone();
+    for command in [
+        create_principal("visitor"),
+        create_principal("standby"),
+        add_credential("standby", Credential::Certificate(pin_id(&[7; 32]))),
+        set_home_ring("standby", "shop", ring_id("till"), true),
+    ] {
+        lost.admin().send(command).unwrap();
+    }
+
+    let name = "(enrolled after the backup with --instance shop --ring till)";
+    assert_eq!(problems(&restored(&backup, Some(&lost)).1), [(RestoreProblem::PinLost, name)]);
+}
+
+#[test]
 fn a_principal_whose_home_ring_changed_is_named() {
     let mut backup = shop(preset(DeletionPreset::Layered));
     backup.admin().send(create_ring("shop", "till")).unwrap();
@@ -354,7 +374,12 @@ fn a_restore_keeps_a_withdrawn_jwk_set_private_and_a_disabled_version_from_signi
         .unwrap();
     backup
         .admin()
-        .send(Command::SetCertificate(SetCertificate { key, version: 1, chain: chain.clone() }))
+        .send(Command::SetCertificate(SetCertificate {
+            key,
+            version: 1,
+            chain: chain.clone(),
+            as_creator: None,
+        }))
         .unwrap();
     backup.admin().send(publish(DAY, true)).unwrap();
     backup.admin().rotate("tokens").unwrap();
@@ -433,4 +458,44 @@ fn a_revoked_and_destroyed_object_stays_so_and_is_named() {
     assert!(report.reapplied.contains_key(&ReappliedChange::ObjectStatus));
     let named: Vec<_> = report.affected.iter().map(|it| it.problem).collect();
     assert_eq!(named, [RestoreProblem::Disabled, RestoreProblem::Revoked, RestoreProblem::Hidden]);
+}
+
+#[test]
+fn an_object_keeps_its_dates_even_in_a_backup_from_before_the_upgrade() {
+    use conclave_core::keys::object::dates::DateKind;
+
+    let mut backup = ScriptedCluster::at_level(14);
+    backup.admin().send(Command::CreateKey(create_object("disk", Default::default()))).unwrap();
+    let mut lost = backup.clone();
+    lost.raise_to(15);
+    for kind in [DateKind::ProcessStart, DateKind::ProtectStop, DateKind::Deactivation] {
+        lost.admin().send(update_object("disk", ObjectChange::SetDate(kind, DAY))).unwrap();
+    }
+
+    let (script, report) = restored(&backup, Some(&lost));
+    assert_eq!(script.key("disk").object_status(), lost.key("disk").object_status());
+    assert_eq!(script.level(), 15);
+    assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::Revoked));
+
+    let mut reinstated = lost.clone();
+    reinstated.admin().send(update_object("disk", ObjectChange::ReinstateWithoutDates)).unwrap();
+    let (script, _) = restored(&lost, Some(&reinstated));
+    assert_eq!(script.key("disk").object_status().unwrap().dates, None);
+}
+
+#[test]
+fn a_lost_rekey_leaves_the_name_on_the_old_object_and_is_reported() {
+    let mut backup = ScriptedCluster::unsealed();
+    backup.admin().send(Command::CreateKey(create_object("old", Default::default()))).unwrap();
+    backup
+        .admin()
+        .send(update_object("old", ObjectChange::AddAttribute(attribute("Name", "disk"))))
+        .unwrap();
+    let mut lost = backup.clone();
+    let successor = create_object("new", crate::core::object_rotation::replacing("old"));
+    lost.admin().send(Command::CreateKey(successor)).unwrap();
+
+    let (script, report) = restored(&backup, Some(&lost));
+    assert_eq!(script.key("old").object, backup.key("old").object);
+    assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::AttributesLost));
 }

@@ -91,6 +91,7 @@ impl Workload {
             groups: self.flip().then(|| GROUPS[0].to_owned()).into_iter().collect(),
             home,
             roles: vec![NewRole { role, scope, restriction: None }],
+            pin: None,
         };
         self.by_staff(Command::OnboardPrincipal(command))
     }

@@ -171,7 +171,7 @@ async fn the_holder_of_derived_keys_is_listed_and_a_role_suggestion_keeps_both_a
     assert_eq!(impact["cacheHolders"].as_array().unwrap().len(), 1);
     assert_eq!(impact["cacheHolders"][0]["principal"], "app");
 
-    let request = v1::SuggestRolesRequest { principal: "app".into() };
+    let request = v1::SuggestRolesRequest { principal: "app".into(), recent_only: true };
     let changes = admin.suggest_roles(request).await.unwrap().changes;
     let narrowed = world.user("narrowed", "").await;
     for change in changes.into_iter().filter(|change| !change.unbind) {

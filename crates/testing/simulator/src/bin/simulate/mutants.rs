@@ -22,7 +22,10 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
 /// unless named on the command line.
-const UNREACHABLE_MUTANTS: [(Mutant, &str); 19] = [
+const UNREACHABLE_MUTANTS: [(Mutant, &str); 22] = [
+    (Mutant::RestoreDropsNamesEarly, "no client locates an object after a restore"),
+    (Mutant::SuggestOnlyRecent, "no client follows a role suggestion; the test of years does"),
+    (Mutant::IgnoreUnusedCredentials, "no invariant reads the calendar; the test of years does"),
     (Mutant::OneIssuesTokens, "no client tries to gain access alone under dual-control"),
     (Mutant::OneWidensBindings, "no client tries to gain access alone under dual-control"),
     (
