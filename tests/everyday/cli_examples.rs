@@ -69,6 +69,7 @@ const NOT_RUN: &[&str] = &[
     "conclave key import ",
     "conclave decrypt-asymmetric ",
     "conclave migrate data ",
+    "conclave migrate kmip ",
     "conclave issuer remove ",
     "--signing-key ",
     " fullchain.pem",

@@ -6,18 +6,17 @@ CONCLAVE_BIN=$PWD/target/release/conclave .ci/python tests/programs/kmip_cost.py
 import contextlib
 import itertools
 import os
-import signal
 import statistics
-import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kmip_support import PORT, SYMMETRIC, Client, attribute, create_many, creation, field, named, request, start
-from support import Site, listens, read, wait
+from kmip_support import SYMMETRIC, Client, attribute, create_many, creation, field, named, request, start
+from pykmip_server import PYKMIP, pykmip_server
+from support import Site, read
 
-ROUNDS, SECONDS, PYKMIP = 5, 2, 100
+ROUNDS, SECONDS = 5, 2
 
 
 def cpu_seconds(processes):
@@ -53,22 +52,6 @@ def cluster(cleanup):
     site = Site(Path(cleanup.enter_context(tempfile.TemporaryDirectory())), cleanup)
     start(site, 3)
     return site, site.json("status", check=False)["cluster"]["leader"]
-
-
-def pykmip_server(site):
-    cert, key = site.issue(PYKMIP, site.host)
-    (site.directory / "policies").mkdir()
-    (site.directory / "server.conf").write_text(
-        f"[server]\nhostname={site.host}\nport={PORT}\ncertificate_path={cert}\nkey_path={key}\nauth_suite=TLS1.2\n"
-        f"ca_path={site.directory}/pki/ca.pem\npolicy_path={site.directory}/policies\nlogging_level=WARNING\n"
-        f"database_path={site.directory}/pykmip.db\n"
-    )
-    program = Path(sys.executable).with_name("pykmip-server")
-    server = site.spawn("pykmip", "setsid", program, "-f", "server.conf", "-l", site.directory / "server.log")
-    # It starts processes of its own.
-    site.cleanup.callback(os.killpg, server.pid, signal.SIGKILL)
-    wait("PyKMIP listens", lambda: listens(site.host, PORT))
-    return server
 
 
 def gets(site, node, connections):

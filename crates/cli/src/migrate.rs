@@ -10,7 +10,7 @@ use conclave_formats::names::instance_of_mount;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::offline::{OfflineRunner, OfflineTask, VaultSource};
+use crate::offline::{KmipMigration, OfflineRunner, OfflineTask, VaultSource};
 use conclave_conventions::exit;
 
 /// Verbs of `migrate`.
@@ -61,6 +61,12 @@ pub enum MigrateSubcommand {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Copy the objects of another KMIP server into a key ring, under their identifiers
+    ///
+    /// Copies each object that the client's certificate can fetch, with its state and attributes. The source is not modified.
+    /// Run it again after an interruption or an approval, or to copy newer objects. The exit code is 1 if an object could
+    /// not be copied.
+    Kmip(KmipMigration),
 }
 
 pub(crate) async fn run(
@@ -75,6 +81,12 @@ pub(crate) async fn run(
                 data_dir: data_dir.filter(|_| !dry_run),
                 discard_incomplete_write,
             }
+        }
+        MigrateSubcommand::Kmip(migration) => {
+            let selected = globals.instance.clone().filter(|name| !name.is_empty());
+            let instance = selected.unwrap_or_else(|| conclave_core::instances::DEFAULT.to_owned());
+            let client = globals.client_in(&instance)?;
+            OfflineTask::MigrateKmip { migration: Box::new(migration), client, instance }
         }
         MigrateSubcommand::Vault {
             from,
@@ -124,7 +136,7 @@ pub(crate) fn interruption(verb: &MigrateSubcommand) -> Error {
             "interrupted; the old directory is unchanged",
             "run the same command again; it will clean up the files left by this run",
         ),
-        MigrateSubcommand::Vault { .. } => {
+        MigrateSubcommand::Vault { .. } | MigrateSubcommand::Kmip(_) => {
             ("interrupted; the source is unchanged", "run the same command again; it will continue")
         }
     };

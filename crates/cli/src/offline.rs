@@ -91,6 +91,15 @@ pub enum OfflineTask {
         /// Whether to continue if the last write to the old log is incomplete.
         discard_incomplete_write: bool,
     },
+    /// Copy the objects of a KMIP server. This task does contact the cluster.
+    MigrateKmip {
+        /// The source and the key ring.
+        migration: Box<KmipMigration>,
+        /// A client for the key ring's instance.
+        client: Client,
+        /// The name or ID of that instance.
+        instance: String,
+    },
     /// Copy the keys of a transit engine. This task does contact the cluster.
     MigrateVault {
         /// Where the keys are.
@@ -266,6 +275,32 @@ pub struct Rejoin {
     pub replaces: bool,
     /// Whether the data may hold changes that the token's cluster lacks.
     pub accepts_data_loss: bool,
+}
+
+/// Arguments of `migrate kmip`.
+#[derive(Debug, clap::Args)]
+pub struct KmipMigration {
+    /// The source's host and port; the default port is 5696
+    #[arg(long, value_name = "HOST[:PORT]")]
+    pub from: String,
+    /// The key ring for the copies, which should be the client's home ring
+    #[arg(long, value_name = "ID|NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub ring: String,
+    /// CA certificate for verifying the source, or the source's own certificate if that lacks its host name
+    #[arg(long, value_name = "FILE")]
+    pub kmip_ca_cert: PathBuf,
+    /// The certificate with which the client connects to the source
+    #[arg(long, value_name = "FILE")]
+    pub kmip_client_cert: PathBuf,
+    /// The private key of that certificate
+    #[arg(long, value_name = "FILE")]
+    pub kmip_client_key: PathBuf,
+    /// Copy only the object with this identifier; can be repeated [default: all that the source lists]
+    #[arg(long, value_name = "IDENTIFIER")]
+    pub only: Vec<String>,
+    /// Show what the real run would do, without copying anything; it fetches the objects in order to check them
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
 /// A transit engine of Vault or OpenBao.

@@ -30,7 +30,7 @@ mod tls;
 pub use auto_unseal::helper as unseal_helper;
 pub use exit_error::ExitError;
 pub use node::{command, data_dir, repair};
-pub use tls::{NodeTls, copier as tls_copier};
+pub use tls::{NodeTls, copier as tls_copier, files as tls_files};
 
 use process::allocator::ZeroizingAllocator;
 

@@ -48,6 +48,9 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
             OfflineTask::MigrateVault { source, client, instance, lock_export, dry_run } => {
                 crate::migrate::vault::run(&source, &client, &instance, lock_export, dry_run).await
             }
+            OfflineTask::MigrateKmip { migration, client, instance } => {
+                Box::pin(crate::migrate::kmip::run(&migration, &client, &instance)).await
+            }
             OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
                 crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
             }

@@ -17,6 +17,7 @@ from guards.api.scenario import (
     http_json,
     key_protect,
     keys,
+    kmip,
     monitoring,
     operations,
     transit,
@@ -54,6 +55,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             key_protect.calls(session, nodes[0])
             transit.calls(session, nodes[0])
             aws_kms.calls(session, nodes[0])
+            kmip.migration(session, nodes[0])
             benchmark.reports(session, programs)
             operations.backups(session)
             operations.audit(session)

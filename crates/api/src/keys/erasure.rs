@@ -181,7 +181,7 @@ fn erasure_of_key(
     let (on, existing) = (AccessTarget::Key(selector), point.key(call, state, selector));
     let id = match selector {
         KeySelector::Id(id) => Some(*id),
-        KeySelector::Alias(_) => existing.as_ref().map(|key| key.id),
+        KeySelector::Alias(_) | KeySelector::Object(_) => existing.as_ref().map(|key| key.id),
     };
     let is_here = |erasure: &Erasure| {
         call.instance.is_none()

@@ -373,6 +373,19 @@ enum MaterialForm {
 }
 
 impl ImportedMaterial {
+    pub(super) fn literal(bytes: &[u8]) -> Self {
+        Self {
+            form: MaterialForm::Plain(GivenMaterial::literal(bytes)),
+            min_length: 0,
+            max_length: 0,
+        }
+    }
+
+    pub(super) fn wrapped_literal(wrapped: v1::WrappedMaterial) -> Self {
+        let form = MaterialForm::Wrapped { wrapped, is_literal: true, names_algorithm: true };
+        Self { form, min_length: 0, max_length: 0 }
+    }
+
     pub(super) fn of_public_key(given: GivenMaterial) -> Self {
         Self { form: MaterialForm::Public(given), min_length: 0, max_length: 0 }
     }

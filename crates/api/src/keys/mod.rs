@@ -6,6 +6,7 @@ mod create_and_rotate;
 mod erasure;
 mod home_ring;
 mod import;
+mod import_object;
 mod import_public_key;
 mod import_retry;
 mod list;

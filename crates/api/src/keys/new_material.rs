@@ -236,7 +236,7 @@ impl GivenMaterial {
     }
 
     /// Converts the bytes to the material of a symmetric key or a secret.
-    fn symmetric(&self, algorithm: Algorithm) -> Result<KeyMaterial, ApiError> {
+    pub(super) fn symmetric(&self, algorithm: Algorithm) -> Result<KeyMaterial, ApiError> {
         let is_key = algorithm.spec().kind != KeyKind::Secret;
         let in_file = if is_key { self.symmetric_key_in_file(algorithm)? } else { None };
         // A file leaves no doubt about its key's encoding.

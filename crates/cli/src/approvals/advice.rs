@@ -5,8 +5,16 @@ use conclave_core::machine::command_name::CommandName;
 
 /// Returns the next step for a request.
 pub(crate) fn next(approval: &v1::Approval) -> String {
+    next_step(approval, approval.command == CommandName::UseKey.as_str())
+}
+
+/// Returns the next step for a request that covers only the start of the command's work.
+pub(super) fn next_to_continue(approval: &v1::Approval) -> String {
+    next_step(approval, true)
+}
+
+fn next_step(approval: &v1::Approval, must_repeat: bool) -> String {
     let option = if approval.signed { " --sign-key FILE" } else { "" };
-    let must_repeat = approval.command == CommandName::UseKey.as_str();
     let afterwards = match must_repeat {
         true => "then you run this command again",
         false => "the cluster then makes the change, so you need not repeat this command",

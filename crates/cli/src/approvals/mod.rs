@@ -273,15 +273,26 @@ pub(crate) async fn waiting(error: &Error, globals: &GlobalArgs) -> Option<Comma
     if error.reason != Reason::ApprovalRequired {
         return None;
     }
-    show_waiting(error.metadata.get("approval")?, globals).await.ok()
+
+    let continues = error.metadata.contains_key("starts_migration");
+    let advise = if continues { advice::next_to_continue } else { advice::next };
+    show_with_advice(error.metadata.get("approval")?, globals, advise).await.ok()
 }
 
 /// Shows the pending approval request `id` and the command that the next approver must run.
 pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
+    show_with_advice(id, globals, advice::next).await
+}
+
+async fn show_with_advice(
+    id: &str,
+    globals: &GlobalArgs,
+    advise: fn(&v1::Approval) -> String,
+) -> CliResult {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
     reason::warn_if_not_shown(&approval, globals);
 
-    let next = advice::next(&approval);
+    let next = advise(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });
     let text = format!("{}next: {next}\n", text(&approval));
     Ok(CommandOutput::new(json, text).with_code(exit::WAITING))

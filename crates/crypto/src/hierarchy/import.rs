@@ -7,6 +7,7 @@ use aws_lc_rs::error::Unspecified;
 use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded};
 use aws_lc_rs::rsa::{KeySize, OaepAlgorithm, OaepPrivateDecryptingKey, PrivateDecryptingKey};
 use conclave_core::keys::wrapped_import::ImportFingerprint;
+use conclave_core::ports::platform::Entropy;
 use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
 use conclave_formats::wiping_stack;
 use subtle::ConstantTimeEq;
@@ -15,6 +16,7 @@ use zeroize::Zeroizing;
 
 use super::kdf;
 use super::wrap::{WrapContext, WrapError};
+use crate::algorithm::rsa_oaep;
 use crate::canonical::CanonicalEncoder;
 use crate::secret::SecretBytes;
 
@@ -122,6 +124,20 @@ impl ImportUnwrapper {
         let opened = self.0.decrypt(hash, wrapped, opened.expose_mut(), None);
         opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
     }
+}
+
+/// Wraps material as a client does, with [`ImportWrapScheme::AesKwp`] and SHA-256. Returns `None` if `material` is empty, or
+/// `public` is no RSA key.
+pub fn wrap_for_import(entropy: &dyn Entropy, public: &[u8], material: &[u8]) -> Option<Vec<u8>> {
+    wiping_stack(|| {
+        let key = SecretBytes::generate(entropy, 32);
+        let mut file = rsa_oaep::encrypt_for(public, key.expose())?;
+
+        let mut wrapped = vec![0; material.len() + KWP_OVERHEAD];
+        let kek = AesKek::new(&AES_256, key.expose()).ok()?;
+        file.extend_from_slice(kek.wrap_with_padding(material, &mut wrapped).ok()?);
+        Some(file)
+    })
 }
 
 impl WrapContext for ImportKeyAad {

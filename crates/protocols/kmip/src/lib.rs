@@ -10,6 +10,7 @@ pub mod limits;
 mod message;
 mod model;
 mod operations;
+pub mod portable;
 pub mod wire;
 
 pub use failure::Failure;

@@ -5,7 +5,7 @@ use super::record_cache::RecordCache;
 use super::{KeyUseAuthorizer, KeyUseBlocker};
 use crate::error::ApiError;
 use crate::request::read_point::{KeyLookup, ViewAndTime};
-use conclave_core::ids::{InstanceId, KeyId};
+use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::timers;
 use conclave_core::ports::replica::AppliedStateRecords;
@@ -57,6 +57,16 @@ impl KeyLookup for CachedKeyLookup<'_> {
             State(state).alias(within, alias)
         })?;
         Ok(found.map(|id| *id))
+    }
+
+    /// An object that has entered the ring after the read point has changed since, which `key_of` detects.
+    fn id_of_object(&self, ring: RingId, identifier: &str) -> Result<Option<KeyId>, KeyUseBlocker> {
+        let CachedKeyLookup(keys, point) = self;
+        let state = keys.ctx.replica().state();
+        if AppliedStateRecords::applied_index(&*state) < point.view.index() {
+            return Err(KeyUseBlocker::Behind);
+        }
+        Ok(State(&*state).object_by_earlier_id(ring, identifier))
     }
 
     fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, KeyUseBlocker> {

@@ -11,7 +11,9 @@ use conclave_core::access::caller_roles::CallerRoles;
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::restriction::Rights;
 use conclave_core::access::roles::{Action, Role};
-use conclave_core::access::{self, Authenticated, Authorized, ContextCheck, HeldRoles, Resource};
+use conclave_core::access::{
+    self, AccessLookup, Authenticated, Authorized, ContextCheck, HeldRoles, Resource,
+};
 use conclave_core::approvals;
 use conclave_core::audit::caller_credential::CredentialId;
 use conclave_core::ids::{InstanceId, KeyId, RingId, TokenId};
@@ -60,7 +62,7 @@ impl AccessTarget<'_> {
         let object = match (place, self) {
             (Some(Resource::Key(.., key)), _) => Some(RefusalAuditTarget::Key(key)),
             // The key was purged, or is not in the instance that the call names.
-            (None, AccessTarget::Key(KeySelector::Id(key))) => Some(RefusalAuditTarget::Key(*key)),
+            (None, AccessTarget::Key(key)) => key.literal_id().map(RefusalAuditTarget::Key),
             _ => place.and_then(Resource::instance).map(RefusalAuditTarget::Instance),
         };
         if let Some(object) = object {
@@ -105,6 +107,8 @@ pub trait KeyLookup {
 
     /// Returns the id of the key with this alias in an instance.
     fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Self::Error>;
+    /// Returns the id of the object with this earlier identifier in a key ring.
+    fn id_of_object(&self, ring: RingId, identifier: &str) -> Result<Option<KeyId>, Self::Error>;
     /// Returns the record of a key.
     fn key_of(&self, id: KeyId) -> Result<Option<Self::Key>, Self::Error>;
 }
@@ -115,6 +119,10 @@ impl KeyLookup for State<'_> {
 
     fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Infallible> {
         Ok(self.alias(within, alias))
+    }
+
+    fn id_of_object(&self, ring: RingId, identifier: &str) -> Result<Option<KeyId>, Infallible> {
+        Ok(self.object_by_earlier_id(ring, identifier))
     }
 
     fn key_of(&self, id: KeyId) -> Result<Option<KeyRecord>, Infallible> {
@@ -407,11 +415,24 @@ impl ViewAndTime {
                 Some(within) => keys.id_of(within, alias)?,
                 None => None,
             },
+            KeySelector::Object(identifier) => match selector.literal_id() {
+                Some(id) if keys.key_of(id)?.is_some() => Some(id),
+                _ => match self.home_ring(call) {
+                    Some(ring) => keys.id_of_object(ring, identifier)?,
+                    None => None,
+                },
+            },
         };
         let Some(id) = id else { return Ok(None) };
         let key = keys.key_of(id)?;
         // A key id is resolved in any instance, unless the call selects an instance.
         Ok(key.filter(|key| call.instance.is_none() || within() == Some(key.borrow().instance)))
+    }
+
+    /// Returns the authenticated caller's home ring in its home instance.
+    fn home_ring(&self, call: &CallContext) -> Option<RingId> {
+        let caller = self.view.principal(call.principal()?)?;
+        caller.home_ring(caller.home_instance?)
     }
 
     /// Resolves a key ring selector within the call's instance.

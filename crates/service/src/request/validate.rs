@@ -5,6 +5,8 @@ use crate::error::ApiError;
 use crate::limits::{LIST_DEFAULT, LIST_MAX};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::ids::{ApprovalId, CeremonyId, KeyId, PrincipalId, RequestId, TokenId};
+use conclave_core::keys::object::provenance::SELECTOR_PREFIX;
+use conclave_core::limits::OBJECT_IDENTIFIER_BYTES;
 use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
@@ -25,6 +27,19 @@ use uuid::Uuid;
 pub enum KeySelector {
     Id(KeyId),
     Alias(String),
+    /// A KMIP client's identifier: a key id, or else an earlier identifier in the caller's home ring.
+    Object(String),
+}
+
+impl KeySelector {
+    /// Returns the key id that the selector spells out, whether or not that key exists.
+    pub fn literal_id(&self) -> Option<KeyId> {
+        match self {
+            Self::Id(id) => Some(*id),
+            Self::Alias(_) => None,
+            Self::Object(identifier) => Uuid::try_parse(identifier).ok().map(KeyId),
+        }
+    }
 }
 
 impl fmt::Display for KeySelector {
@@ -33,6 +48,7 @@ impl fmt::Display for KeySelector {
         match self {
             Self::Id(id) => id.fmt(f),
             Self::Alias(alias) => f.write_str(alias),
+            Self::Object(identifier) => write!(f, "{SELECTOR_PREFIX}{}", identifier.escape_debug()),
         }
     }
 }
@@ -93,9 +109,22 @@ pub fn key(text: &str) -> Result<KeySelector, ApiError> {
     }
     match names::alias(text) {
         Ok(()) => Ok(KeySelector::Alias(text.to_owned())),
-        Err(error) => {
-            Err(ApiError::field("key", format!("expected a key ID (UUID) or an alias; {error}")))
-        }
+        Err(error) => match text.strip_prefix(SELECTOR_PREFIX) {
+            Some(identifier) => object_identifier("key", identifier).map(KeySelector::Object),
+            None => Err(ApiError::field(
+                "key",
+                format!("expected a key ID (UUID) or an alias; {error}"),
+            )),
+        },
+    }
+}
+
+/// Validates the identifier of an object.
+pub fn object_identifier(field: &str, text: &str) -> Result<String, ApiError> {
+    match text.len() {
+        0 => Err(ApiError::field(field, "an object's identifier must not be empty")),
+        1..=OBJECT_IDENTIFIER_BYTES => Ok(text.to_owned()),
+        len => Err(ApiError::too_large(field, len, OBJECT_IDENTIFIER_BYTES)),
     }
 }
 

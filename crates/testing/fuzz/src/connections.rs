@@ -65,10 +65,15 @@ fn survives<T: Encodable>(input: &[u8]) -> bool {
     true
 }
 
-/// KMIP's encoding.
+/// KMIP's encoding, and what `migrate kmip` reads from its source.
 pub fn ttlv(input: &[u8]) -> bool {
+    use conclave_kmip::portable::{ForeignObject, response_payload};
     use conclave_kmip::wire::Item;
+
+    let _ = response_payload(input);
     let Ok(item) = Item::decode(input) else { return false };
+    let _ = ForeignObject::read("1", &item).and_then(|object| object.import_request(&item));
+
     let encoded = item.encode();
     assert!(encoded.len() == input.len() && Item::decode(&encoded) == Ok(item));
     true

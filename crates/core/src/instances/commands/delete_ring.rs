@@ -3,6 +3,7 @@
 use super::DeleteRing;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::PrivilegeImpact;
+use crate::keys::object::earlier_id;
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 
@@ -39,6 +40,10 @@ impl CommandRules for DeleteRing {
         let keys = keys.filter(|keys| self.force || keys.is_empty());
         let keys = keys.ok_or(Refusal::NotEmpty { what: ObjectKind::Ring })?;
         LimitKind::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
+        for key in &keys {
+            earlier_id::check_move(&step.read(), key, instance.default_ring())?;
+        }
+
         for key in keys {
             keys::move_to(step, &key, instance.default_ring());
         }

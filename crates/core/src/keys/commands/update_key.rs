@@ -7,6 +7,7 @@ use crate::approvals::description::format_values::{list, quoted};
 use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::metadata::MetadataLimits;
+use crate::keys::object::earlier_id;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 
@@ -35,6 +36,7 @@ impl CommandRules for UpdateKey {
                 if step.read().ring(key.instance, ring).is_none() {
                     return Err(Refusal::NotFound { what: ObjectKind::Ring });
                 }
+                earlier_id::check_move(&step.read(), key, ring)?;
                 key.ring = ring;
             }
             if let Some(description) = &self.description {

@@ -55,6 +55,17 @@ impl ObjectType {
             .ok_or_else(|| Failure::unsupported(format_args!("object type {number}")))
     }
 
+    /// Returns the type of the object in a payload. An Import has no field for the type.
+    pub(crate) fn in_payload(payload: &Item) -> Result<Self, Failure> {
+        if let Some(number) = payload.optional(Tag::ObjectType, Item::enumeration)? {
+            return Self::of(number);
+        }
+
+        let found = Self::ALL.into_iter().find(|kind| payload.find(kind.layout().0).is_some());
+        found
+            .ok_or_else(|| ResultReason::MissingData.with("there is no object of a supported type"))
+    }
+
     pub(crate) fn item(self) -> Item {
         Item(Tag::ObjectType, Value::Enumeration(self as u32))
     }
@@ -136,7 +147,7 @@ pub(crate) fn write(
     exported: ExportObjectAnswer,
     wanted: Option<u32>,
 ) -> Result<(ObjectType, Item), Failure> {
-    let ExportObjectAnswer { material, fixed_attributes } = exported;
+    let ExportObjectAnswer { material, fixed_attributes, .. } = exported;
     let number = |name: &str| stored_number(name, fixed_attributes.get(name)?);
     // An object from the native API may lack these attributes.
     let kind = number(OBJECT_TYPE).map_or(Ok(ObjectType::SecretData), ObjectType::of)?;

@@ -2,6 +2,8 @@
 
 use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
+use conclave_core::keys::object::provenance::SELECTOR_PREFIX;
+use conclave_core::limits::OBJECT_IDENTIFIER_BYTES;
 use conclave_front::InProcessClient;
 use conclave_proto::v1::update_object_request::Change;
 use conclave_proto::{rpc, v1};
@@ -20,8 +22,7 @@ pub(crate) struct Call<'a> {
     pub(crate) client: Client,
     pub(crate) version: Version,
     pub(crate) payload: &'a Item,
-    /// The object of the later items that name none. An operation that sets it first clears it, so that after its failure
-    /// they do not act on an earlier object.
+    /// The object of the later items that name none. It is cleared when an operation that sets it fails.
     pub(crate) placeholder: &'a mut Option<String>,
     pub(crate) limit: ResponseLimit,
 }
@@ -36,7 +37,7 @@ pub(crate) struct ResponseLimit {
 }
 
 impl ResponseLimit {
-    /// Checks that a payload with `ids` unique identifiers and these other fields fits.
+    /// Checks that a payload with `ids` new key IDs and these other fields fits.
     pub(crate) fn check(self, ids: usize, fields: &[Item]) -> Result<(), Failure> {
         const ID_BYTES: usize = HEADER_LEN + uuid::fmt::Hyphenated::LENGTH.next_multiple_of(8);
 
@@ -50,24 +51,58 @@ impl ResponseLimit {
 }
 
 impl Call<'_> {
-    /// Returns the ID of the operation's object. An alias is none, because it can move to other bytes.
-    pub(super) fn id(&self) -> Result<String, Failure> {
-        match self
-            .payload
-            .optional(Tag::UniqueIdentifier, Item::text)?
-            .or(self.placeholder.as_deref())
-        {
-            Some(id) if uuid::Uuid::try_parse(id).is_ok() => Ok(id.to_owned()),
+    /// Returns the identifier of the operation's object: a key ID or an earlier identifier.
+    fn identifier(&self) -> Result<&str, Failure> {
+        let named = self.payload.optional(Tag::UniqueIdentifier, Item::text)?;
+        match named.or(self.placeholder.as_deref()) {
+            Some(identifier) if (1..=OBJECT_IDENTIFIER_BYTES).contains(&identifier.len()) => {
+                Ok(identifier)
+            }
             Some(_) => Err(Failure::no_object()),
             None => Err(ResultReason::ItemNotFound
                 .with("there is no unique identifier, and the ID placeholder is empty")),
         }
     }
 
+    /// Names the operation's object in a request of the API. It never selects an alias, which can move to other bytes.
+    pub(super) fn selector(&self) -> Result<String, Failure> {
+        Ok([SELECTOR_PREFIX, self.identifier()?].concat())
+    }
+
+    /// Names the operation's object in the response, as the client has named it.
+    pub(super) fn id_item(&self) -> Result<Item, Failure> {
+        Ok(id_item(self.identifier()?.to_owned()))
+    }
+
+    /// Changes the operation's object, if the response with its identifier and `more` fields fits.
+    pub(super) async fn update(
+        &self,
+        object: v1::StoredObject,
+        change: Change,
+        mut more: Vec<Item>,
+    ) -> Outcome {
+        more.insert(0, self.id_item()?);
+        self.limit.check(0, &more)?;
+
+        update(&self.client, object.key_id, change).await?;
+        Ok(more)
+    }
+
     /// Reads the object for an operation that needs `action`.
     pub(super) async fn object(&self, action: Action) -> Result<v1::StoredObject, Failure> {
-        let key = self.client.look_up_key(LookupPurpose::required([action]), &self.id()?).await?;
-        key.and_then(|it| it.object).filter(|it| !it.hidden).ok_or_else(Failure::no_object)
+        Ok(self.key_and_object(LookupPurpose::required([action])).await?.1)
+    }
+
+    /// Reads the object and the rest of its key.
+    pub(super) async fn key_and_object(
+        &self,
+        purpose: LookupPurpose,
+    ) -> Result<(v1::Key, v1::StoredObject), Failure> {
+        let found = self.client.look_up_key(purpose, &self.selector()?).await?;
+        let mut key = found.ok_or_else(Failure::no_object)?;
+        let object =
+            key.object.take().filter(|object| !object.hidden).ok_or_else(Failure::no_object)?;
+        Ok((key, object))
     }
 
     /// Returns a client in the instance of the caller's home ring.
@@ -85,10 +120,9 @@ impl Call<'_> {
     }
 }
 
-/// Changes an object, and returns the field with its ID.
-pub(super) async fn update(client: &Client, key: String, change: Change) -> Result<Item, Failure> {
+pub(super) async fn update(client: &Client, key: String, change: Change) -> Result<(), Failure> {
     let request = v1::UpdateObjectRequest { request_id: String::new(), key, change: Some(change) };
-    Ok(id_item(client.change::<rpc::UpdateObject>(request).await?.key_id))
+    client.change::<rpc::UpdateObject>(request).await.map(drop)
 }
 
 pub(super) fn id_item(id: String) -> Item {

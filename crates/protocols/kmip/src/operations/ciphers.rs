@@ -5,7 +5,7 @@ use conclave_crypto::algorithm::plain_aes::BLOCK_LEN as TAG_LEN;
 use conclave_proto::rpc;
 use conclave_proto::v1::{self, CipherMode};
 
-use super::call::{Call, Outcome, id_item};
+use super::call::{Call, Outcome};
 use crate::failure::{Failure, ResultReason};
 use crate::model::attribute::Attribute;
 use crate::model::attribute_table::PARAMETERS;
@@ -22,11 +22,11 @@ pub(super) async fn encrypt(call: &Call<'_>) -> Outcome {
     // Before the tag had a field, it ended the data.
     let separates_tag = request.mode() == CipherMode::Gcm
         && Tag::AuthenticatedEncryptionTag.since() <= call.version;
-    let (id, is_iv_random) = (request.key.clone(), request.iv.is_empty());
+    let is_iv_random = request.iv.is_empty();
     let v1::ObjectCipherAnswer { mut data, iv } =
         call.client.call::<rpc::EncryptWithObject>(request).await?;
     let tag = separates_tag.then(|| data.split_off(data.len().saturating_sub(TAG_LEN)));
-    let mut fields = vec![id_item(id), Item(Tag::Data, Value::Bytes(data))];
+    let mut fields = vec![call.id_item()?, Item(Tag::Data, Value::Bytes(data))];
     fields.extend(is_iv_random.then_some(Item(Tag::IvCounterNonce, Value::Bytes(iv))));
     fields.extend(tag.map(|tag| Item(Tag::AuthenticatedEncryptionTag, Value::Bytes(tag))));
     Ok(fields)
@@ -45,7 +45,7 @@ pub(super) async fn decrypt(call: &Call<'_>) -> Outcome {
             );
         }
     }
-    let id = id_item(request.key.clone());
+    let id = call.id_item()?;
     Ok(vec![
         id,
         Item(
@@ -97,7 +97,7 @@ async fn request(call: &Call<'_>, action: Action) -> Result<v1::ObjectCipherRequ
         )));
     }
     Ok(v1::ObjectCipherRequest {
-        key: call.id()?,
+        key: call.selector()?,
         mode: mode.into(),
         data: bytes(Tag::Data)?,
         iv,

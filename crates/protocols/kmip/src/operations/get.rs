@@ -1,16 +1,25 @@
 //! Get.
 
+use conclave_front::follow_up::FollowUp;
 use conclave_proto::{rpc, v1};
 
-use super::call::{Call, Outcome, id_item};
+use super::call::{Call, Outcome};
 use crate::model::content;
 use crate::wire::{Item, Tag};
 
 pub(super) async fn get(call: &Call<'_>) -> Outcome {
     content::refuse_wrapping_and_compression(call.payload)?;
-    let (id, format) = (call.id()?, call.payload.optional(Tag::KeyFormatType, Item::enumeration)?);
-    let exported =
-        call.client.call::<rpc::ExportObject>(v1::ExportObjectRequest { key: id.clone() }).await?;
+    let key = call.selector()?;
+    let format = call.payload.optional(Tag::KeyFormatType, Item::enumeration)?;
+
+    let report = FollowUp::default();
+    let client = call.client.attaching(report.clone());
+    let exported = client.call::<rpc::ExportObject>(v1::ExportObjectRequest { key }).await?;
     let (kind, object) = content::write(exported, format)?;
-    Ok(vec![kind.item(), id_item(id), object])
+    let fields = vec![kind.item(), call.id_item()?, object];
+    call.limit.check(0, &fields)?;
+
+    // Once the client has the bytes, no node may call the object fresh.
+    report.run().await;
+    Ok(fields)
 }

@@ -6,7 +6,7 @@ use conclave_proto::rpc;
 use conclave_proto::v1::update_object_request::Change;
 use conclave_proto::v1::{self, ObjectStatus};
 
-use super::call::{Call, Outcome, id_item, timestamp, update};
+use super::call::{Call, Outcome, timestamp};
 use crate::failure::{Failure, ResultReason};
 use crate::wire::{Item, Tag};
 
@@ -15,9 +15,7 @@ const COMPROMISES: [u32; 2] = [2, 3];
 
 pub(super) async fn activate(call: &Call<'_>) -> Outcome {
     let object = call.object(Action::UpdateKey).await?;
-
-    call.limit.check(1, &[])?;
-    Ok(vec![update(&call.client, object.key_id, Change::Activate(true)).await?])
+    call.update(object, Change::Activate(true), Vec::new()).await
 }
 
 pub(super) async fn revoke(call: &Call<'_>) -> Outcome {
@@ -30,20 +28,13 @@ pub(super) async fn revoke(call: &Call<'_>) -> Outcome {
     let object = call.object(Action::DisableKey).await?;
     let compromised_at = occurred_at.or(object.created_at).filter(|_| COMPROMISES.contains(&code));
 
-    call.limit.check(1, &[])?;
     match (object.status(), compromised_at) {
         // A client repeats its request once that is approved, which must not ask for another approval.
-        (ObjectStatus::Compromised, _) | (ObjectStatus::Revoked, None) => {
-            Ok(vec![id_item(object.key_id)])
+        (ObjectStatus::Compromised, _) | (ObjectStatus::Revoked, None) => Ok(vec![call.id_item()?]),
+        _ => {
+            let revocation = v1::ObjectRevocation { code, message, compromised_at };
+            call.update(object, Change::Revoke(revocation), Vec::new()).await
         }
-        _ => Ok(vec![
-            update(
-                &call.client,
-                object.key_id,
-                Change::Revoke(v1::ObjectRevocation { code, message, compromised_at }),
-            )
-            .await?,
-        ]),
     }
 }
 
@@ -56,7 +47,10 @@ pub(super) async fn destroy(call: &Call<'_>) -> Outcome {
         });
     }
 
-    call.limit.check(1, &[])?;
+    let response = vec![call.id_item()?];
+    call.limit.check(0, &response)?;
+
     let request = v1::DeleteKeyRequest { key: object.key_id, ..Default::default() };
-    Ok(vec![id_item(call.client.change::<rpc::DeleteKey>(request).await?.key_id)])
+    call.client.change::<rpc::DeleteKey>(request).await?;
+    Ok(response)
 }

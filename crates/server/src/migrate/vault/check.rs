@@ -1,8 +1,9 @@
 //! Has the cluster check a plan without carrying it out, so that its own rules for material, roles, approvals and limits decide.
 
-use super::copier::{CopyError, KeyCopier};
+use super::copier::KeyCopier;
 use super::plan::KeyPlan;
 use super::verify;
+use crate::migrate::copy_error::CopyError;
 use conclave_client::{Error, Reason};
 use conclave_core::feature_levels;
 use conclave_proto::v1::{self, key_change::Request};

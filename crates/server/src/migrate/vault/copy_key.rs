@@ -1,8 +1,9 @@
 //! Carries out the plan for one key: imports its versions, verifies them, and then applies its settings.
 
-use super::copier::{CopyError, KeyCopier};
+use super::copier::KeyCopier;
 use super::plan::KeyPlan;
 use super::verify;
+use crate::migrate::copy_error::CopyError;
 use conclave_client::Client;
 use conclave_proto::v1::{self, key_change::Request};
 

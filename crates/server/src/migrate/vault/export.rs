@@ -1,6 +1,7 @@
 //! Reads the material of a key's versions from the source.
 
-use super::copier::{CopyError, KeyCopier};
+use super::copier::KeyCopier;
+use crate::migrate::copy_error::CopyError;
 use conclave_crypto::transit::encoding::{material_of_text, public_key_of_text};
 use conclave_formats::KeyKind;
 use conclave_transit::portable::{PortableKey, PortableVersion};

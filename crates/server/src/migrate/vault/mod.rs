@@ -11,6 +11,8 @@ mod report;
 pub(crate) mod source;
 mod verify;
 
+use crate::migrate::copy_error::CopyError;
+use crate::migrate::progress::{advance, spinner};
 use conclave_cli::offline::{OfflineResult, VaultSource};
 use conclave_client::{Client, Error, Reason};
 use conclave_core::access::roles::Action;
@@ -18,22 +20,18 @@ use conclave_core::limits::KEYS_PER_INSTANCE;
 use conclave_formats::names::instance_of_mount;
 use conclave_proto::v1;
 use conclave_transit::portable::DISABLE_UPSERT;
-use copier::{CopyError, KeyCopier};
+use copier::KeyCopier;
 use futures::future::join_all;
 use http::StatusCode;
-use indicatif::{ProgressBar, ProgressStyle};
 use plan::KeyPlan;
 use report::Report;
 use serde::Deserialize;
 use serde_json::Value;
 use source::{Source, SourceError};
-use std::io::{IsTerminal, Write};
 
 const CONCURRENT_KEYS: usize = 16;
 /// OpenBao lists this many names at once. Vault ignores the limit, and lists all.
 const PAGE_SIZE: usize = 1_000;
-/// Without a terminal, progress is reported after each so many keys.
-const PROGRESS_KEYS: u64 = 1_000;
 
 #[derive(Default, Deserialize)]
 struct KeyList {
@@ -61,9 +59,7 @@ pub async fn run(
     let level = client.get_caller().await?.feature_level;
     let copier = KeyCopier { source: &source, client, lock_export, level };
     let (mut report, mut room) = (Report::default(), room_for_keys(&target));
-    let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
-        .unwrap_or_else(|_| ProgressStyle::default_spinner());
-    let progress = ProgressBar::new_spinner().with_style(style);
+    let progress = spinner();
     while let Some(last) = names.last().cloned() {
         // OpenBao also lists the folder of its wrapping key.
         names.retain(|name| !name.ends_with('/'));
@@ -131,14 +127,6 @@ fn room_for_keys(instance: &v1::Instance) -> u64 {
     let quota = instance.quota.map(|it| it.keys).filter(|keys| *keys > 0);
     let keys: u64 = instance.counts.iter().map(|it| it.keys).sum();
     quota.unwrap_or(KEYS_PER_INSTANCE).saturating_sub(keys)
-}
-
-fn advance(progress: &ProgressBar) {
-    progress.inc(1);
-    let (done, mut stderr) = (progress.position(), std::io::stderr());
-    if done.is_multiple_of(PROGRESS_KEYS) && !stderr.is_terminal() {
-        let _ = writeln!(stderr, "{done} keys done");
-    }
 }
 
 async fn copy_upsert_setting(

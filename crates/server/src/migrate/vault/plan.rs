@@ -1,9 +1,10 @@
 //! Decides what happens to one key. A dry run and a real run share this decision, and only the latter carries it out.
 
-use super::copier::{CopyError, KeyCopier};
+use super::copier::KeyCopier;
 use super::description::Description;
 use super::source::SourceError;
 use super::{check, export, verify};
+use crate::migrate::copy_error::CopyError;
 use conclave_client::Reason;
 use conclave_core::feature_levels;
 use conclave_core::limits::{MAX_VERSIONS_PER_KEY, VERSIONS_PER_KEY};

@@ -1,8 +1,8 @@
 //! The result of a migration, as text and as JSON.
 
-use super::copier::CopyError;
 use super::data_warning::DataWarning;
 use super::plan::{CopyOutcome, KeyPlan};
+use crate::migrate::copy_error::CopyError;
 use conclave_client::Error;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -1,9 +1,10 @@
 //! Verifies a copy: Conclave encrypts, signs and makes HMACs with each version, and the source decrypts or verifies them.
 //! A version that is a public key alone cannot sign, so its public keys are compared.
 
-use super::copier::{CopyError, KeyCopier};
+use super::copier::KeyCopier;
 use super::export;
 use super::source::SourceError;
+use crate::migrate::copy_error::CopyError;
 use conclave_conventions::advice::with_cli_names;
 use conclave_core::access::roles::Action;
 use conclave_formats::KeyKind;

@@ -89,7 +89,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "choose another name; a deleted key keeps its aliases until it is purged"
         }
         Refusal::AlreadyExists { what: ObjectKind::ObjectIdentifier } => {
-            "keep the two objects in different key rings; a deleted object keeps its identifier until it is purged"
+            "use another key ring, because an object keeps its identifier until it is purged; a key's ID is taken in every ring"
         }
         Refusal::AlreadyExists { .. } => "choose another name",
         Refusal::NameTaken { .. } => {

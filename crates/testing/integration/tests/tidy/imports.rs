@@ -69,6 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "storage",
             "raft",
             "transit",
+            "kmip",
             "kms-plugin",
             "bench",
             "cli",

@@ -122,6 +122,16 @@ pub async fn erasure(client: &mut CallClient) -> Step {
     Ok(())
 }
 
+pub async fn imported_object(client: &mut CallClient) -> Step {
+    let material = client.random_bytes(32);
+    let request = json!({"identifier": client.new_name(), "object": {"material": material}});
+    let key = client.send(Manager, ImportObject, request).await?["keyId"].take();
+
+    let exported = client.send(Manager, ExportObject, json!({"key": key})).await?;
+    client.check("the imported object", &exported["material"], material);
+    Ok(())
+}
+
 pub async fn object(client: &mut CallClient) -> Step {
     let material = client.random_bytes(32);
     let request = json!({"material": material, "encrypts": true, "decrypts": true});

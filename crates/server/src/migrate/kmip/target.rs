@@ -1,0 +1,217 @@
+//! Imports objects into the key ring, and compares those that an earlier run has copied.
+
+use std::collections::BTreeSet;
+
+use conclave_client::{Client, Error, Reason};
+use conclave_core::feature_levels;
+use conclave_core::keys::object::attributes::NAME;
+use conclave_crypto::hierarchy::import::wrap_for_import;
+use conclave_kmip::portable::ForeignObject;
+use conclave_kmip::wire::Item;
+use conclave_node::process::clock_and_entropy::SystemEntropy;
+use conclave_proto::v1::create_object_request::Source;
+use conclave_proto::v1::update_object_request::Change;
+use conclave_proto::v1::{self, ObjectStatus};
+
+use super::inventory::unique_names;
+use super::report::{CopyOutcome, Report};
+use crate::migrate::copy_error::CopyError;
+
+pub(super) struct Target<'a> {
+    client: &'a Client,
+    ring: &'a str,
+    dry_run: bool,
+    /// Set if the instance accepts only wrapped material.
+    import_params: Option<v1::ImportParamsAnswer>,
+}
+
+impl<'a> Target<'a> {
+    /// Checks that the key ring exists, and prepares the wrapping if its instance requires that.
+    pub(super) async fn open(
+        client: &'a Client,
+        instance: &str,
+        ring: &'a str,
+        dry_run: bool,
+    ) -> Result<Self, Error> {
+        if client.get_caller().await?.feature_level < feature_levels::EARLIER_IDENTIFIERS {
+            let message = "the cluster cannot store earlier identifiers yet";
+            return Err(Error::new(Reason::FeatureLevel, message, "upgrade all nodes first"));
+        }
+        let probe =
+            v1::LocateObjectsRequest { ring: ring.to_owned(), limit: 1, ..Default::default() };
+        client.locate_objects(probe).await?;
+
+        let instance = client.get_instance(instance).await?.instance.unwrap_or_default();
+        let admission = instance.rules.and_then(|rules| rules.admission).unwrap_or_default();
+        let import_params = match admission.no_plain_imports {
+            true => {
+                Some(client.create_import_params(v1::CreateImportParamsRequest::default()).await?)
+            }
+            false => None,
+        };
+        Ok(Self { client, ring, dry_run, import_params })
+    }
+
+    /// Copies one object. `content` is the payload of the source's response to Get.
+    pub(super) async fn copy(
+        &self,
+        object: &mut ForeignObject,
+        content: &Item,
+        report: &mut Report,
+    ) -> Result<CopyOutcome, CopyError> {
+        for name in &object.dropped {
+            report.note(&object.identifier, format!("the attribute {name:?} is not kept"));
+        }
+
+        loop {
+            let request = self.request(object, content)?;
+            let error = match self.client.import_object(request.clone()).await {
+                Ok(v1::KeyAnswer { replayed: true, key: Some(copy), .. }) => {
+                    return self.update(copy, &request, report).await;
+                }
+                Ok(_) => return Ok(CopyOutcome::Copied),
+                Err(error) => error,
+            };
+
+            match error.reason {
+                Reason::AlreadyExists if self.drop_taken_names(object, &error, report).await? => {}
+                Reason::ApprovalRequired if self.dry_run => {
+                    let note =
+                        "the real run requests an approval, and continues when you repeat it";
+                    report.note(&object.identifier, note.to_owned());
+                    return Ok(CopyOutcome::Copied);
+                }
+                // This request stands for the remaining objects too.
+                Reason::ApprovalRequired if error.metadata.contains_key("starts_migration") => {
+                    return Err(CopyError::Fatal(Box::new(error)));
+                }
+                _ => return Err(error.into()),
+            }
+        }
+    }
+
+    fn request(
+        &self,
+        object: &ForeignObject,
+        content: &Item,
+    ) -> Result<v1::ImportObjectRequest, CopyError> {
+        let mut request = object
+            .import_request(content)
+            .map_err(|failure| CopyError::Key(failure.to_string()))?;
+        request.starts_migration = true;
+        request.dry_run = self.dry_run;
+        let new = request.object.get_or_insert_default();
+        new.ring = self.ring.to_owned();
+
+        if let Some(params) = &self.import_params
+            && let Some(Source::Material(bytes)) = new.source.take()
+        {
+            let material =
+                wrap_for_import(&SystemEntropy, &params.public_key, &bytes).ok_or_else(|| {
+                    CopyError::Key(format!("its {} bytes cannot be wrapped", bytes.len()))
+                })?;
+            request.wrapped = Some(v1::WrappedMaterial {
+                params: params.id.clone(),
+                scheme: v1::ImportScheme::AesKwp.into(),
+                material,
+                ..Default::default()
+            });
+        }
+        Ok(request)
+    }
+
+    /// Removes the names for which the import was refused, and returns whether there were any.
+    async fn drop_taken_names(
+        &self,
+        object: &mut ForeignObject,
+        refusal: &Error,
+        report: &mut Report,
+    ) -> Result<bool, Error> {
+        let Some(holder) = refusal.metadata.get("holder") else { return Ok(false) };
+        let held =
+            self.client.get_key(holder).await?.key.and_then(|key| key.object).unwrap_or_default();
+
+        let mut taken = unique_names(object);
+        taken.retain(|name| {
+            held.attributes
+                .iter()
+                .any(|attribute| attribute.name == NAME && attribute.display == *name)
+        });
+        for name in &taken {
+            let note = format!(
+                "the name {name:?} is left to key {holder}, so a client that searches for it gets other bytes than from the source; to move it, see conclave kmip name --help"
+            );
+            report.note(&object.identifier, note);
+            object.remove_name(name);
+        }
+        Ok(!taken.is_empty())
+    }
+
+    /// Takes over an activation or a revocation that came after the copy, and reports other differences.
+    async fn update(
+        &self,
+        key: v1::Key,
+        wanted: &v1::ImportObjectRequest,
+        report: &mut Report,
+    ) -> Result<CopyOutcome, CopyError> {
+        let copy = key.object.unwrap_or_default();
+        let original = wanted.object.clone().unwrap_or_default();
+        for name in differing_attributes(&original.attributes, &copy.attributes) {
+            let note =
+                format!("the attribute {name:?} differs from the source's, and stays as it is");
+            report.note(&wanted.identifier, note);
+        }
+        if wanted.revocation.is_none()
+            && original.dates.unwrap_or_default() != copy.dates.unwrap_or_default()
+        {
+            let note = "its start or end dates differ from the source's, and stay as they are";
+            report.note(&wanted.identifier, note.to_owned());
+        }
+
+        let change = match (&wanted.revocation, copy.status()) {
+            (Some(_), ObjectStatus::Compromised) => None,
+            (Some(revocation), ObjectStatus::Revoked) if revocation.compromised_at.is_none() => {
+                None
+            }
+            // Somebody may have reinstated the copy, and some clients shut down if their key is revoked.
+            (Some(_), _) if key.revision > 1 => {
+                let note = "the source has revoked it, but the copy has changed since its import, and keeps its status";
+                report.note(&wanted.identifier, note.to_owned());
+                None
+            }
+            (Some(revocation), _) => Some(Change::Revoke(revocation.clone())),
+            (None, ObjectStatus::PreActive) if original.active_from != copy.active_from => {
+                original.active_from.map(|from| match from.seconds {
+                    0 => Change::Activate(true),
+                    _ => Change::ActivateAt(from),
+                })
+            }
+            (None, _) => None,
+        };
+        if change.is_none() {
+            return Ok(CopyOutcome::Unchanged);
+        }
+
+        if !self.dry_run {
+            let request = v1::UpdateObjectRequest { key: key.id, change, ..Default::default() };
+            self.client.update_object(request).await?;
+        }
+        Ok(CopyOutcome::Updated)
+    }
+}
+
+/// Returns the names of the values that only one side has.
+fn differing_attributes<'a>(
+    one: &'a [v1::ObjectAttribute],
+    other: &'a [v1::ObjectAttribute],
+) -> BTreeSet<&'a str> {
+    let is_in = |side: &[v1::ObjectAttribute], wanted: &v1::ObjectAttribute| {
+        side.iter().any(|found| found.name == wanted.name && found.value == wanted.value)
+    };
+
+    let differing = one
+        .iter()
+        .chain(other)
+        .filter(|attribute| is_in(one, attribute) != is_in(other, attribute));
+    differing.map(|attribute| attribute.name.as_str()).collect()
+}
