@@ -89,6 +89,11 @@ async fn every_operation_takes_and_returns_an_earlier_identifier() {
     let new = db.ok("ReKey", json!({"UniqueIdentifier": "45"})).await;
     let link = db.value(new["UniqueIdentifier"].as_str().unwrap(), "Link").await;
     assert_eq!(link["LinkedObjectIdentifier"], "45");
+
+    // The earlier server has already replaced this one.
+    let link = attribute("Link", json!({"LinkType": "enum:262", "LinkedObjectIdentifier": "45"}));
+    db.ok("Import", with(import("43", BYTES), "Attribute", link)).await;
+    db.send("ReKey", json!({"UniqueIdentifier": "43"})).await.is(400).has("replace");
 }
 
 #[tokio::test]
