@@ -41,7 +41,7 @@ def test_a_client_that_never_retries_outlasts_the_leader(site):
         assert client.locate(named("boot")) == [uid]
 
     def whole_life(client):
-        made = client.new(key_registration(KEY, named("brief")), True)
+        made = client.new(key_registration(KEY, named(f"brief {id(client)}")), True)
         client.on(made, "add_attribute", attribute("x-owner", "db"))
         assert client.values(made, "x-owner") == ["db"]
         client.cipher(made, "encrypt", b"text")
@@ -166,7 +166,11 @@ def test_each_operation_needs_exactly_its_action(site):
     site.run("kmip", "enroll", "narrow", "--ring", "kmip-db")
     owner, client = Client(site), Client(site, "narrow")
     table = {
-        "CreateKey": [lambda _: client.new(creation()), lambda _: client.new(secret_registration(KEY))],
+        "CreateKey": [
+            lambda _: client.new(creation()),
+            lambda _: client.new(secret_registration(KEY)),
+            lambda _: client.on("44", "import", secret_registration(KEY)[-1]),
+        ],
         "ListKeys": [lambda _: client.locate()],
         "GetKey": [client.values, lambda uid: client.on(uid, "get_attribute_list")],
         "ExportKey": [client.get],
@@ -183,7 +187,7 @@ def test_each_operation_needs_exactly_its_action(site):
     }
     bind = ["role", "bind", "Manager", "--principal", "narrow", "--scope", "ring:kmip-db", "--only"]
     for action, calls in table.items():
-        uid = owner.new(creation(named("a")), True)
+        uid = owner.new(creation(named(action)), True)
         site.run(*bind, ",".join(table.keys() - {action}))
         for call in calls:
             refuses(f"PERMISSION_DENIED.*{action}", call, uid)

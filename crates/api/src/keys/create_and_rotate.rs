@@ -226,12 +226,15 @@ impl KeysService {
         let view = self.ctx.view.load();
         let (id, key) = render::key_after(&State(&*snapshot), &view, &done.effect)
             .ok_or_else(unexpected_effect)?;
+
+        let object = key.as_ref().and_then(|key| key.object.as_ref());
+        let warnings = object.map(|object| object.name_warnings.clone()).unwrap_or_default();
         Ok(v1::KeyAnswer {
             key,
             log_index: done.index,
             replayed: made.map_or(done.replayed, |made| made != id),
             key_id: id.to_string(),
-            warnings: Vec::new(),
+            warnings,
         })
     }
 }

@@ -4,6 +4,7 @@ use super::KeysService;
 use super::scan::{KeyListFilter, by_alias, by_id};
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
+use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::timers;
@@ -47,7 +48,13 @@ impl KeysService {
         };
         let (wanted, text) = (request.search.clone(), request.text.to_lowercase());
         let now_ms = point.now.at_ms;
-        let listed = KeyListFilter { instance, ring, states, wanted, text, held, now_ms };
+        let only_duplicates = request.duplicate_names;
+        if only_duplicates {
+            point.check_level(feature_levels::UNIQUE_NAMES)?;
+        }
+
+        let listed =
+            KeyListFilter { instance, ring, states, wanted, text, only_duplicates, held, now_ms };
         let (is_whole, cursor) = (sight.has_whole(instance), request.cursor.as_str());
         let (records, next_cursor) = match order(&request, is_whole)? {
             KeyOrder::Alias => by_alias(&state, cursor, limit, &listed)?,

@@ -7,8 +7,11 @@ use conclave_core::access::roles::Action;
 use conclave_core::approvals::dual_control::objects::hides_first;
 use conclave_core::feature_levels;
 use conclave_core::ids::{KeyId, RingId};
-use conclave_core::keys::model::ImportExportFlags;
+use conclave_core::keys::model::{ImportExportFlags, KeyRecord};
+use conclave_core::keys::object::PairCompletion;
 use conclave_core::keys::object::attributes::{self, Attribute, AttributeValue};
+use conclave_core::keys::object::dates::{DateKind, ObjectDates};
+use conclave_core::keys::object::replacement::Replacement;
 use conclave_core::keys::object::{CipherUses, NewObject, Revocation};
 use conclave_core::keys::timers;
 use conclave_core::limits::{ATTRIBUTE_BYTES, REVOCATION_MESSAGE_BYTES};
@@ -27,7 +30,7 @@ use conclave_service::keys::render_object;
 use conclave_service::limits::{LIST_PAGE_BYTES, LIST_SCANNED};
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareContext};
-use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::selector::{self, RingSelector};
 use conclave_service::request::validate::{self, KeySelector};
 use std::collections::BTreeMap;
@@ -48,16 +51,32 @@ impl KeysService {
             _ => None,
         };
         let (asked, object) = (call.asked::<rpc::CreateObject>(&request)?, object?);
-        let source =
-            request.source.as_ref().ok_or_else(|| ApiError::field("source", "is required"))?;
         let selector = selector::ring_of_new_key(&request.ring)?;
         let (action, on) = (Action::CreateKey, AccessTarget::Ring(&selector));
         if given.is_some() {
             self.admit_plain(call, action, on).await?;
         }
+
+        let mutation = Mutation { call, asked, action, on };
+        self.store_object(mutation, &selector, &request, object, given).await
+    }
+
+    /// Creates `object` in the key ring `selector`. `given` holds the bytes, if the request's source is `material`.
+    pub(super) async fn store_object(
+        &self,
+        mutation: Mutation<'_>,
+        selector: &RingSelector,
+        request: &v1::CreateObjectRequest,
+        object: NewObject,
+        given: Option<GivenMaterial>,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let call = mutation.call;
+        let source =
+            request.source.as_ref().ok_or_else(|| ApiError::field("source", "is required"))?;
+
         let key = KeyId(key_uuid(&*self.ctx.clock, &*self.entropy));
         let prepare = |basis: &PrepareContext<'_>, material: &mut MaterialSource<'_>| {
-            let (instance, ring) = basis.ring(&selector)?;
+            let (instance, ring) = basis.ring(selector)?;
             let material = self.object_material(basis, ring, source, material)?;
             Ok(Command::CreateKey(CreateKey {
                 key,
@@ -75,16 +94,19 @@ impl KeysService {
                     exportable: !request.not_exportable,
                 }),
                 options: Some(Box::new(KeyOptions {
-                    object: Some(object.clone()),
-                    in_home_ring: (selector == RingSelector::Home).then_some(true),
+                    object: Some(NewObject {
+                        replaces: replacement(basis, ring, source)?,
+                        completes: completion(basis, request)?,
+                        ..object.clone()
+                    }),
+                    in_home_ring: (*selector == RingSelector::Home).then_some(true),
+                    wrapped_import: given.as_ref().and_then(|given| given.wrapped_import(basis)),
                     ..KeyOptions::default()
                 })),
             }))
         };
-        let done = self
-            .with_material(Mutation { call, asked, action, on }, given.as_ref(), None, &prepare)
-            .await;
-        let done = done.map_err(|error| self.explain_home_ring(call, &selector, error))?;
+        let done = self.with_material(mutation, given.as_ref(), None, &prepare).await;
+        let done = done.map_err(|error| self.explain_home_ring(call, selector, error))?;
         self.key_answer(call, done, Some(key)).await
     }
 
@@ -97,10 +119,11 @@ impl KeysService {
     ) -> Result<KeyMaterial, ApiError> {
         let bytes = match source {
             Source::Material(_) => return material(Algorithm::Secret),
-            Source::RandomBytes(len @ 16..=128) => {
+            Source::RandomBytes(len @ 16..=128)
+            | Source::Replacement(v1::ObjectReplacement { random_bytes: len @ 16..=128, .. }) => {
                 SecretBytes::generate(&*self.entropy, *len as usize)
             }
-            Source::RandomBytes(_) => {
+            Source::RandomBytes(_) | Source::Replacement(_) => {
                 return Err(ApiError::field("random_bytes", "must be from 16 to 128"));
             }
             Source::RsaBits(bits) => {
@@ -112,7 +135,7 @@ impl KeysService {
                 )?
                 .export()
             }
-            Source::PublicKeyOf(private) => {
+            Source::PublicKeyOf(private) | Source::Completes(private) => {
                 let selector = validate::key(private)?;
                 let private = basis.key(&selector)?;
                 if private.ring != ring {
@@ -150,7 +173,7 @@ impl KeysService {
             return false;
         }
 
-        let snapshot = self.ctx.replica().state();
+        let snapshot = call.visible_state(self.ctx.replica().state());
         let state = State(&*snapshot);
         point.key(call, &state, key).filter(|key| key.object.is_some()).is_some_and(|object| {
             point.authenticate(call).is_ok_and(|who| hides_first(&state, &who, &object))
@@ -168,6 +191,27 @@ impl KeysService {
             Ok(Command::UpdateObject(UpdateObject { key, change: ObjectChange::Hide }))
         })
         .await
+    }
+
+    /// Renders a key as an object, with the costly details if the call asks for them.
+    pub(super) fn object_for(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        state: &State<'_>,
+        key: &KeyRecord,
+    ) -> Result<Option<v1::StoredObject>, ApiError> {
+        let Some(mut object) = render_object::object(key, point.now.at_ms) else { return Ok(None) };
+
+        if call.lookup_purpose.as_ref().is_some_and(|purpose| purpose.needs_object_details) {
+            object.fetched = Some(state.was_exported(key.id));
+            object.digest = self
+                .key_use
+                .digest_of_object(point, state, key)?
+                .map(Vec::from)
+                .unwrap_or_default();
+        }
+        Ok(Some(object))
     }
 
     pub(super) async fn locate_objects(
@@ -194,7 +238,7 @@ impl KeysService {
                 break;
             }
             bytes += key.metadata_bytes();
-            objects.extend(render_object::object(&key, point.now.at_ms));
+            objects.extend(self.object_for(call, &point, &state, &key)?);
         }
         Ok(v1::LocateObjectsAnswer {
             objects,
@@ -203,11 +247,12 @@ impl KeysService {
     }
 }
 
-fn new_object(request: &v1::CreateObjectRequest) -> Result<NewObject, ApiError> {
+pub(super) fn new_object(request: &v1::CreateObjectRequest) -> Result<NewObject, ApiError> {
     let ciphers = CipherUses { encrypts: request.encrypts, decrypts: request.decrypts };
     let len = match &request.source {
         Some(Source::Material(bytes)) => bytes.len(),
         Some(Source::RandomBytes(len)) => *len as usize,
+        Some(Source::Replacement(old)) => old.random_bytes as usize,
         _ => 0,
     };
     if ciphers != CipherUses::default() && !plain_aes::KEY_LENS.contains(&len) {
@@ -223,7 +268,63 @@ fn new_object(request: &v1::CreateObjectRequest) -> Result<NewObject, ApiError> 
         attributes: parse_attributes(&request.attributes)?,
         ciphers,
         active_from_ms: validate::time("active_from", request.active_from)?,
+        dates: parse_dates(request.dates.unwrap_or_default())?.if_any(),
+        replaces: None,
+        provenance: None,
+        completes: None,
     })
+}
+
+fn parse_dates(given: v1::ObjectDates) -> Result<ObjectDates, ApiError> {
+    Ok(ObjectDates {
+        process_from_ms: validate::time("process_from", given.process_from)?,
+        protect_until_ms: validate::time("protect_until", given.protect_until)?,
+        active_until_ms: validate::time("active_until", given.active_until)?,
+    })
+}
+
+fn replacement(
+    basis: &PrepareContext<'_>,
+    ring: RingId,
+    source: &Source,
+) -> Result<Option<Replacement>, ApiError> {
+    let Source::Replacement(given) = source else { return Ok(None) };
+    let selector = validate::key(&given.key)?;
+    let key = basis.key(&selector)?;
+    if key.ring != ring {
+        return Err(AccessTarget::Key(&selector).missing(basis.call));
+    }
+
+    let offset_ms = given.offset_s.map(|seconds| u64::from(seconds) * 1_000);
+    Ok(Some(Replacement { key: key.id, offset_ms }))
+}
+
+fn completion(
+    basis: &PrepareContext<'_>,
+    request: &v1::CreateObjectRequest,
+) -> Result<Option<PairCompletion>, ApiError> {
+    let private = match &request.source {
+        Some(Source::Completes(private)) => basis.key(&validate::key(private)?)?.id,
+        _ if request.private_key_names.is_empty() => return Ok(None),
+        _ => return Err(ApiError::field("private_key_names", "requires the source completes")),
+    };
+
+    let names = parse_attributes(&request.private_key_names)?;
+    if names.iter().any(|attribute| attribute.as_name().is_none()) {
+        return Err(ApiError::field(
+            "private_key_names",
+            "each must be a text of the attribute Name",
+        ));
+    }
+    Ok(Some(PairCompletion { private, names }))
+}
+
+pub(super) fn parse_revocation(given: &v1::ObjectRevocation) -> Result<Revocation, ApiError> {
+    let compromised_at_ms = validate::time("compromised_at", given.compromised_at)?;
+    if given.message.len() > REVOCATION_MESSAGE_BYTES {
+        return Err(ApiError::too_large("message", given.message.len(), REVOCATION_MESSAGE_BYTES));
+    }
+    Ok(Revocation { code: given.code, compromised_at_ms })
 }
 
 fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
@@ -231,6 +332,11 @@ fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
         len if len > limit => Err(ApiError::too_large(field, len, limit)),
         _ => Ok(text),
     };
+    let set_date = |kind, field, at| {
+        validate::time(field, Some(at))
+            .map(|at_ms| ObjectChange::SetDate(kind, at_ms.unwrap_or_default()))
+    };
+
     Ok(match given {
         Some(Change::AddAttribute(it)) => {
             ObjectChange::AddAttribute(parse_attributes(&[it])?.remove(0))
@@ -245,15 +351,20 @@ fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
         Some(Change::ActivateAt(at)) => {
             ObjectChange::Activate(validate::time("activate_at", Some(at))?)
         }
-        Some(Change::Revoke(it)) => ObjectChange::Revoke(
-            Revocation {
-                code: it.code,
-                compromised_at_ms: validate::time("compromised_at", it.compromised_at)?,
-            },
-            within("message", it.message, REVOCATION_MESSAGE_BYTES)?,
-        ),
+        Some(Change::Revoke(given)) => {
+            ObjectChange::Revoke(parse_revocation(&given)?, given.message)
+        }
         Some(Change::Reinstate(true)) => ObjectChange::Reinstate,
-        Some(Change::Activate(false) | Change::Reinstate(false)) | None => {
+        Some(Change::ReinstateWithoutDates(true)) => ObjectChange::ReinstateWithoutDates,
+        Some(Change::ProcessFrom(at)) => set_date(DateKind::ProcessStart, "process_from", at)?,
+        Some(Change::ProtectUntil(at)) => set_date(DateKind::ProtectStop, "protect_until", at)?,
+        Some(Change::ActiveUntil(at)) => set_date(DateKind::Deactivation, "active_until", at)?,
+        Some(
+            Change::Activate(false)
+            | Change::Reinstate(false)
+            | Change::ReinstateWithoutDates(false),
+        )
+        | None => {
             return Err(ApiError::field("change", "is required"));
         }
     })

@@ -10,6 +10,7 @@ use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keyring::public_keys::{check_needs_no_approval, check_readable};
+use conclave_service::keys::name_warnings;
 use conclave_service::keys::{render, render_object};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
@@ -81,7 +82,7 @@ impl KeysService {
         // Rendering knows only the time of the last log entry.
         key.prune_outgoing_versions(point.now.at_ms);
         let backup = self.backups.with_key(&key);
-        let object = render_object::object(&key, point.now.at_ms);
+        let object = render_object::object_in_key(state, &key, point.now.at_ms);
         let old_versions_written_until = render::old_versions_written_until(&key, point.now);
         v1::Key {
             backup,
@@ -109,9 +110,10 @@ impl KeysService {
             found => found?,
         };
         let (state, key_id) = (State(&*snapshot), key.id.to_string());
+        let object = self.object_for(call, &point, &state, &key)?;
+        let object = object.map(|object| name_warnings::add_to(&state, &key, object));
         let key = if call.lookup_purpose.as_ref().is_none_or(|it| it.needs_all_versions) {
             let backup = self.backups.with_key(&key);
-            let object = render_object::object(&key, point.now.at_ms);
             let old_versions_written_until = render::old_versions_written_until(&key, point.now);
             v1::Key {
                 backup,
@@ -120,7 +122,7 @@ impl KeysService {
                 ..render::key_with_all_versions(&state, &point.view, key)
             }
         } else {
-            self.shown(&state, &point, key)
+            v1::Key { object, ..self.shown(&state, &point, key) }
         };
         Ok(v1::KeyAnswer {
             key_id,

@@ -19,7 +19,7 @@ use uuid::Uuid;
 const PAGE: usize = 256;
 /// Number of aliases read from the state per batch.
 const ALIASES: usize = 4_096;
-/// Starts a cursor that has passed all aliases, and continues with the keys that have none. No alias contains it.
+/// Starts a cursor that has passed all aliases, and continues with the keys that no alias has found. No alias contains it.
 const UNNAMED: &str = "~";
 
 /// The criteria that a key must meet to appear in a listing.
@@ -27,10 +27,12 @@ pub(super) struct KeyListFilter {
     pub(super) instance: InstanceId,
     pub(super) ring: Option<RingId>,
     pub(super) states: Vec<KeyState>,
-    /// A substring of an alias, or a key id. Empty matches every key.
+    /// A key id, or a substring of an alias or of an object's name or earlier identifier. Empty matches every key.
     pub(super) wanted: String,
     /// A substring of the description, a label or an object's name, in lower case.
     pub(super) text: String,
+    /// Whether only objects with a duplicate name match.
+    pub(super) only_duplicates: bool,
     pub(super) held: HeldRoles,
     pub(super) now_ms: u64,
 }
@@ -39,6 +41,7 @@ impl KeyListFilter {
     /// Returns the next batch of key ids after `after`, in ascending order.
     fn ids(&self, state: &State<'_>, after: Option<KeyId>) -> Vec<KeyId> {
         match self.ring {
+            _ if self.only_duplicates => state.duplicates_of(self.instance, after, PAGE),
             Some(ring) => state.keys_in(ring, after, PAGE),
             None => state.keys_of(self.instance, after, PAGE),
         }
@@ -69,13 +72,34 @@ impl KeyListFilter {
             || key.labels.iter().any(|(name, value)| has(&format!("{name}={value}")))
     }
 
+    fn has_wanted_alias(&self, key: &KeyRecord) -> bool {
+        key.aliases.iter().any(|alias| contains(alias, &self.wanted))
+    }
+
+    fn is_wanted_object(&self, key: &KeyRecord) -> bool {
+        let Some(object) = &key.object else { return false };
+        let former = object.lost_names.iter().flatten().map(String::as_str).chain(key.earlier_id());
+        object.names().chain(former).any(|name| contains(name, &self.wanted))
+    }
+
+    /// Whether a listing by alias goes on to read the keys themselves. A search needs that only for objects, which spares a
+    /// large instance without visible ones.
+    fn reads_keys(&self, state: &State<'_>) -> bool {
+        self.wanted.is_empty()
+            || self.ring.is_some()
+            || state.counts(self.instance).keys.iter().sum::<u64>() < LIST_SCANNED as u64
+            || state.has_objects(Some(self.instance))
+    }
+
     /// Returns the key with due timers applied, if the caller may list it and it matches the filter.
-    fn select(&self, key: &KeyRecord) -> Option<KeyRecord> {
+    fn select(&self, state: &State<'_>, key: &KeyRecord) -> Option<KeyRecord> {
+        (!self.only_duplicates || state.is_listed_as_duplicate(key)).then_some(())?;
         self.has_text(key).then_some(())?;
         self.held.permit(Action::ListKeys, Resource::of_key(key)).ok()?;
         let key = timers::as_of(key, self.now_ms)?;
         let is_wanted = self.wanted.is_empty()
-            || key.aliases.iter().any(|alias| contains(alias, &self.wanted))
+            || self.has_wanted_alias(&key)
+            || self.is_wanted_object(&key)
             || key.id.to_string().eq_ignore_ascii_case(&self.wanted);
         let is_here = self.ring.is_none_or(|ring| key.ring == ring);
         (is_here && is_wanted && self.states.contains(&key.state)).then_some(key)
@@ -125,24 +149,32 @@ pub(super) fn by_id(
         KeyOrder::NewestFirst => listed.ids_below(state, after),
         _ => listed.ids(state, after),
     };
-    page(state, &ids, after, limit, &|key| listed.select(key))
+    page(state, &ids, after, limit, &|key| listed.select(state, key))
 }
 
-/// Like [`by_id`], but in alias order, followed by the keys without an alias.
+/// Like [`by_id`], but in alias order, followed by the keys that no alias has found.
 pub(super) fn by_alias(
     state: &State<'_>,
     cursor: &str,
     limit: usize,
     listed: &KeyListFilter,
 ) -> Result<(Vec<KeyRecord>, Option<String>), ApiError> {
+    // Some clients name their objects with UUIDs, so only the ID of an existing key ends the search.
+    let identified = Uuid::try_parse(&listed.wanted).ok().and_then(|id| state.key(KeyId(id)));
+    if let Some(key) = identified.filter(|key| key.instance == listed.instance) {
+        return Ok((listed.select(state, &key).into_iter().collect(), None));
+    }
+
     let (mut found, after) = match cursor.strip_prefix(UNNAMED) {
         Some(after) => (Vec::new(), validate::cursor(after)?.map(KeyId)),
         None => match search(state, &listed.wanted, cursor, limit, listed) {
-            (found, None) if listed.wanted.is_empty() => (found, None),
+            (found, None) if listed.reads_keys(state) => (found, None),
             done => return Ok(done),
         },
     };
-    let unnamed = |key: &KeyRecord| listed.select(Some(key).filter(|key| key.aliases.is_empty())?);
+    let unnamed = |key: &KeyRecord| {
+        listed.select(state, Some(key).filter(|key| !listed.has_wanted_alias(key))?)
+    };
     let start = after.or(Some(KeyId(Uuid::nil())));
     let (rest, next) =
         page(state, &|after| listed.ids(state, after), start, limit - found.len(), &unnamed);
@@ -177,8 +209,7 @@ fn page(
     (found, after)
 }
 
-/// Returns the key whose id is `text`, or up to `limit` keys with an alias containing `text`, in alias order, and the
-/// next cursor.
+/// Returns up to `limit` keys with an alias containing `text`, in alias order, and the next cursor.
 fn search(
     state: &State<'_>,
     text: &str,
@@ -186,10 +217,6 @@ fn search(
     limit: usize,
     listed: &KeyListFilter,
 ) -> (Vec<KeyRecord>, Option<String>) {
-    if let Ok(id) = Uuid::try_parse(text) {
-        let here = state.key(KeyId(id)).filter(|key| key.instance == listed.instance);
-        return (here.and_then(|key| listed.select(&key)).into_iter().collect(), None);
-    }
     let (mut found, mut read, mut cost) = (Vec::new(), 0, PageCost::default());
     let mut after = after.to_owned();
     for _ in 0..ALIASES_SEARCHED / ALIASES {
@@ -208,7 +235,7 @@ fn search(
                 // A key with several matching aliases is listed once, under the first of them.
                 let select = |key: &KeyRecord| {
                     let first = key.aliases.iter().filter(|it| contains(it, text)).min()?;
-                    (first == entry.name()).then(|| listed.select(key))?
+                    (first == entry.name()).then(|| listed.select(state, key))?
                 };
                 found.extend(cost.read(state, entry.key(), &select));
             }
@@ -262,6 +289,7 @@ mod tests {
             states: vec![KeyState::Enabled],
             wanted: String::new(),
             text: String::new(),
+            only_duplicates: false,
             held: HeldRoles::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
             now_ms,
         };

@@ -23,7 +23,7 @@ pub struct ListArgs {
     /// Keys in every state, including Destroyed
     #[arg(long, conflicts_with = "states")]
     all: bool,
-    /// Only keys whose ID equals this string or whose alias contains it
+    /// Only keys whose ID equals this string, or whose alias, KMIP name or earlier identifier contains it
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     search: String,
     /// Maximum number of keys to list, 1 to 1000
@@ -39,7 +39,7 @@ pub(super) async fn run(args: ListArgs, client: &Client) -> CliResult {
         true => STATES.to_vec(),
         false => args.states.into_iter().map(v1::KeyState::from).collect(),
     };
-    let request = v1::ListKeysRequest {
+    let mut request = v1::ListKeysRequest {
         states: states.into_iter().map(i32::from).collect(),
         limit: args.limit,
         cursor: args.cursor,
@@ -47,7 +47,13 @@ pub(super) async fn run(args: ListArgs, client: &Client) -> CliResult {
         search: args.search,
         ..Default::default()
     };
-    let page = client.list_keys(request).await?;
+
+    // A node reads a bounded number of keys for each page, so an empty page does not mean that nothing matches.
+    let mut page = client.list_keys(request.clone()).await?;
+    while page.keys.is_empty() && !page.next_cursor.is_empty() {
+        request.cursor = page.next_cursor;
+        page = client.list_keys(request.clone()).await?;
+    }
     Ok(CommandOutput::new(list_json(&page), list_text(&page)))
 }
 

@@ -20,7 +20,7 @@ const BOOLEAN: u32 = 6;
 pub fn new_aes_key(name: &str, is_exportable: bool) -> CreateObjectRequest {
     let mut attributes = vec![
         fixed("Object Type", ENUMERATION, Value::Text("Symmetric Key".to_owned())),
-        ObjectAttribute { fixed: false, ..fixed("Name", TEXT_NAME, Value::Text(name.to_owned())) },
+        name_attribute(name),
         fixed("Cryptographic Algorithm", ENUMERATION, Value::Text("AES".to_owned())),
         fixed("Cryptographic Length", INTEGER, Value::Integer(KEY_BITS.into())),
         fixed("Cryptographic Usage Mask", INTEGER, Value::Integer(ENCRYPT_AND_DECRYPT)),
@@ -38,6 +38,10 @@ pub fn new_aes_key(name: &str, is_exportable: bool) -> CreateObjectRequest {
         active_from: Some(prost_types::Timestamp::default()),
         ..Default::default()
     }
+}
+
+pub(super) fn name_attribute(name: &str) -> ObjectAttribute {
+    ObjectAttribute { fixed: false, ..fixed("Name", TEXT_NAME, Value::Text(name.to_owned())) }
 }
 
 fn fixed(name: &str, format: u32, value: Value) -> ObjectAttribute {

@@ -3,6 +3,7 @@
 use super::attributes::AuditFacts;
 use super::fact_value::join_list;
 use crate::keys::model::KeyRecord;
+use crate::keys::object::names;
 use crate::keys::operation::Operation;
 use crate::machine::command_name::CommandName;
 use crate::membership::Member;
@@ -87,6 +88,7 @@ pub(crate) fn of_change(before: &KeyRecord, after: &KeyRecord) -> AuditFacts {
         .and(KEY_STATE, after.state)
         .and_some("material_erased", is_erased.then_some(true))
         .and_some("erased_below", is_trimmed.then_some(erased_below))
+        .and_some(names::LOST_NAMES, names::lost_count(before, after))
 }
 
 /// What an `AttestErasure` record says.

@@ -3,6 +3,7 @@
 use super::history::{EventKind, HistoryRecord};
 use super::lifecycle::{KeyState, TransitionTarget};
 use super::model::KeyRecord;
+use super::object::names;
 use super::timers::{self, FiredTimer};
 use super::{audit_records, store};
 use crate::ids::{KeyId, PrincipalId, RequestId};
@@ -36,6 +37,7 @@ fn run_all(step: &mut ApplyContext, key: &KeyRecord) -> Option<KeyRecord> {
     let mut present = key.clone();
     let mut after = present.clone();
     while let Some(fired) = timers::run_next(&mut after, step.now_ms) {
+        names::drop_taken(step, &present, &mut after);
         audit_records::record_timer(step, &present, &after, &fired);
         if fired.next == TransitionTarget::Purged {
             store::remove(step, &present, fired.at_ms);

@@ -82,6 +82,8 @@ impl KeyRecord {
         let annotations =
             self.annotations.iter().flatten().flat_map(|(name, it)| [name, &it.value]);
         let texts = self.aliases.iter().chain(dated).chain(labels).chain(annotations);
+        let lost_names = self.object.iter().flat_map(|object| object.lost_names.iter().flatten());
+        let texts = texts.chain(lost_names);
         self.object.as_ref().map_or(0, |it| super::object::attributes::size(&it.attributes))
             + self.description.len()
             + texts.map(String::len).sum::<usize>()
@@ -92,6 +94,7 @@ impl KeyRecord {
     pub fn without_texts(mut self) -> Self {
         if let Some(object) = &mut self.object {
             (object.attributes, object.revocation_message) = Default::default();
+            object.lost_names = None;
         }
         Self { description: String::new(), labels: BTreeMap::new(), alias_dates: None, ..self }
     }

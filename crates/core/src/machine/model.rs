@@ -162,6 +162,9 @@ pub struct MachineRecord {
     /// When the audit log last got an [opening state](crate::audit::opening), in cluster time.
     #[n(23)]
     pub last_opening_ms: Option<u64>,
+    /// Present while ticks search the keys after this one for duplicate names.
+    #[n(24)]
+    pub names_scanned_to: Option<KeyId>,
 }
 
 /// The range of control-plane audit records that the replicated state retains.

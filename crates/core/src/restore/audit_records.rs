@@ -5,10 +5,11 @@ use crate::audit::{self, AuditRecordDraft, key_facts};
 use crate::ids::{InstanceId, KeyId};
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
+use crate::keys::object::names;
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 
-/// Records how the restore `whole` has changed the deletion of a key or of its old versions.
+/// Records how the restore `whole` has changed the deletion of a key or of its old versions, and whether it has lost a name.
 pub(super) fn key(step: &mut ApplyContext, whole: &str, before: &KeyRecord, after: &KeyRecord) {
     let has_left = |state| before.state == state && after.state != state;
     let is_trimmed = after.transit().erased_below > before.transit().erased_below;
@@ -18,6 +19,7 @@ pub(super) fn key(step: &mut ApplyContext, whole: &str, before: &KeyRecord, afte
         (CommandName::RestoreKey, has_left(KeyState::Destroyed)),
         (CommandName::CancelTrim, before.trim_due_ms().is_some()),
         (CommandName::TrimKey, is_trimmed),
+        (CommandName::UpdateObject, names::lost_count(before, after).is_some()),
     ] {
         if has_happened {
             append(step, whole, part, Some(after.id), key_facts::of_change(before, after));

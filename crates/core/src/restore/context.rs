@@ -33,6 +33,8 @@ pub(super) struct RestoreContext<'a> {
     pub(super) bound_rings: BTreeSet<RingId>,
     /// Instances that were closed after the backup.
     pub(super) closed_instances: BTreeSet<InstanceId>,
+    /// The hidden objects that wait for all other keys, each after the number of its later attribute changes.
+    pub(super) hidden_objects: BTreeSet<(u64, KeyId)>,
     pub(super) administrators: BTreeSet<PrincipalId>,
     pub(super) report: RestoreReport,
 }
@@ -75,6 +77,7 @@ impl<'a> RestoreContext<'a> {
             knows_rotations: is_current && !disables_keys && !ledgers.is_saved(),
             bound_rings: BTreeSet::new(),
             closed_instances: closed.map(|instance| instance.id).collect(),
+            hidden_objects: BTreeSet::new(),
             administrators: BTreeSet::new(),
             report,
         }

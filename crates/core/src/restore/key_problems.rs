@@ -5,6 +5,7 @@ use super::context::RestoreContext;
 use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
+use crate::keys::object::names;
 use crate::keys::operation::Operation;
 use crate::state::record_store::Table;
 use crate::state::{State, version_key};
@@ -57,13 +58,17 @@ impl RestoredKey<'_> {
             (P::TrimCancelled, had_trim),
             (
                 P::Revoked,
-                statuses.is_some_and(|(was, is)| was.revoked.is_none() && is.revoked.is_some()),
+                statuses.is_some_and(|(was, is)| {
+                    let now_ms = merge.report.ledger_until_ms.unwrap_or_default();
+                    !was.is_deactivated(now_ms) && is.is_deactivated(now_ms)
+                }),
             ),
             (
                 P::AttributesLost,
                 statuses.is_some_and(|(was, is)| was.attribute_changes < is.attribute_changes),
             ),
             (P::Hidden, key.object_status().is_some_and(|it| it.is_hidden)),
+            (P::NameLost, names::lost_count(before, key).is_some()),
             (P::NoAlias, key.aliases.is_empty() && self.may_have_had_alias(merge)),
         ];
         problems.into_iter().filter_map(|(problem, applies)| applies.then_some(problem)).collect()

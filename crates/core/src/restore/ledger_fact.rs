@@ -363,6 +363,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::InstanceKeys
         | Table::RingKeys
         | Table::ObjectAttributes
+        | Table::DuplicateNames
         | Table::Deadlines
         | Table::Rotations
         | Table::TokenEnds

@@ -9,6 +9,7 @@ use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::client_cache::MessageFormat;
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::keys::object::names;
 use crate::keys::publication::Publication;
 use crate::keys::{self, rotation, timers};
 use crate::machine::commands::raise_feature_level::raise_level;
@@ -19,12 +20,39 @@ use crate::state::record_store::Table;
 use crate::{feature_levels, limits};
 use conclave_formats::signature::jws_algorithms;
 
-pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {
+/// Restores a key. A hidden object waits for [`hidden_objects`], because the restore may yet hide the holder of its name.
+pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, _: &[u8], value: &[u8]) {
     let before: KeyRecord = decode_record(value);
-    let later = match merge.fact(Table::Keys, place) {
+    let hidden = before.object_status().filter(|status| status.is_hidden);
+    let Some(status) = hidden.filter(|_| !Mutant::RestoreDropsNamesEarly.active()) else {
+        return restore(step, merge, before);
+    };
+
+    // If two objects return under one name, the one with unchanged attributes had kept it in the lost cluster.
+    let later = later_fact(merge, &before).and_then(|later| later.object).unwrap_or(status);
+    let changes = later.attribute_changes.saturating_sub(status.attribute_changes);
+    merge.hidden_objects.insert((changes, before.id));
+}
+
+/// Restores up to `limit` of the objects that [`key`] has left.
+pub(super) fn hidden_objects(step: &mut ApplyContext, merge: &mut RestoreContext, limit: usize) {
+    for _ in 0..limit {
+        let Some((_, id)) = merge.hidden_objects.pop_first() else { return };
+        if let Some(before) = step.read().key(id) {
+            restore(step, merge, before);
+        }
+    }
+}
+
+fn later_fact(merge: &RestoreContext, key: &KeyRecord) -> Option<KeyLedgerFact> {
+    match merge.fact(Table::Keys, key.id.bytes()) {
         Some(LedgerFact::Key(later)) => Some(later),
         _ => None,
-    };
+    }
+}
+
+fn restore(step: &mut ApplyContext, merge: &mut RestoreContext, before: KeyRecord) {
+    let later = later_fact(merge, &before);
     if is_purged(merge, &before, later.as_ref()) {
         merge.name(RestoreProblem::Purged, instance_name(step, &before), Some(before.id.0));
         let purged = as_purged(merge, before, later.as_ref());
@@ -55,8 +83,13 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         publication(step, merge, &mut key, later);
         cache_age(merge, &mut key, later);
         message_format(merge, &mut key, later);
-        object_status(merge, &mut key, later);
+        object_status(step, merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
+    }
+    if !names::to_drop(&step.read(), &before, &key).is_empty() {
+        // An earlier release would forget the lost names. No old members remain, so the level can be raised.
+        raise_level(step, feature_levels::UNIQUE_NAMES);
+        names::drop_taken(step, &before, &mut key);
     }
     let is_changed = parts_changed || key != before;
     skip_versions(merge, &mut key, later.as_ref());
@@ -240,8 +273,13 @@ fn version_limit(
     }
 }
 
-/// Reapplies an object's activation, revocation or reinstatement. Some clients shut down if their key is not active.
-fn object_status(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
+/// Reapplies an object's dates, revocation or reinstatement. Some clients shut down if their key is not active.
+fn object_status(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &KeyLedgerFact,
+) {
     let Some((object, later)) = key.object.as_mut().zip(later.object) else { return };
     let status = &mut object.status;
     if status.revoked != later.revoked {
@@ -249,6 +287,11 @@ fn object_status(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLed
     }
     merge.set(ReappliedChange::ObjectStatus, &mut status.revoked, later.revoked);
     merge.set(ReappliedChange::ObjectStatus, &mut status.active_from_ms, later.active_from_ms);
+    merge.set(ReappliedChange::ObjectStatus, &mut status.dates, later.dates);
+    if status.dates.is_some() {
+        // An earlier release would drop the dates. No old members remain, so the level can be raised.
+        raise_level(step, feature_levels::OBJECT_DATES);
+    }
     status.is_hidden = later.is_hidden;
     status.follow(key.state);
 }

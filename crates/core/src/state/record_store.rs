@@ -139,6 +139,8 @@ crate::named_enum::named_enum! {
     /// Principal id (16 bytes), whether others reviewed the request (1), approval id (16) -> nothing. The principal id
     /// alone -> how many requests those count as.
     ArchivedApprovals = 58 => "archived_approvals",
+    /// Instance id, key id (16 bytes each) -> nothing: the visible objects that have a duplicate name.
+    DuplicateNames = 59 => "duplicate_names",
 }
 
 impl Table {

@@ -2,7 +2,7 @@
 
 pub mod holders;
 pub mod impact_report;
-pub(crate) mod name_warnings;
+pub mod name_warnings;
 pub mod public_jwks;
 pub mod render;
 pub mod render_object;

@@ -122,7 +122,7 @@ fn key_of(
         },
         old_versions_written_until: old_versions_written_until(&record, view.time()),
         rotation_warning: rotation_warning(&record).unwrap_or_default(),
-        object: super::render_object::object(&record, view.time().at_ms),
+        object: super::render_object::object_in_key(state, &record, view.time().at_ms),
         version_count: record.version_count(),
         awaits_import: record.awaits_import.is_some() || has_expired_material,
         updated_at: record.updated_at_ms.map(timestamp),

@@ -5,13 +5,17 @@ use super::{CreateKey, KeyOptions, RotationChange};
 use crate::access::document::AccessDocument;
 use crate::access::document_change::DocumentChange;
 use crate::access::{self, Resource};
-use crate::approvals::PrivilegeImpact;
 use crate::approvals::description::format_values::{self, counted, list, quoted};
+use crate::approvals::{ImpliedAction, PrivilegeImpact};
+use crate::ids::KeyId;
 use crate::instances::check_open;
 use crate::instances::rules::InstanceRules;
 use crate::keys::metadata::MetadataLimits;
 use crate::keys::model::{ImportExportFlags, KeyRecord, UsageLimit};
-use crate::keys::object::{NewObject, attributes};
+use crate::keys::object::PairCompletion;
+use crate::keys::object::provenance::Provenance;
+use crate::keys::object::replacement::{LinkedObject, Replacement};
+use crate::keys::object::{NewObject, attributes, names};
 use crate::keys::transit::NewTransitKey;
 use crate::keys::version_limit::check_version_limit;
 use crate::keys::wrapped_import::WrappedImport;
@@ -48,6 +52,12 @@ impl CommandRules for CreateKey {
         let of_options = self.max_versions().map_or(of_options, |_| feature_levels::VERSION_LIMITS);
         let of_origin = self.public_only().map_or(of_origin, |_| feature_levels::PUBLIC_KEYS);
         let of_options = self.object().map_or(of_options, |_| feature_levels::OBJECTS);
+        let of_origin =
+            self.provenance().map_or(of_origin, |_| feature_levels::EARLIER_IDENTIFIERS);
+        let dated =
+            self.object().filter(|object| object.dates.is_some() || object.replaces.is_some());
+        let of_options = dated.map_or(of_options, |_| feature_levels::OBJECT_DATES);
+        let of_options = self.completion().map_or(of_options, |_| feature_levels::UNIQUE_NAMES);
         of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -66,6 +76,11 @@ impl CommandRules for CreateKey {
         }
     }
 
+    fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
+        let changed = self.linked_key();
+        changed.into_iter().map(|key| ImpliedAction { key, action: Action::UpdateKey }).collect()
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let generation = seal::wrapping_generation::confirmed(&step.read())?;
         self.check_home_ring(step)?;
@@ -82,6 +97,9 @@ impl CommandRules for CreateKey {
         }
         let options = self.options.as_deref().cloned().unwrap_or_default();
         let aliases = self.free_aliases(step, &options)?;
+        if let Some(provenance) = self.provenance() {
+            provenance.check(&step.read(), self.ring)?;
+        }
         let rules = instance.rules.unwrap_or_default();
         let admission = rules.admission.unwrap_or_default();
         admission.check(self.is_imported(), self.algorithm == Algorithm::Secret)?;
@@ -142,6 +160,7 @@ impl CommandRules for CreateKey {
         if step.machine.feature_level() >= feature_levels::VERSION_LIMITS {
             key.upgrade_version_limit();
         }
+        let linked = self.prepare_object(step, who, &mut key)?;
         let is_public = self.is_imported() && self.public_only().is_some();
         if is_public {
             public_only::check_key(&key)?;
@@ -155,6 +174,9 @@ impl CommandRules for CreateKey {
         }
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);
+        }
+        if let Some(linked) = linked {
+            linked.write(step, self.about().name);
         }
         let effect = keys::add(step, key, self.about().name.as_str(), &self.material);
         if is_public {
@@ -260,6 +282,25 @@ impl CommandRules for CreateKey {
                 );
             }
 
+            details.extend(self.provenance().map(Provenance::description));
+            let dates = self.object().and_then(|object| object.dates).unwrap_or_default();
+            details.extend(
+                dates
+                    .each()
+                    .map(|(kind, at_ms)| format!("{} {}", kind.name(), words.names.time(at_ms))),
+            );
+            if let Some(PairCompletion { private, names }) = self.completion() {
+                let added = list(names.iter().map(format_values::attribute), "no name");
+                details
+                    .push(format!("the public half of {}, which gets {added}", words.key(private)));
+            }
+            if let Some(Replacement { key: old, offset_ms }) = self.replacement() {
+                details.push(format!("replaces {} and takes over its names", words.key(&old)));
+                details.extend(
+                    offset_ms.map(|ms| format!("active after {}", counted(ms / 1_000, "second"))),
+                );
+            }
+
             let ring = words.scope(&Scope::Ring(*instance, *ring));
 
             format!("create key {key} in {ring}: {}", details.join(", "))
@@ -354,6 +395,43 @@ impl CreateKey {
 
     fn object(&self) -> Option<&NewObject> {
         self.options.as_ref()?.object.as_ref()
+    }
+
+    pub(crate) fn provenance(&self) -> Option<&Provenance> {
+        self.object()?.provenance.as_ref()
+    }
+
+    pub(crate) fn replacement(&self) -> Option<Replacement> {
+        self.object()?.replaces
+    }
+
+    fn completion(&self) -> Option<&PairCompletion> {
+        self.object()?.completes.as_ref()
+    }
+
+    /// The existing object that the command changes.
+    pub(crate) fn linked_key(&self) -> Option<KeyId> {
+        self.replacement().map(|old| old.key).or(self.completion().map(|pair| pair.private))
+    }
+
+    /// Checks the names of a new object, and returns the change of the object that it replaces or completes.
+    fn prepare_object(
+        &self,
+        step: &mut ApplyContext,
+        who: &Authenticated,
+        key: &mut KeyRecord,
+    ) -> Result<Option<LinkedObject>, Refusal> {
+        match (self.replacement(), self.completion()) {
+            (Some(_), Some(_)) => Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectUsage }),
+            (Some(replacement), None) => {
+                let replaced = replacement.prepare(step, who, key)?;
+                names::check(step, Some(&replaced.before), key).map(|()| Some(replaced))
+            }
+            (None, completion) => {
+                let private = completion.map(|pair| pair.prepare(step, who, key)).transpose()?;
+                names::check(step, None, key).map(|()| private)
+            }
+        }
     }
 
     fn is_in_home_ring(&self) -> bool {

@@ -8,6 +8,9 @@ use crate::codec::hex;
 use crate::limits;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
 
+/// The attribute whose texts are an object's names.
+pub const NAME: &str = "Name";
+
 /// One value of an attribute. An object can have several values under one name.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Attribute {
@@ -46,6 +49,16 @@ pub enum AttributeValue {
     /// Anything else.
     #[n(4)]
     Bytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+}
+
+impl Attribute {
+    /// The name that this attribute gives its object, if any.
+    pub fn as_name(&self) -> Option<&str> {
+        match &self.value {
+            AttributeValue::Text(text) if self.name == NAME => Some(text),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for AttributeValue {

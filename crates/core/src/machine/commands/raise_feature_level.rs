@@ -3,6 +3,7 @@
 use super::RaiseFeatureLevel;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::key_policy_sweep;
+use crate::keys::object::duplicates;
 use crate::keys::{usage_coverage, version_limit};
 use crate::machine::prelude::*;
 use crate::{erasure, feature_levels};
@@ -16,6 +17,7 @@ impl CommandRules for RaiseFeatureLevel {
         let level = raise_level(step, self.level);
         // Not in `raise_level`, which a restore calls while it holds copies of keys.
         version_limit::continue_upgrade(step);
+        duplicates::continue_scan(step);
         Ok(Effect::FeatureLevel { level })
     }
 
@@ -50,6 +52,11 @@ pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
         && level >= feature_levels::VERSION_LIMITS
     {
         version_limit::start_upgrade(step);
+    }
+    if step.machine.feature_level() < feature_levels::UNIQUE_NAMES
+        && level >= feature_levels::UNIQUE_NAMES
+    {
+        duplicates::start_scan(step);
     }
     step.machine.feature_level = Some(level);
     if !had_binding_expiries && level >= feature_levels::BINDING_EXPIRIES {

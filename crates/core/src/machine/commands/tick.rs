@@ -4,6 +4,7 @@ use super::Tick;
 use crate::access::{binding_limits_and_gc, login_rules, principal_helpers};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
+use crate::keys::object::duplicates;
 use crate::keys::{due_timers, version_limit};
 use crate::machine::idempotency;
 use crate::machine::prelude::*;
@@ -29,6 +30,7 @@ impl CommandRules for Tick {
             + u32::from(erasure::sweep::advance(step));
         key_policy_sweep::sweep_next(step);
         version_limit::continue_upgrade(step);
+        duplicates::continue_scan(step);
         audit_clock_jump(step);
         Ok(Effect::Ticked { keys, lapsed })
     }

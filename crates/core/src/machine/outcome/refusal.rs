@@ -9,7 +9,7 @@ use super::refusal_details::{
 use super::restriction_refusal::RestrictionProblem;
 use crate::access::roles::{Action, Role};
 use crate::approvals::entitlement::EntitlementKind;
-use crate::ids::{CeremonyId, MemberId};
+use crate::ids::{CeremonyId, KeyId, MemberId};
 use crate::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use crate::limits;
 use conclave_formats::Reason;
@@ -461,6 +461,14 @@ pub enum Refusal {
         #[n(1)]
         limit: u64,
     },
+    /// Another visible object of the key ring has the name. The refusal outlives an erasure, so it does not hold the name.
+    #[error("the object {holder} already has this name in the key ring")]
+    #[n(67)]
+    NameTaken {
+        /// The object that has the name.
+        #[n(0)]
+        holder: KeyId,
+    },
     /// The node id belongs to a permanently removed node.
     #[error("node {node_id} was removed; its certificates are permanently rejected")]
     #[n(47)]
@@ -542,7 +550,7 @@ impl Refusal {
             Self::ThresholdNotMet { .. } => Reason::InvalidArgument,
             Self::ShareRepeated { .. } => Reason::ShareRepeated,
             Self::NotFound { .. } => Reason::NotFound,
-            Self::AlreadyExists { .. } => Reason::AlreadyExists,
+            Self::AlreadyExists { .. } | Self::NameTaken { .. } => Reason::AlreadyExists,
             Self::KeyState { .. } | Self::InstanceClosing { .. } | Self::GrantsLocked => {
                 Reason::KeyState
             }
@@ -571,6 +579,10 @@ impl Refusal {
                 PreconditionProblem::NotAVoter(_) | PreconditionProblem::Witness(_),
             ) => {
                 facts.insert("field", "node".to_owned());
+            }
+            Self::NameTaken { holder } => {
+                facts.insert("object", "ObjectName".to_owned());
+                facts.insert("holder", holder.to_string());
             }
             Self::KeyNotAdmitted => {
                 facts.insert("rule", "admission".to_owned());

@@ -5,17 +5,16 @@ use conclave_formats::Reason;
 use conclave_proto::v1::StoredObject;
 use conclave_proto::v1::update_object_request::Change;
 
-use super::call::{Call, Outcome, id_item, timestamp, update};
+use super::call::{Call, Outcome, timestamp};
 use crate::failure::{Failure, ResultReason};
 use crate::model::attribute::{Attribute, settable};
 use crate::model::attribute_table::{
-    ACTIVATION_DATE, Access, LINK, POLICY_NAME, REVOCATION_REASON,
+    ALWAYS_SENSITIVE, Access, DEACTIVATION_DATE, DIGEST, FRESH, LINK, NEVER_EXTRACTABLE,
+    POLICY_NAME, REVOCATION_REASON, has_default,
 };
-use crate::model::derived::attributes_of;
+use crate::model::dates::{self, DateSetter};
+use crate::model::derived::{attributes_of, purpose};
 use crate::wire::{Item, Tag, Value};
-
-/// PyKMIP cannot parse a response with one of these, so a client gets them only by naming them.
-const ONLY_BY_NAME: [&str; 2] = [LINK, REVOCATION_REASON];
 
 /// How often an addition is repeated because a concurrent one has taken its index.
 const RETRIES: usize = 8;
@@ -23,24 +22,33 @@ const RETRIES: usize = 8;
 pub(super) async fn get(call: &Call<'_>) -> Outcome {
     let names =
         call.payload.all(Tag::AttributeName).map(Item::text).collect::<Result<Vec<_>, _>>()?;
-    let object = call.object(Action::GetKey).await?;
+    let (_, object) = call.key_and_object(purpose(Action::GetKey, names.iter().copied())).await?;
     let mut all = attributes_of(&object, call.version);
     let position = |it: &Attribute| names.iter().position(|name| *name == it.name);
     all.retain(|it| {
-        if names.is_empty() { !ONLY_BY_NAME.contains(&&*it.name) } else { position(it).is_some() }
+        if names.is_empty() { is_sent_unasked(&it.name, &object) } else { position(it).is_some() }
     });
     all.sort_by_cached_key(position);
-    Ok([id_item(object.key_id)]
+    Ok([call.id_item()?]
         .into_iter()
         .chain(all.into_iter().map(|it| it.into_item(call.version)))
         .collect())
+}
+
+/// Libraries such as PyKMIP reject a whole response over one attribute that they do not know, so a client must name the rare ones.
+fn is_sent_unasked(name: &str, object: &StoredObject) -> bool {
+    match name {
+        LINK | REVOCATION_REASON | DIGEST | FRESH | ALWAYS_SENSITIVE | NEVER_EXTRACTABLE => false,
+        POLICY_NAME => true,
+        _ => !has_default(name) || object.attributes.iter().any(|stored| stored.name == name),
+    }
 }
 
 pub(super) async fn list(call: &Call<'_>) -> Outcome {
     let object = call.object(Action::GetKey).await?;
     let names: std::collections::BTreeSet<_> =
         attributes_of(&object, call.version).into_iter().map(|it| it.name).collect();
-    Ok([id_item(object.key_id)]
+    Ok([call.id_item()?]
         .into_iter()
         .chain(names.into_iter().map(|it| Item(Tag::AttributeName, Value::Text(it))))
         .collect())
@@ -49,7 +57,7 @@ pub(super) async fn list(call: &Call<'_>) -> Outcome {
 pub(super) async fn add(call: &Call<'_>) -> Outcome {
     for _ in 0..RETRIES {
         match try_add(call).await {
-            Err(failure) if failure.cause == Reason::AlreadyExists => {}
+            Err(failure) if failure.cause == Reason::AlreadyExists && !failure.is_name_taken() => {}
             outcome => return outcome,
         }
     }
@@ -58,10 +66,11 @@ pub(super) async fn add(call: &Call<'_>) -> Outcome {
 
 async fn try_add(call: &Call<'_>) -> Outcome {
     let mut new = Attribute::read(call.payload.field(Tag::Attribute)?)?;
-    let object = call.object(Action::UpdateKey).await?;
-    if new.name == ACTIVATION_DATE {
-        return activate_at(call, object, new).await;
+    if let Some(setter) = dates::setter(&new.name) {
+        return set_date(call, setter, new).await;
     }
+
+    let object = call.object(Action::UpdateKey).await?;
     new.index = object
         .attributes
         .iter()
@@ -77,10 +86,11 @@ async fn try_add(call: &Call<'_>) -> Outcome {
 
 pub(super) async fn modify(call: &Call<'_>) -> Outcome {
     let new = Attribute::read(call.payload.field(Tag::Attribute)?)?;
-    let object = call.object(Action::UpdateKey).await?;
-    if new.name == ACTIVATION_DATE {
-        return activate_at(call, object, new).await;
+    if let Some(setter) = dates::setter(&new.name) {
+        return set_date(call, setter, new).await;
     }
+
+    let object = call.object(Action::UpdateKey).await?;
     changeable(&new.name)?;
     let stored = new.to_stored()?;
     let change = match object.attributes.iter().any(|it| it.name == new.name) {
@@ -100,6 +110,11 @@ pub(super) async fn delete(call: &Call<'_>) -> Outcome {
     let name = call.payload.field(Tag::AttributeName)?.text()?;
     let index = call.payload.optional(Tag::AttributeIndex, Item::count)?.map(|it| it as u32);
     let object = call.object(Action::UpdateKey).await?;
+    if dates::is_date(name) {
+        return Err(
+            ResultReason::PermissionDenied.with(format!("the {name} cannot be deleted; modify it"))
+        );
+    }
     changeable(name)?;
     let stored =
         object.attributes.iter().find(|it| it.name == name && it.index == index.unwrap_or(0));
@@ -120,8 +135,15 @@ fn changeable(name: &str) -> Result<Access, Failure> {
     }
 }
 
-async fn activate_at(call: &Call<'_>, object: StoredObject, date: Attribute) -> Outcome {
-    apply(call, object, Change::ActivateAt(timestamp(date.value.time()?)), date).await
+async fn set_date(call: &Call<'_>, setter: DateSetter, date: Attribute) -> Outcome {
+    let change = (setter.change)(timestamp(date.value.time()?));
+    let object = call.object(setter.action).await?;
+
+    // Like a revocation, a deactivation can cut the other dates short.
+    if date.name != DEACTIVATION_DATE {
+        dates::check_order(&date, &attributes_of(&object, call.version))?;
+    }
+    apply(call, object, change, date).await
 }
 
 async fn apply(
@@ -130,8 +152,5 @@ async fn apply(
     change: Change,
     echoed: Attribute,
 ) -> Outcome {
-    let echoed = echoed.into_item(call.version);
-    call.limit.check(1, std::slice::from_ref(&echoed))?;
-
-    Ok(vec![update(&call.client, object.key_id, change).await?, echoed])
+    call.update(object, change, vec![echoed.into_item(call.version)]).await
 }

@@ -1,7 +1,10 @@
 //! Create, CreateKeyPair and Register.
 
+use conclave_core::keys::object::attributes::NAME;
+use conclave_core::keys::object::pair::TO_PUBLIC_KEY;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_crypto::algorithm::plain_aes::KEY_LENS;
+use conclave_formats::Reason;
 use conclave_proto::v1::create_object_request::Source;
 use conclave_proto::v1::update_object_request::Change;
 use conclave_proto::{rpc, v1};
@@ -10,21 +13,20 @@ use super::call::{Call, Client, Outcome, id_item, timestamp, update};
 use crate::failure::{Failure, ResultReason};
 use crate::model::attribute::{Attribute, settable};
 use crate::model::attribute_table::{
-    ACTIVATION_DATE, ALGORITHM, Access, EXTRACTABLE, KEY_FORMAT_TYPE, LENGTH, LINK, OBJECT_TYPE,
-    SENSITIVE, USAGE_MASK, spec,
+    ACTIVATION_DATE, ALGORITHM, Access, DEACTIVATION_DATE, EXTRACTABLE, KEY_FORMAT_TYPE, LENGTH,
+    LINK, OBJECT_TYPE, PROCESS_START_DATE, PROTECT_STOP_DATE, SENSITIVE, USAGE_MASK, spec,
 };
 use crate::model::content::{self, AES, ObjectType, RSA, format};
+use crate::model::dates;
 use crate::wire::{Item, Tag, Value};
 
 /// Bits of the usage mask.
 const ENCRYPT: i32 = 0x4;
 const DECRYPT: i32 = 0x8;
-/// Link types.
-const TO_PUBLIC_KEY: u32 = 0x102;
+/// A link type.
 const TO_PRIVATE_KEY: u32 = 0x103;
 
 pub(super) async fn create(call: &mut Call<'_>) -> Outcome {
-    *call.placeholder = None;
     let request = create_request(call.payload)?;
 
     call.limit.check(1, &[ObjectType::SymmetricKey.item()])?;
@@ -47,7 +49,6 @@ pub fn create_request(payload: &Item) -> Result<v1::CreateObjectRequest, Failure
 }
 
 pub(super) async fn register(call: &mut Call<'_>) -> Outcome {
-    *call.placeholder = None;
     let kind = ObjectType::of(call.payload.field(Tag::ObjectType)?.enumeration()?)?;
     let (bytes, described) = content::read(kind, call.payload)?;
     let draft =
@@ -62,7 +63,6 @@ pub(super) async fn register(call: &mut Call<'_>) -> Outcome {
 }
 
 pub(super) async fn create_key_pair(call: &mut Call<'_>) -> Outcome {
-    *call.placeholder = None;
     let common = template(call.payload, Tag::CommonTemplateAttribute)?;
     let half = |kind, tag, format| {
         let mut all = template(call.payload, tag)?;
@@ -101,16 +101,30 @@ async fn store_pair(
     bits: Option<u32>,
 ) -> Result<[String; 2], Failure> {
     const PLACEHOLDER: Source = Source::RandomBytes(16);
-    let private_id =
-        store(client, private.request(bits.map_or(PLACEHOLDER, Source::RsaBits))?).await?;
+
+    // The names come last, so that an interrupted attempt does not block its retry.
+    let mut unnamed = private.request(bits.map_or(PLACEHOLDER, Source::RsaBits))?;
+    let names: Vec<_> =
+        unnamed.attributes.extract_if(.., |attribute| attribute.name == NAME).collect();
+    let private_id = store(client, unnamed).await?;
     public.push(Attribute::typed_text(LINK, &private_id, TO_PRIVATE_KEY));
-    let public_id = store(
-        client,
-        public.request(bits.map_or(PLACEHOLDER, |_| Source::PublicKeyOf(private_id.clone())))?,
-    )
-    .await?;
+
+    if bits.is_some() {
+        let mut completing = public.request(Source::Completes(private_id.clone()))?;
+        completing.private_key_names.clone_from(&names);
+        match store(client, completing).await {
+            Err(failure) if failure.cause == Reason::FeatureLevel => {}
+            stored => return Ok([private_id, stored?]),
+        }
+    }
+
+    // A dry run takes these separate steps. So does a cluster during its upgrade, where names need not be unique yet.
+    let source = bits.map_or(PLACEHOLDER, |_| Source::PublicKeyOf(private_id.clone()));
+    let public_id = store(client, public.request(source)?).await?;
     let link = private.push(Attribute::typed_text(LINK, &public_id, TO_PUBLIC_KEY)).to_stored()?;
-    update(client, private_id.clone(), Change::AddAttribute(link)).await?;
+    for attribute in names.into_iter().chain([link]) {
+        update(client, private_id.clone(), Change::AddAttribute(attribute)).await?;
+    }
     Ok([private_id, public_id])
 }
 
@@ -118,8 +132,8 @@ async fn store(client: &Client, request: v1::CreateObjectRequest) -> Result<Stri
     Ok(client.change::<rpc::CreateObject>(request).await?.key_id)
 }
 
-fn template(payload: &Item, tag: Tag) -> Result<Vec<Attribute>, Failure> {
-    match payload.find(tag) {
+pub(super) fn template(payload: &Item, tag: Tag) -> Result<Vec<Attribute>, Failure> {
+    match payload.optional(tag, Ok)? {
         Some(template) if template.find(Tag::Name).is_some() => {
             Err(ResultReason::ItemNotFound
                 .with("there are no stored templates; send the attributes"))
@@ -135,16 +149,18 @@ fn is_repeated(name: &str) -> bool {
 
 /// The attributes of an object that is about to be created.
 #[derive(Clone)]
-struct Draft {
+pub(super) struct Draft {
     kind: ObjectType,
     attributes: Vec<Attribute>,
 }
 
 impl Draft {
-    fn new(kind: ObjectType, given: Vec<Attribute>) -> Result<Self, Failure> {
+    pub(super) fn new(kind: ObjectType, given: Vec<Attribute>) -> Result<Self, Failure> {
         let mut draft = Self { kind, attributes: vec![Attribute::new(OBJECT_TYPE, kind.item().1)] };
         for new in given {
-            if new.name != ACTIVATION_DATE {
+            if dates::is_date(&new.name) {
+                dates::check_order(&new, &draft.attributes)?;
+            } else {
                 settable(&new.name)?;
             }
             if draft.attributes.iter().any(|it| it.name == new.name && it.value == new.value) {
@@ -178,7 +194,7 @@ impl Draft {
         Ok((required(ALGORITHM)?.enumeration()?, required(LENGTH)?.count()? as u32))
     }
 
-    fn generated_key(&self) -> Result<v1::CreateObjectRequest, Failure> {
+    pub(super) fn generated_key(&self) -> Result<v1::CreateObjectRequest, Failure> {
         match self.algorithm_and_bits()? {
             _ if self.value(KEY_FORMAT_TYPE).is_some() => Err(Failure::unsupported("the attribute Key Format Type")),
             // Besides AES, these are HMAC and the ciphers for which any random bytes are a key. XTS has two AES keys.
@@ -187,7 +203,7 @@ impl Draft {
         }
     }
 
-    fn request(&self, source: Source) -> Result<v1::CreateObjectRequest, Failure> {
+    pub(super) fn request(&self, source: Source) -> Result<v1::CreateObjectRequest, Failure> {
         let len = match &source {
             Source::Material(bytes) => bytes.len(),
             Source::RandomBytes(len) => *len as usize,
@@ -205,15 +221,26 @@ impl Draft {
         }
         let default_mask = (is_cipher && self.value(USAGE_MASK).is_none())
             .then(|| Attribute::new(USAGE_MASK, Value::Integer(mask)));
-        let stored =
-            self.attributes.iter().filter(|it| it.name != ACTIVATION_DATE).chain(&default_mask);
+        let stored = self
+            .attributes
+            .iter()
+            .filter(|attribute| !dates::is_date(&attribute.name))
+            .chain(&default_mask);
+        let date = |name| self.value(name).map(|value| value.time().map(timestamp)).transpose();
+        let dates = v1::ObjectDates {
+            process_from: date(PROCESS_START_DATE)?,
+            protect_until: date(PROTECT_STOP_DATE)?,
+            active_until: date(DEACTIVATION_DATE)?,
+        };
+
         Ok(v1::CreateObjectRequest {
             source: Some(source),
             attributes: stored.map(Attribute::to_stored).collect::<Result<_, _>>()?,
             encrypts: is_cipher && mask & ENCRYPT != 0,
             decrypts,
             not_exportable,
-            active_from: self.value(ACTIVATION_DATE).map(Item::time).transpose()?.map(timestamp),
+            active_from: date(ACTIVATION_DATE)?,
+            dates: (dates != v1::ObjectDates::default()).then_some(dates),
             ..Default::default()
         })
     }

@@ -5,6 +5,7 @@ use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::instances::model::KeyStateCounts;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::object::names;
 use conclave_core::keys::timers;
 use conclave_core::limits;
 use conclave_core::state::State;
@@ -59,6 +60,19 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     let indexed: BTreeSet<_> =
         keys.iter().flat_map(conclave_core::state::objects::index_entries).collect();
     assert_eq!(all(Table::ObjectAttributes), indexed);
+
+    let machine = state.machine();
+    if machine.names_scanned_to.is_none() {
+        let is_duplicate = |key: &&KeyRecord| {
+            machine.feature_level() >= conclave_core::feature_levels::UNIQUE_NAMES
+                && key.object_status().is_some_and(|status| !status.is_hidden)
+                && !names::taken(&state, key).is_empty()
+        };
+        let place = |key: &KeyRecord| [&key.instance.bytes()[..], key.id.bytes()].concat();
+        let duplicates: BTreeSet<_> = keys.iter().filter(is_duplicate).map(place).collect();
+        assert_eq!(all(Table::DuplicateNames), duplicates);
+    }
+
     for (key, status) in keys.iter().filter_map(|key| Some((key, key.object_status()?))) {
         assert_eq!(key.primary_version, 1, "an object has rotated");
         assert!(

@@ -290,6 +290,8 @@ fn both_record_stores_agree_on_every_outcome() {
     logs.push(TestLog::scripted("version limit", ScriptedCluster::unsealed(), at_the_limit));
     logs.push(TestLog::scripted("revoked grant", access_documents::shop(), revoked));
     logs.push(late_approvals::log());
+    let same_name = ["one", "two"].map(|alias| super::object_names::create(alias, "disk")).to_vec();
+    logs.push(TestLog::scripted("taken name", ScriptedCluster::unsealed(), same_name));
     for log in logs.iter().chain(&*EVERY_COMMAND) {
         assert_stores_agree(log, usize::MAX, &mut seen);
     }
