@@ -1,5 +1,6 @@
 """KMIP's operations, with PyKMIP's own tests and at their edges. `docs/recipes` has the other real clients."""
 
+import hashlib
 import os
 import re
 import shutil
@@ -12,6 +13,8 @@ import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from kmip.core import enums
+from kmip.pie.client import ProxyKmipClient
+from kmip.pie.exceptions import KmipOperationFailure
 from kmip_support import (
     DATE,
     ENUMERATION,
@@ -50,6 +53,42 @@ def test_the_client_tests_of_pykmip_pass_against_the_development_cluster(site):
     assert "8 failed, 14 passed" in output and all(re.search("derive|sign|split|wrap", it) for it in failed), output
     reasons = re.findall(r"KmipOperationFailure: OPERATION_FAILED: (\w+)", output)
     assert len(reasons) >= 8 and set(reasons) == {"OPERATION_NOT_SUPPORTED", "FEATURE_NOT_SUPPORTED"}, output
+
+
+def test_pykmip_rotates_a_key_and_reads_its_dates_and_attributes(site):
+    site.development_cluster("--nodes", 1)
+    config = site.environment["CONCLAVE_KMIP_CONFIG"]
+    end = int(time.time()) + 86400
+
+    def values(uid, *names):
+        _, found = client.get_attributes(uid, list(names) or None)
+        return {each.attribute_name.value: each.attribute_value for each in found}
+
+    for minor in 1, 2, 4:
+        with ProxyKmipClient(config_file=config, kmip_version=enums.KMIPVersion[f"KMIP_1_{minor}"]) as client:
+            first = client.create(enums.CryptographicAlgorithm.AES, 256, name=f"volume {minor}")
+            client.activate(first)
+            second = client.rekey(first, protect_stop_date=end - 1, deactivation_date=end)
+            third = client.rekey(second, offset=60)
+            with pytest.raises(KmipOperationFailure, match="already been replaced"):
+                client.rekey(first)
+
+            old = values(second)
+            new = values(third)
+            assert "Name" not in old and new["Name"].name_value.value == f"volume {minor}"
+            assert new["Activation Date"].value == new["Initial Date"].value + 60
+            assert new["Deactivation Date"].value - end == new["Activation Date"].value - old["Activation Date"].value
+
+            listed = values(third, *set(client.get_attribute_list(third)) - {"Link"})
+            assert listed["Fresh"].value is True
+            assert listed["Digest"].digest_value.value == hashlib.sha256(client.get(third).value).digest()
+            wait("the Get is recorded", lambda uid=third: values(uid, "Fresh")["Fresh"].value is False)
+
+    shown = site.json("key", "show", second)["key"]["object"]
+    assert (shown["replaces"], shown["replaced_by"]) == (first, third)
+    assert "active until" in site.run("key", "show", third).stdout
+    assert f"kmip reinstate {third} --remove-dates" in site.run("operator", "upcoming").stdout
+    assert site.json("kmip", "reinstate", third, "--remove-dates")["key"]["object"]["active_until"] is None
 
 
 def test_ciphertexts_are_plain_aes(site):
@@ -114,7 +153,7 @@ def test_attributes_versions_and_batches(site):
     refuses("INVALID_FIELD", client.on, uid, "add_attribute", attribute("Object Group", 7))
     for fixed in attribute("Cryptographic Length", 128), attribute("State", enums.State.PRE_ACTIVE):
         refuses("PERMISSION_DENIED", client.on, uid, "modify_attribute", fixed)
-    refuses("FEATURE_NOT_SUPPORTED", client.new, creation(attribute("Protect Stop Date", (DATE, 1))))
+    refuses("FEATURE_NOT_SUPPORTED", client.new, creation(attribute("Usage Limits", [])))
     refuses("FEATURE_NOT_SUPPORTED", client.get, uid, key_wrapping_specification=[])
     refuses("PERMISSION_DENIED", client.on, uid, "activate")
     later = client.new(creation(attribute("Activation Date", (DATE, int(time.time()) + 3600))))

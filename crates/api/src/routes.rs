@@ -82,8 +82,8 @@ impl GrpcServiceFactory<'_> {
     }
 
     pub(crate) fn crypto(&self, journal: Arc<DataPlaneLogWriter>) -> CryptoService {
-        let NodeComponents { ctx, entropy, key_use, .. } = self.0.clone();
-        CryptoService { ctx, entropy, key_use, journal }
+        let NodeComponents { ctx, entropy, key_use, reporter, .. } = self.0.clone();
+        CryptoService { ctx, entropy, key_use, journal, reporter }
     }
 
     pub(crate) fn access(&self, journal: Arc<DataPlaneLogWriter>) -> AccessService {

@@ -28,6 +28,7 @@ use conclave_formats::limits::{
     MAX_SAVED_PUBLIC_VALUE,
 };
 use conclave_formats::text::InputError;
+use conclave_front::follow_up::FollowUp;
 use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
 use conclave_service::audit::journal_writer::{AuditDraft, DataPlaneLogWriter, Unaudited};
@@ -36,6 +37,7 @@ use conclave_service::keyring::purpose::{LazyKeyUsePurpose, Purpose, WithAssocia
 use conclave_service::keyring::{
     KeyUseAuthorization, KeyUseAuthorizer, KeyVersionSelector, not_authentic,
 };
+use conclave_service::keys::usage_reporter::UsageReporter;
 use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
@@ -52,6 +54,7 @@ pub struct CryptoService {
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) journal: Arc<DataPlaneLogWriter>,
+    pub(crate) reporter: Arc<UsageReporter>,
 }
 
 /// Generates the `Crypto` handlers. Each parses the call, runs it, writes the audit record and then responds.
@@ -112,9 +115,16 @@ macro_rules! answered {
     ($holder:ident, $request:ident, $method:ident: DecryptBranchKey) => {
         answered!($holder, $request, $method: Decrypt)
     };
-    ($holder:ident, $request:ident, $method:ident: ExportObject) => {
-        answered!($holder, $request, $method: ExportKey)
-    };
+    ($holder:ident, $request:ident, $method:ident: ExportObject) => {{
+        let follow_up = $request.extensions().get::<FollowUp>().cloned();
+        let response = answered!($holder, $request, $method: ExportKey)?;
+
+        if let Some((follow_up, id)) = follow_up.zip(response.get_ref().key_id.parse().ok()) {
+            let reporter = $holder.reporter.clone();
+            follow_up.set(async move { reporter.report_first_export(KeyId(id)).await });
+        }
+        Ok(response)
+    }};
     ($holder:ident, $request:ident, $method:ident: EncryptWithObject) => {
         answered!($holder, $request, $method: Encrypt)
     };

@@ -37,6 +37,7 @@ impl CryptoService {
         let fixed = object.attributes.into_iter().filter(|it| it.is_fixed);
         Ok(self.key_use.export(&decision)?.map(|material| v1::ExportObjectAnswer {
             material: material.expose().to_vec(),
+            key_id: decision.key().to_string(),
             fixed_attributes: fixed.map(|it| (it.name, it.value.to_string())).collect(),
         }))
     }

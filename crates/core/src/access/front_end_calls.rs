@@ -18,6 +18,8 @@ pub struct LookupPurpose {
     pub is_optional: bool,
     /// Whether the operation needs all versions of the key. Otherwise it gets the newest, so that its cost is bounded.
     pub needs_all_versions: bool,
+    /// Whether the operation needs the costly fields `digest` and `fetched` of objects. `LocateObjects` heeds only this.
+    pub needs_object_details: bool,
 }
 
 impl LookupPurpose {
@@ -28,6 +30,7 @@ impl LookupPurpose {
             associated_data: None,
             is_optional: false,
             needs_all_versions: false,
+            needs_object_details: false,
         }
     }
 

@@ -68,6 +68,9 @@ crate::named_enum::named_enum! {
     /// The certificate of a node's KMIP listener expires.
     #[n(15)]
     KmipCertificate => "kmip_certificate",
+    /// A KMIP object reaches its Protect Stop Date or its Deactivation Date.
+    #[n(16)]
+    ObjectEnd => "object_end",
 }
 
 /// One row of the table of deadlines.
@@ -111,6 +114,8 @@ impl DeadlineKind {
             Self::KeyExpiry => (Some(A::KeyExpires), GetKey, KEYS, false),
             // Conclave keeps signing, so it concerns only the key's managers.
             Self::KeyCertificate => (None, GetKey, &[Action::UpdateKey] as &[_], false),
+            // The client has chosen the date, and can still fetch the key afterwards.
+            Self::ObjectEnd => (None, GetKey, &[Action::EnableKey] as &[_], false),
             Self::VersionLimit => (Some(A::VersionsRunOut), GetKey, KEYS, true),
             Self::UsageLimit => (Some(A::UsesRunOut), GetKey, KEYS, true),
             Self::DiskSpace => (Some(A::DiskRunsOut), Status, NODES, true),

@@ -6,6 +6,7 @@ use conclave_core::approvals::dual_control::objects::is_own_object;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_permit::ApprovalClearance;
+use conclave_core::keys::use_purpose::sha256;
 use conclave_core::machine::outcome::{KeyKindProblem, Refusal};
 use conclave_core::state::State;
 use conclave_crypto::key_pair::public_key;
@@ -49,6 +50,25 @@ pub(super) fn clearance_of_owner(
 }
 
 impl KeyUseAuthorizer {
+    /// Returns the SHA-256 hash of a visible object that the cluster has generated. Imported bytes have none: they could be
+    /// a password, or be derived from one, and a reader could test guesses against the hash.
+    pub fn digest_of_object(
+        &self,
+        point: &ViewAndTime,
+        state: &State<'_>,
+        key: &KeyRecord,
+    ) -> Result<Option<[u8; 32]>, ApiError> {
+        if key.origin().imported || key.object_status().is_none_or(|status| status.is_hidden) {
+            return Ok(None);
+        }
+        let version = state.version(key.id, key.primary_version);
+        let Some(stored) = version.and_then(|version| version.material) else { return Ok(None) };
+
+        let material =
+            self.unwrap_stored(point, key.id, key.primary_version, key.algorithm, &stored)?;
+        Ok(Some(conclave_formats::wiping_stack(|| sha256(material.export().expose()))))
+    }
+
     /// Returns the public key of an object that is a generated RSA private key. Imported bytes could be any secret that
     /// merely has the same structure.
     pub fn public_key_of_object(

@@ -7,8 +7,9 @@ use conclave_core::keys::usage_counts::hour_of;
 use conclave_core::limits::COUNTS_PER_ENTRY;
 use conclave_core::machine::command::KeyUseCount;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use uuid::Uuid;
 
 /// Maximum number of unreported counters held in memory: enough for two operations on each of 200,000 keys before any is
 /// reported. A counter takes 64 bytes, in tree nodes that are about half full, so this is about 65 MB.
@@ -92,6 +93,37 @@ impl UsageCounters {
         };
         let counts = taken.into_iter().map(remove).collect();
         UsageBatch { counts, next, has_room, is_drained: counters.is_empty() }
+    }
+
+    /// Removes one counter of exports for each of these objects, as far as they fit into a report.
+    pub(super) fn take_exports(&self, objects: BTreeSet<KeyId>) -> Vec<KeyUseCount> {
+        let mut unreported = self.unreported.lock();
+        unreported.merge_newest();
+
+        let version = 1;
+        let operation = Operation::ExportKey;
+        let take_one = |key| {
+            let bound = |id, hour| UsageCounterKey {
+                key,
+                version,
+                operation,
+                principal: PrincipalId(id),
+                hour,
+            };
+            let range = bound(Uuid::nil(), 0)..=bound(Uuid::max(), u32::MAX);
+            let counter = *unreported.others.range(range).next()?.0;
+
+            let UsageCounterValue { count, last_ms } = unreported.others.remove(&counter)?;
+            Some(KeyUseCount {
+                key,
+                version,
+                operation,
+                principal: counter.principal,
+                count,
+                last_ms,
+            })
+        };
+        objects.into_iter().filter_map(take_one).take(COUNTS_PER_ENTRY).collect()
     }
 
     /// Returns whether a use was dropped since the previous call.

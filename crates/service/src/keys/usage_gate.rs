@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The longest that a response waits. A log that accepts no entries must not stop the use of keys.
-const MAX_WAIT: Duration = Duration::from_millis(500);
+pub(super) const MAX_WAIT: Duration = Duration::from_millis(500);
 
 /// Closed while the node is not registered as a reporter; see [`conclave_core::keys::usage_coverage`].
 #[derive(Default)]

@@ -2,11 +2,12 @@
 //! response is lost is sent again under the same number, so that each use counts once.
 
 use super::usage_counters::UsageBatch;
+use super::usage_gate::MAX_WAIT;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use conclave_core::access::last_use::CredentialUse;
 use conclave_core::feature_levels;
-use conclave_core::ids::MemberId;
+use conclave_core::ids::{KeyId, MemberId};
 use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::keys::usage_coverage::{REPORT_OVERDUE_MS, UsageCoverage};
 use conclave_core::machine::command::{
@@ -16,6 +17,7 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::Outcome;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::state::State;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +43,10 @@ pub struct UsageReporter {
     ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
+    /// Held for a whole round, whereas `work` is free during its pauses.
+    round: tokio::sync::Mutex<()>,
+    /// The objects whose first export waits for a report.
+    first_exports: parking_lot::Mutex<BTreeSet<KeyId>>,
     work: tokio::sync::Mutex<UsageReporterState>,
 }
 
@@ -77,7 +83,14 @@ impl UsageReporter {
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
     ) -> Self {
-        Self { ctx, entropy, mutations, work: tokio::sync::Mutex::default() }
+        Self {
+            ctx,
+            entropy,
+            mutations,
+            round: tokio::sync::Mutex::default(),
+            first_exports: parking_lot::Mutex::default(),
+            work: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Runs the periodic reporting loop. Never returns.
@@ -107,8 +120,35 @@ impl UsageReporter {
         true
     }
 
+    /// Reports a counted export at once if it is the object's first, so that no node calls the object fresh afterwards.
+    /// Concurrent calls share a report. If the log is slow or fails, the count is left to the next round.
+    pub async fn report_first_export(&self, object: KeyId) {
+        if State(&*self.ctx.replica().state()).was_exported(object) {
+            return;
+        }
+        self.first_exports.lock().insert(object);
+
+        let report = async {
+            let mut work = self.work.lock().await;
+            let objects = std::mem::take(&mut *self.first_exports.lock());
+            // The gate has closed only if a round has taken this count. Reopening it takes a report with a status.
+            if !self.send(&mut work, Round::Periodic).await || self.ctx.tally.gate.is_closed() {
+                return;
+            }
+
+            let counts = self.ctx.tally.take_exports(objects);
+            if !counts.is_empty() {
+                self.queue(&mut work, counts, None, None);
+                self.send(&mut work, Round::Periodic).await;
+            }
+        };
+        // Boxed, because few calls wait here and the future of every export would grow.
+        let _ = Box::pin(tokio::time::timeout(MAX_WAIT, report)).await;
+    }
+
     /// Passes through the counters in order, and sends as many reports as they fill.
     async fn report(&self, round: Round) -> bool {
+        let _round = self.round.lock().await;
         let mut work = self.work.lock().await;
         if !self.send(&mut work, round).await {
             return false;
@@ -136,7 +176,12 @@ impl UsageReporter {
                 return is_sent;
             }
             if round == Round::Periodic {
+                drop(work);
                 tokio::time::sleep(delay).await;
+                work = self.work.lock().await;
+                if !self.send(&mut work, round).await {
+                    return false;
+                }
             }
             if from.is_none() {
                 (began, began_ms) = begin_pass();

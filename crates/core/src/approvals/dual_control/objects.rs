@@ -5,10 +5,12 @@ use crate::access::caller::CredentialRef;
 use crate::access::credentials::PIN_PREFIX;
 use crate::access::roles::Action;
 use crate::access::{AccessLookup, Authenticated};
+use crate::approvals::ApprovalState;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
-use crate::machine::command::{CreateKey, UpdateObject};
+use crate::limits;
+use crate::machine::command::{Command, CreateKey, UpdateObject};
 use crate::machine::context::ApplyContext;
 use crate::state::State;
 
@@ -42,6 +44,14 @@ pub(super) fn plants(step: &ApplyContext, who: &Authenticated, create: &CreateKe
         return false;
     }
 
+    // A replacement also renames the existing object.
+    if create.linked_key().is_some() {
+        return true;
+    }
+    if continues_migration(step, create) {
+        return false;
+    }
+
     let state = step.read();
     let has_keys = !state.keys_in(create.ring, None, 1).is_empty();
     let is_home = || {
@@ -54,6 +64,26 @@ pub(super) fn plants(step: &ApplyContext, who: &Authenticated, create: &CreateKe
 /// Whether somebody other than its client changes the attributes by which an object is located.
 pub(super) fn renames(step: &ApplyContext, who: &Authenticated, update: &UpdateObject) -> bool {
     update.change.is_of_attribute() && !is_by_owner(step, who)
+}
+
+/// Whether two people have recently approved that the caller moves another server's objects into this key ring. Approvers cannot
+/// check imported bytes, so a request for each of a thousand objects would add nothing.
+fn continues_migration(step: &ApplyContext, create: &CreateKey) -> bool {
+    if create.provenance().is_none() {
+        return false;
+    }
+
+    let is_recent =
+        |at_ms: u64| step.time.approvals_ms().saturating_sub(at_ms) < limits::MIGRATION_MS;
+    let is_start = |first: &CreateKey| {
+        first.ring == create.ring && first.provenance().is_some_and(|from| from.starts_migration)
+    };
+    step.read().approvals_of(step.principal).iter().any(|request| {
+        matches!(request.state, ApprovalState::Executed { .. })
+            && request.takes_two == Some(true)
+            && request.over_ms.is_some_and(is_recent)
+            && matches!(request.command(), Command::CreateKey(first) if is_start(&first))
+    })
 }
 
 fn is_by_client_of(

@@ -11,6 +11,8 @@ use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use crate::keys::material_expiry::ImportTerms;
 use crate::keys::model::ImportExportFlags;
 use crate::keys::object::attributes::Attribute;
+use crate::keys::object::dates::ObjectDates;
+use crate::keys::object::replacement::Replacement;
 use crate::keys::object::{CipherUses, NewObject, Revocation};
 use crate::keys::transit::{NewTransitKey, TransitFeatures};
 use crate::keys::wrapped_import::WrappedImport;
@@ -182,7 +184,32 @@ impl NewObject {
             Self {
                 attributes: record.erasable("attributes", !attributes.is_empty()),
                 ciphers: ciphers.declare(record),
+                dates: if let Some(dates) = dates {
+                    dates.declare(record);
+                },
+                completes: if let Some(completion) = completes {
+                    completion.declare(record);
+                },
+                replaces: if let Some(Replacement { key, offset_ms }) = replaces {
+                    record.fact("replaces", key);
+                    record.fact("offset_ms", offset_ms);
+                },
+                provenance: if let Some(provenance) = provenance {
+                    provenance.declare(record);
+                },
                 active_from_ms: record.fact("active_from_ms", active_from_ms)
+            } = self
+        );
+    }
+}
+
+impl ObjectDates {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                process_from_ms: record.fact("process_from_ms", process_from_ms),
+                protect_until_ms: record.fact("protect_until_ms", protect_until_ms),
+                active_until_ms: record.fact("active_until_ms", active_until_ms)
             } = self
         );
     }
@@ -296,6 +323,12 @@ impl ObjectChange {
                 record.fact("compromised_at_ms", compromised_at_ms);
                 record.erasable("message", !message.is_empty());
             }
+            Self::SetDate(kind, at_ms) => {
+                let mut dates = ObjectDates::default();
+                *dates.date_mut(*kind) = Some(*at_ms);
+                dates.declare(record);
+            }
+            Self::ReinstateWithoutDates => record.flag("removes_dates", true),
             // These have actions of their own.
             Self::Reinstate | Self::Hide => {}
         }

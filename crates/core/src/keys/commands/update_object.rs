@@ -15,8 +15,8 @@ impl ObjectChange {
     /// could undo what an operator has done.
     pub fn action(&self) -> Action {
         match self {
-            Self::Revoke(..) | Self::Hide => Action::DisableKey,
-            Self::Reinstate => Action::EnableKey,
+            Self::Revoke(..) | Self::SetDate(..) | Self::Hide => Action::DisableKey,
+            Self::Reinstate | Self::ReinstateWithoutDates => Action::EnableKey,
             _ => Action::UpdateKey,
         }
     }
@@ -30,7 +30,12 @@ impl ObjectChange {
         match self {
             Self::AddAttribute(it) | Self::ModifyAttribute(it) => Some(&it.name),
             Self::DeleteAttribute(name, _) => Some(name),
-            Self::Activate(_) | Self::Revoke(..) | Self::Reinstate | Self::Hide => None,
+            Self::Activate(_)
+            | Self::Revoke(..)
+            | Self::SetDate(..)
+            | Self::Reinstate
+            | Self::ReinstateWithoutDates
+            | Self::Hide => None,
         }
     }
 
@@ -51,7 +56,7 @@ impl ObjectChange {
                 all[at] = Attribute { is_fixed: false, ..new.clone() };
             }
             Self::DeleteAttribute(name, index) => drop(all.remove(position(all, name, *index)?)),
-            Self::Activate(_) if status.revoked.is_some() || status.is_active(now_ms) => {
+            Self::Activate(_) if status.is_deactivated(now_ms) || status.is_active(now_ms) => {
                 return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectActivated });
             }
             Self::Activate(at_ms) => status.active_from_ms = Some(at_ms.unwrap_or(now_ms)),
@@ -65,7 +70,15 @@ impl ObjectChange {
                     revocation_message.clone_from(message);
                 }
             }
-            Self::Reinstate => (status.revoked, *revocation_message) = Default::default(),
+            Self::SetDate(kind, at_ms) => status.set_date(*kind, *at_ms, now_ms)?,
+            Self::Reinstate | Self::ReinstateWithoutDates => {
+                status.revoked = None;
+                revocation_message.clear();
+                status.remove_past_ends(now_ms);
+                if *self == Self::ReinstateWithoutDates {
+                    status.dates = None;
+                }
+            }
             Self::Hide => status.is_hidden = true,
         }
         status.attribute_changes =
@@ -79,7 +92,10 @@ impl CommandRules for UpdateObject {
         let name = match self.change {
             ObjectChange::Activate(_) => CommandName::ActivateObject,
             ObjectChange::Revoke(..) => CommandName::RevokeObject,
-            ObjectChange::Reinstate => CommandName::ReinstateObject,
+            ObjectChange::SetDate(..) => CommandName::SetObjectDate,
+            ObjectChange::Reinstate | ObjectChange::ReinstateWithoutDates => {
+                CommandName::ReinstateObject
+            }
             ObjectChange::Hide => CommandName::HideObject,
             _ => CommandName::UpdateObject,
         };
@@ -87,7 +103,13 @@ impl CommandRules for UpdateObject {
     }
 
     fn since(&self) -> u32 {
-        if self.change == ObjectChange::Hide { feature_levels::DUAL_CONTROL } else { 1 }
+        match self.change {
+            ObjectChange::Hide => feature_levels::DUAL_CONTROL,
+            ObjectChange::SetDate(..) | ObjectChange::ReinstateWithoutDates => {
+                feature_levels::OBJECT_DATES
+            }
+            _ => 1,
+        }
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -133,7 +155,15 @@ impl CommandRules for UpdateObject {
                         quoted(message)
                     )
                 }
-                ObjectChange::Reinstate => format!("undo the revocation of {key}"),
+                ObjectChange::SetDate(kind, at_ms) => {
+                    format!("let {key} reach its {} {}", kind.name(), words.names.time(*at_ms))
+                }
+                ObjectChange::Reinstate => {
+                    format!("undo the revocation of {key}, and remove its past end dates")
+                }
+                ObjectChange::ReinstateWithoutDates => {
+                    format!("undo the revocation of {key}, and remove all dates that limit its use")
+                }
                 ObjectChange::Hide => format!("disable and hide {key}, and request its deletion"),
             }
         });

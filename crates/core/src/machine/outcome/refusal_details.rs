@@ -122,6 +122,22 @@ pub enum KeyKindProblem {
     #[error("needs approval to decrypt, which an encryption with a chosen IV would bypass")]
     #[n(22)]
     ChosenIv,
+    /// The object does not decrypt yet.
+    #[error("is a KMIP object that has not reached its Process Start Date")]
+    #[n(23)]
+    ObjectNotStarted,
+    /// The object no longer encrypts, and neither would a replacement with its dates.
+    #[error("is a KMIP object whose Protect Stop Date or Deactivation Date has passed")]
+    #[n(24)]
+    ObjectEnded,
+    /// A date can change only until it is reached or the object is deactivated.
+    #[error("is a KMIP object that has reached this date, or is deactivated")]
+    #[n(25)]
+    ObjectDateFinal,
+    /// An object has at most one replacement.
+    #[error("is a KMIP object that has already been replaced")]
+    #[n(26)]
+    ObjectReplaced,
 }
 
 /// Why a key's transit settings cannot change as requested.
@@ -233,6 +249,9 @@ pub enum ObjectKind {
     /// An attribute of an object.
     #[n(19)]
     Attribute,
+    /// The identifier by which KMIP clients know an object.
+    #[n(20)]
+    ObjectIdentifier,
 }
 
 impl std::fmt::Display for ObjectKind {
@@ -258,6 +277,7 @@ impl std::fmt::Display for ObjectKind {
             Self::Grant => "grant",
             Self::AccessPolicy => "access policy",
             Self::Attribute => "attribute",
+            Self::ObjectIdentifier => "object identifier",
         })
     }
 }

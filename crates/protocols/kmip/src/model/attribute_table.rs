@@ -4,16 +4,24 @@ use crate::wire::{Tag, Version};
 
 pub(crate) const ACTIVATION_DATE: &str = "Activation Date";
 pub(crate) const ALGORITHM: &str = "Cryptographic Algorithm";
+pub(crate) const ALWAYS_SENSITIVE: &str = "Always Sensitive";
 pub(crate) const CERTIFICATE_TYPE: &str = "Certificate Type";
+pub(crate) const DEACTIVATION_DATE: &str = "Deactivation Date";
+pub(crate) const DIGEST: &str = "Digest";
 pub(crate) const EXTRACTABLE: &str = "Extractable";
+pub(crate) const FRESH: &str = "Fresh";
 pub(crate) const KEY_FORMAT_TYPE: &str = "Key Format Type";
 pub(crate) const LENGTH: &str = "Cryptographic Length";
 pub(crate) const LINK: &str = "Link";
 pub(crate) const NAME: &str = "Name";
+pub(crate) const NEVER_EXTRACTABLE: &str = "Never Extractable";
 pub(crate) const OBJECT_TYPE: &str = "Object Type";
 pub(crate) const OPAQUE_DATA_TYPE: &str = "Opaque Data Type";
+pub(crate) const ORIGINAL_CREATION_DATE: &str = "Original Creation Date";
 pub(crate) const PARAMETERS: &str = "Cryptographic Parameters";
 pub(crate) const POLICY_NAME: &str = "Operation Policy Name";
+pub(crate) const PROCESS_START_DATE: &str = "Process Start Date";
+pub(crate) const PROTECT_STOP_DATE: &str = "Protect Stop Date";
 pub(crate) const REVOCATION_REASON: &str = "Revocation Reason";
 pub(crate) const SECRET_DATA_TYPE: &str = "Secret Data Type";
 pub(crate) const SENSITIVE: &str = "Sensitive";
@@ -83,7 +91,8 @@ pub(crate) fn spec(name: &str) -> Option<AttributeSpec> {
         CERTIFICATE_TYPE => (Fixed, Enumeration(&["X.509", "PGP"]), 1, 0),
         LENGTH | USAGE_MASK => (Fixed, Integer, 1, 0),
         "Cryptographic Domain Parameters" => (Fixed, Structure, 1, 0),
-        "Original Creation Date" => (Fixed, DateTime, 1, 2),
+        FRESH => (Fixed, Boolean, 1, 1),
+        ORIGINAL_CREATION_DATE => (Fixed, DateTime, 1, 2),
         EXTRACTABLE | SENSITIVE => (Fixed, Boolean, 1, 4),
         // These are fields of an object, which no supported version has as attributes.
         KEY_FORMAT_TYPE => {
@@ -91,16 +100,26 @@ pub(crate) fn spec(name: &str) -> Option<AttributeSpec> {
         }
         SECRET_DATA_TYPE => (Fixed, Enumeration(&["Password", "Seed"]), 2, 0),
         OPAQUE_DATA_TYPE => (Fixed, Enumeration(&[]), 2, 0),
-        "Unique Identifier" | "State" | REVOCATION_REASON => (Derived, Any, 1, 0),
+        "Unique Identifier" => (Derived, Text, 1, 0),
+        "State" => (Derived, Enumeration(&[]), 1, 0),
+        DIGEST | REVOCATION_REASON => (Derived, Structure, 1, 0),
+        ALWAYS_SENSITIVE | NEVER_EXTRACTABLE => (Derived, Boolean, 1, 4),
         ACTIVATION_DATE
         | "Initial Date"
         | "Last Change Date"
-        | "Deactivation Date"
+        | PROCESS_START_DATE
+        | PROTECT_STOP_DATE
+        | DEACTIVATION_DATE
         | "Compromise Date"
         | "Compromise Occurrence Date" => (Derived, DateTime, 1, 0),
         _ => return None,
     };
     Some(AttributeSpec { access, shape, since: Version(major, minor) })
+}
+
+/// Whether the server gives the attribute a value if the client has stored none.
+pub(crate) fn has_default(name: &str) -> bool {
+    [POLICY_NAME, FRESH, ORIGINAL_CREATION_DATE, EXTRACTABLE, SENSITIVE].contains(&name)
 }
 
 const OBJECT_TYPES: &[&str] = &[

@@ -3,5 +3,6 @@
 pub(crate) mod attribute;
 pub(crate) mod attribute_table;
 pub(crate) mod content;
+pub(crate) mod dates;
 pub(crate) mod derived;
 mod rsa_formats;

@@ -1,18 +1,22 @@
 //! The table of operations.
 
 mod attributes;
+pub(crate) mod batch_rules;
 mod call;
 mod ciphers;
 pub(crate) mod create;
 mod discovery;
 mod get;
+pub(crate) mod import;
 mod lifecycle;
 mod locate;
+mod rekey;
+pub(crate) mod undo;
 
 pub(crate) use call::{Call, Outcome, ResponseLimit};
 pub(crate) use discovery::{read_version, version_item};
 
-use crate::failure::ResultReason;
+use crate::failure::{Failure, ResultReason};
 use crate::wire::Version;
 
 const DISCOVER_VERSIONS: u32 = 0x1E;
@@ -24,12 +28,13 @@ conclave_front::routes! {
         Create as CreateObject: 0x01 => create::create(call).await,
         CreateKeyPair as CreateObject: 0x02 => Box::pin(create::create_key_pair(call)).await,
         Register as CreateObject: 0x03 => create::register(call).await,
+        ReKey as CreateObject: 0x04 => Box::pin(rekey::rekey(call)).await,
         Locate as LocateObjects: 0x08 => locate::locate(call).await,
         Get as ExportKey: 0x0A => get::get(call).await,
         GetAttributes as GetKey: 0x0B => attributes::get(call).await,
         GetAttributeList as GetKey: 0x0C => attributes::list(call).await,
-        AddAttribute as UpdateObject: 0x0D => attributes::add(call).await,
-        ModifyAttribute as UpdateObject: 0x0E => attributes::modify(call).await,
+        AddAttribute as UpdateObject: 0x0D => attributes::add(call).await.map_err(Failure::of_attribute_change),
+        ModifyAttribute as UpdateObject: 0x0E => attributes::modify(call).await.map_err(Failure::of_attribute_change),
         DeleteAttribute as UpdateObject: 0x0F => attributes::delete(call).await,
         Activate as UpdateObject: 0x12 => lifecycle::activate(call).await,
         Revoke as UpdateObject: 0x13 => lifecycle::revoke(call).await,
@@ -38,6 +43,7 @@ conclave_front::routes! {
         DiscoverVersions as GetCaller: DISCOVER_VERSIONS => discovery::versions(call).await,
         Encrypt as Encrypt: 0x1F => ciphers::encrypt(call).await,
         Decrypt as Decrypt: 0x20 => ciphers::decrypt(call).await,
+        Import as ImportObject: 0x2A => Box::pin(import::import(call)).await,
     } else {
         _ => {
             call.client.caller().await?;
@@ -51,6 +57,7 @@ fn since(number: u32) -> Version {
     match number {
         ..=0x1C => Version(1, 0),
         0x1D..=0x1E => Version(1, 1),
+        0x2A..=0x2B => Version(1, 4),
         _ => Version(1, 2),
     }
 }

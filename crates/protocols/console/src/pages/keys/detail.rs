@@ -217,6 +217,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         (CommandName::UpdateObject.as_str(), "Attribute changed"),
         (CommandName::ActivateObject.as_str(), "Activated"),
         (CommandName::RevokeObject.as_str(), "Revoked"),
+        (CommandName::SetObjectDate.as_str(), "KMIP date set"),
         (CommandName::HideObject.as_str(), "Hidden by its client"),
         (CommandName::ReinstateObject.as_str(), "Revocation undone"),
         (CommandName::SetCertificate.as_str(), "Certificate changed"),
@@ -321,8 +322,27 @@ fn object_facts(object: &v1::StoredObject) -> Vec<(&'static str, String)> {
             conclave_formats::names::escape_hidden_chars(&format!("{} = {}", it.name, it.display)),
         )
     };
-    [("KMIP status", words(&format!("{:?}", object.status())))]
-        .into_iter()
-        .chain(object.attributes.iter().map(attribute))
-        .collect()
+    let status = match object.status() {
+        v1::ObjectStatus::Revoked if object.revoked_at.is_none() => words("Deactivated"),
+        status => words(&format!("{status:?}")),
+    };
+    let dates = object.dates.unwrap_or_default();
+    let date = |at: Option<prost_types::Timestamp>| {
+        let time =
+            at.and_then(|at| conclave_formats::values::time::UtcTime::from_unix(at.seconds, 0));
+        time.map(|time| time.to_string()).unwrap_or_default()
+    };
+
+    [
+        ("KMIP status", status),
+        ("Active from", date(object.active_from)),
+        ("Decrypts from", date(dates.process_from)),
+        ("Encrypts until", date(dates.protect_until)),
+        ("Active until", date(dates.active_until)),
+        ("Replaces", conclave_formats::names::escape_hidden_chars(&object.replaces)),
+        ("Replaced by", conclave_formats::names::escape_hidden_chars(&object.replaced_by)),
+    ]
+    .into_iter()
+    .chain(object.attributes.iter().map(attribute))
+    .collect()
 }

@@ -105,7 +105,11 @@ impl World {
         if matches!(fixture, Object | InactiveObject) {
             let mut request = json!({"randomBytes": 32, "encrypts": true, "decrypts": true});
             match fixture {
-                Object => request["activeFrom"] = "1970-01-01T00:00:00Z".into(),
+                Object => {
+                    request["activeFrom"] = "1970-01-01T00:00:00Z".into();
+                    request["attributes"] =
+                        crate::protocols::kmip_client::native_aes_attributes().into();
+                }
                 _ => request["attributes"] = json!([{"name": "x-note", "text": DESCRIPTION}]),
             }
             let id = text(&self.prepare("CreateObject", request).await["keyId"]);

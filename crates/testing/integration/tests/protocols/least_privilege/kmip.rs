@@ -4,7 +4,7 @@ use super::keys::KeyFixture::{InactiveObject, Object};
 use super::row::{Row, Target, names};
 use super::world::{Context, HELLO};
 use crate::protocols::kmip_client::{
-    AES, CBC, GCM, RSA, SYMMETRIC_KEY, attribute, one_block, registration, template,
+    AES, CBC, GCM, RSA, SYMMETRIC_KEY, attribute, import, one_block, registration, template,
 };
 use conclave_kmip::Operation;
 use serde_json::{Value, json};
@@ -39,12 +39,19 @@ fn rows_of(operation: Operation) -> Vec<Row> {
             vec![in_home_ring("CreateKey UpdateKey", body)]
         }
         Register => vec![in_home_ring("CreateKey", registration("$MATERIAL"))],
+        ReKey => vec![on_key("CreateKey UpdateKey", Object, json!({})).on(Target::Instance)],
+        Import => vec![in_home_ring("CreateKey", import("$MATERIAL", "$MATERIAL"))],
         Locate => vec![in_home_ring("ListKeys", json!({}))],
         Get => vec![on_key("ExportKey", InactiveObject, json!({}))],
         GetAttributes | GetAttributeList => vec![on_key("GetKey", InactiveObject, json!({}))],
         AddAttribute | ModifyAttribute => vec![
             update(json!({"Attribute": attribute("x-note", "new")})),
             update(json!({"Attribute": attribute("Activation Date", "time:0")})),
+            on_key(
+                "DisableKey",
+                Object,
+                json!({"Attribute": attribute("Deactivation Date", "time:1")}),
+            ),
         ],
         DeleteAttribute => vec![update(json!({"AttributeName": "x-note"}))],
         Activate => vec![update(json!({}))],

@@ -185,8 +185,9 @@ async fn check_row(
     let exchange = Exchange { node: &node, protocol, operation, who: &who, request: &request };
     refill(&node);
     ensure(uses_quota(&node).await, || "the quota has not refilled".into())?;
-    // KMIP's Revoke is audited as `UpdateObject`.
-    let is_revocation = REVOCATIONS.contains(&operation.action) || operation.name == "kmip:Revoke";
+    // KMIP's Revoke and end dates are audited as `UpdateObject`.
+    let is_revocation = REVOCATIONS.contains(&operation.action)
+        || (operation.action == "UpdateObject" && row.needs == [["DisableKey"]]);
     if !is_revocation {
         if needs_role {
             exchange.is_refused(&["RATE_LIMITED"]).await?;

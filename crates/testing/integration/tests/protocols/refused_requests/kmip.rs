@@ -53,6 +53,17 @@ async fn generate(operation: Operation, w: Rc<World>) -> Option<Request> {
             fields["TemplateAttribute"] = w.maybe(json!({"Attribute": any_attribute(w)}));
             fields
         }
+        ReKey => {
+            let template = w.maybe(json!({"Attribute": any_attribute(w)}));
+            on_object(70, json!({"Offset": w.maybe("interval:60"), "TemplateAttribute": template}))
+                .await
+        }
+        Import => {
+            let identifier = w.below(40).to_string();
+            let mut fields = kmip_client::import(&identifier, w.material(32).as_str().unwrap());
+            fields["Attribute"] = w.maybe(any_attribute(w));
+            fields
+        }
         Locate => json!({"Attribute": w.maybe(any_attribute(w))}),
         Get => on_object(50, json!({"KeyFormatType": w.rarely("enum:3")})).await,
         GetAttributes | GetAttributeList => on_object(50, json!({})).await,
@@ -98,6 +109,7 @@ fn any_attribute(w: &World) -> Value {
         0 => attribute("Activation Date", "time:0"),
         1 => attribute("Cryptographic Length", 128),
         2 => attribute("Name", json!({"NameValue": w.name()})),
+        3 => attribute(w.pick(&["Process Start Date", "Deactivation Date"]), "time:1"),
         _ => attribute("x-note", w.name()),
     }
 }
@@ -121,12 +133,15 @@ async fn object(w: &World, is_active: bool) -> Value {
 }
 
 async fn new_object(w: &World, is_active: bool) -> String {
+    let mut attributes = kmip_client::native_aes_attributes();
+    attributes.push(json!({"name": "x-note", "text": "old"}));
+
     let request = json!({
         "randomBytes": 32,
         "encrypts": true,
         "decrypts": true,
         "activeFrom": is_active.then_some("1970-01-01T00:00:00Z"),
-        "attributes": [{"name": "x-note", "text": "old"}],
+        "attributes": attributes,
     });
     w.created(w.prepare::<rpc::CreateObject>(request).await).id
 }
@@ -159,6 +174,7 @@ async fn a_change_is_made_exactly_if_its_response_fits() {
         ("AddAttribute", 240, json!({"UniqueIdentifier": id, "Attribute": note})),
         ("ModifyAttribute", 224, json!({"UniqueIdentifier": id, "Attribute": note})),
         ("DeleteAttribute", 224, json!({"UniqueIdentifier": id, "AttributeName": "x-note"})),
+        ("ReKey", 184, json!({"UniqueIdentifier": id})),
         ("Activate", 184, json!({"UniqueIdentifier": id})),
         ("Revoke", 184, json!({"UniqueIdentifier": id, "RevocationReason": reason})),
         ("Destroy", 184, json!({"UniqueIdentifier": id})),
