@@ -64,11 +64,12 @@ def test_openssl_signs_and_decrypts_beside_keys_that_its_engine_does_not_know(si
     token.run(*decrypt)
     assert token.read("out") == b"secret"
 
-    def versions():
-        return [record.get("version") for record in site.records() if record.get("action") == "DecryptAsymmetric"]
+    def outcomes():
+        records = [record for record in site.records() if record.get("action") == "DecryptAsymmetric"]
+        return sorted(record["reason"] or f"version {record['version']}" for record in records)
 
-    wait("the last decryption is recorded", lambda: versions().count(1) == 2)
-    assert versions() == [None, 1, 2, 2, 1]
+    wait("the five calls are recorded", lambda: len(outcomes()) >= 5)
+    assert outcomes() == ["APPROVAL_REQUIRED", "CIPHERTEXT_INVALID", "PERMISSION_DENIED", "version 1", "version 1"]
 
 
 def test_pkcs11_tool_lists_usable_keys_and_signs_with_the_version_in_the_id(site):
