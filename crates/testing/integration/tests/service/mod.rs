@@ -7,6 +7,7 @@ mod custodian_names;
 mod custodian_review;
 mod journal_writer;
 mod jwt;
+mod key_pairs;
 mod local_encryption;
 mod member_reports;
 mod mutation;

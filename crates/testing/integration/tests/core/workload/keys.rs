@@ -417,6 +417,7 @@ impl Workload {
         );
         let chain = self.maybe(80, |it| certificate_chain(&it.text()));
         self.by_staff(Command::SetCertificate(SetCertificate {
+            as_creator: (key.revision % 4 == 3).then_some(true),
             key: key.id,
             version: key.primary_version,
             chain,
