@@ -111,9 +111,12 @@ impl Traces {
         let touched =
             step.touched.iter().filter(|it| matches!(it.table, Table::Keys | Table::Versions));
         for key in touched.filter_map(|it| key_id_of(&it.key)).collect::<BTreeSet<_>>() {
-            // An alias can move to another key.
-            for alias in state.key(key).into_iter().flat_map(|it| it.aliases) {
-                self.owners.entry(alias).or_default().insert(key);
+            // An alias or a name can move to another key, and a link repeats the identifier of its target.
+            if let Some(record) = state.key(key) {
+                for text in markers_in(&bytes_of(&record.object)).into_iter().chain(record.aliases)
+                {
+                    self.owners.entry(text).or_default().insert(key);
+                }
             }
             let present = markers_in(&bytes_of(&state.versions(key)));
             let former = self.materials.insert(key, present.clone()).unwrap_or_default();

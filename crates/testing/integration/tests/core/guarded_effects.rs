@@ -355,6 +355,11 @@ fn key_changes(
         add(is > was, what, action(EnableKey));
     }
 
+    let dates = [old, new].map(|key| key.object_status().unwrap_or_default().dates());
+    let [had_end_ms, has_end_ms] = dates.map(|dates| dates.first_end_ms().unwrap_or(u64::MAX));
+    add(has_end_ms < had_end_ms, "ends an object's use sooner", action(DisableKey));
+    add(had_end_ms <= now_ms && has_end_ms > now_ms, "resumes an object's use", action(EnableKey));
+
     let is_deleting = |key: &KeyRecord| key.deletion.is_some();
     add(!is_deleting(old) && is_deleting(new), "deletes a key", action(DeleteKey));
     add(
@@ -400,8 +405,16 @@ fn key_changes(
     add(loses_alias, "frees an alias", Guard::OwnPolicy);
     add(old.ring != new.ring, "moves a key", Guard::AnyPolicy);
     add(old.approvals != new.approvals, "changes a key's policy", Guard::AnyPolicy);
+
+    // A returning object loses its taken names without a further approval. `random_objects` checks that it loses no others.
+    let returned = new.object.as_ref().filter(|_| !old.state.is_usable() && new.state.is_usable());
+    let lost_names = returned.and_then(|object| object.lost_names.clone()).unwrap_or_default();
     let texts = |key: &KeyRecord| {
-        (key.description.clone(), key.labels.clone(), key.object.clone().map(|it| it.attributes))
+        let mut attributes = key.object.clone().map(|object| object.attributes).unwrap_or_default();
+        attributes.retain(|attribute| {
+            lost_names.iter().all(|lost| attribute.as_name() != Some(lost.as_str()))
+        });
+        (key.description.clone(), key.labels.clone(), attributes)
     };
     add(texts(old) != texts(new), "changes a key's metadata", action(UpdateKey));
     changes

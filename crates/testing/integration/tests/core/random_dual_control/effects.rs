@@ -119,6 +119,9 @@ impl Snapshot {
 
         let is_revoked =
             |key: &KeyRecord| key.object_status().is_some_and(|status| status.revoked.is_some());
+        let has_ended = |key: &KeyRecord| {
+            key.object_status().is_some_and(|status| status.dates().has_ended(after.now_ms))
+        };
         let undo_ms = |key: &KeyRecord| key.policy.grace_ms + key.policy.restore_window_ms;
         let cache_age = |key: &KeyRecord| key.max_cache_age_s.unwrap_or(0);
         let mut checks = vec![
@@ -141,6 +144,7 @@ impl Snapshot {
             (GuardedEffect::Destruction, undo_ms(&new) < undo_ms(&old)),
             (GuardedEffect::UndoneStop, new.state.is_usable() && !old.state.is_usable()),
             (GuardedEffect::UndoneStop, is_revoked(&old) && !is_revoked(&new)),
+            (GuardedEffect::UndoneStop, has_ended(&old) && !has_ended(&new)),
         ];
 
         for was in old_versions.iter().filter(|_| old.awaits_import.is_none()) {

@@ -122,7 +122,8 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
         "format 2 is back: {key:?}"
     );
     let status = |key: &KeyRecord| {
-        key.object_status().map(|it| (it.active_from_ms, it.revoked, it.is_hidden))
+        key.object_status()
+            .map(|status| (status.active_from_ms, status.revoked, status.is_hidden, status.dates))
     };
     assert_eq!(status(key), status(&later), "{key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);

@@ -1,13 +1,17 @@
 //! Restores random backups of the workload with the newest ledger, and compares what can be done before and after.
 
 use super::{Node, ledger_of, oracle, read, restore};
+use crate::core::random_objects::Snapshot;
 use crate::core::rights::permitted;
+use crate::core::script::{ScriptedCluster, attribute, create_object};
 use crate::core::workload::{Coverage, Workload, seeds};
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
+use conclave_core::keys::object::NewObject;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::{timers, use_permit};
+use conclave_core::machine::command::Command;
 use conclave_core::restore::affected::RestoreProblem as P;
 use conclave_core::restore::command_rules::ReappliedChange;
 use conclave_core::restore::{LedgerGapPolicy, RestoreReport};
@@ -25,7 +29,8 @@ const ALL: usize = usize::MAX;
 #[test]
 fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
     let (mut coverage, mut findings) = (Coverage::default(), BTreeMap::new());
-    let (mut problems, mut relocked) = (BTreeSet::new(), 0);
+    let mut problems = problems_with_a_reused_name();
+    let mut relocked = 0;
     for seed in seeds(24) {
         // Some rows are rare, and every new command changes which seeds reach them.
         if !seeds(8).contains(&seed) && problems.len() == P::ALL.len() {
@@ -84,6 +89,36 @@ fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
     assert_eq!(Vec::from_iter(problems), P::ALL, "some row of the restore table never applied");
 }
 
+/// Compares a restore that brings an object back while another has its name, which the workload reaches too rarely.
+fn problems_with_a_reused_name() -> BTreeSet<P> {
+    let named = NewObject { attributes: vec![attribute("Name", "disk")], ..Default::default() };
+    let mut backup = ScriptedCluster::unsealed();
+    backup.admin().send(Command::CreateKey(create_object("old", named.clone()))).unwrap();
+    backup.admin().delete("old").unwrap();
+    backup.admin().send(Command::CreateKey(create_object("new", named))).unwrap();
+
+    let mut end = backup.clone();
+    end.admin().cancel("old").unwrap();
+    end.admin().enable("old").unwrap();
+
+    let (restored, report) = super::restored(&backup, Some(&end));
+    let comparison = Comparison {
+        backup: &backup.machine.state(),
+        end: &end.machine.state(),
+        restored: &restored.machine.state(),
+        report: &report,
+    };
+    let findings = comparison.findings();
+    assert!(findings.is_empty(), "{findings:#?}");
+
+    report
+        .affected
+        .iter()
+        .map(|row| row.problem)
+        .filter(|problem| *problem == P::NameLost)
+        .collect()
+}
+
 /// Something that can be done with a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Use {
@@ -139,6 +174,13 @@ impl Comparison<'_> {
     /// Returns each violation of the rules, with the object that shows it.
     fn findings(&self) -> Vec<(&'static str, String)> {
         let mut findings = self.access_findings();
+        for objects in [self.end, self.restored].map(Snapshot::of) {
+            let duplicates = objects.duplicates().into_iter();
+            findings.extend(
+                duplicates.map(|(id, ..)| ("an object has a duplicate name", id.to_string())),
+            );
+        }
+
         for key in self.backup.keys(None, ALL) {
             let of_key = self.use_findings(key.id).into_iter().chain(self.setting_findings(key.id));
             findings.extend(of_key.map(|it| (it, format!("{:?} {:?}", key.id, key.origin))));
@@ -214,7 +256,7 @@ impl Comparison<'_> {
         let attributes = |key: &KeyRecord| key.object.clone().map(|it| it.attributes);
         let is_renamed = key.deletion.is_none() && attributes(&key) != attributes(&later);
         add(
-            is_renamed && !self.names(id.0, &[P::AttributesLost]),
+            is_renamed && !self.names(id.0, &[P::AttributesLost, P::NameLost]),
             "an object silently has other attributes",
         );
         let loses_trim = later.trim_due_ms().is_some() && !self.names(id.0, &[P::TrimCancelled]);
