@@ -2,14 +2,17 @@
 
 use std::ops::RangeInclusive;
 
+use conclave_core::keys::object::dates::DateKind;
 use conclave_testkit::trace::Micros;
 
 /// The outcome of a call that has succeeded with the right data. Most other outcomes are error reasons.
 pub const OK: &str = "OK";
 /// The outcome of a call that has succeeded with wrong data.
 pub const WRONG_DATA: &str = "WRONG_DATA";
-/// The outcome of a search that has found no object.
+/// The outcome of a search that has found nothing.
 pub const NO_MATCH: &str = "NO_MATCH";
+/// The outcome of a search that has found exactly one object, but not the probed one.
+pub const OTHER_OBJECT: &str = "OTHER_OBJECT";
 /// The outcome of a check in which `WatchKeys` has withdrawn an item.
 pub const WITHDRAWN: &str = "WITHDRAWN";
 /// The outcome of a check that has withdrawn an item and asked the client to fetch its keys again.
@@ -143,8 +146,20 @@ pub enum CredentialChange {
 /// A change of an object.
 #[derive(Clone, Copy, Debug)]
 pub enum ObjectChange {
-    /// Creates the object with its name number 0, and does not activate it.
+    /// Creates or imports the object with its name number 0, and does not activate it.
     Create,
+    /// Creates the object under the name of the hidden object with this number.
+    ReuseName(usize),
+    /// Creates the object as the replacement of the one with this number, as ReKey does.
+    Replace(usize),
+    /// Sets an end date in the past, or a Process Start Date in the future.
+    LimitUse(DateKind),
+    /// Removes the dates.
+    RemoveDates,
+    /// Exports the object until the cluster has recorded a fetch.
+    Fetch,
+    /// Acknowledges the deletion.
+    Acknowledge,
     /// Gives the object its name with this number.
     Rename(u32),
     /// Activates or reinstates the object, or revokes it.
@@ -170,6 +185,14 @@ pub enum ObjectCall {
     Locate(u32),
     /// Tries to replace the bytes.
     Rotate,
+    /// Tries to create another object under the name number 1.
+    TakeName,
+    /// Tries to import other bytes under the object's earlier identifier.
+    TakeIdentifier,
+    /// Looks for an export among the last fetches. It is asked only of objects that no probe exports before their `Fetch`.
+    LastFetch,
+    /// Looks for the object among the deletions that raise the alarm.
+    Alarm,
 }
 
 /// A change that concerns cached branch keys.

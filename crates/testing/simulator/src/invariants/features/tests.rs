@@ -5,7 +5,7 @@ use conclave_testkit::trace::Micros;
 use super::narrowed_bindings::Binding;
 use super::*;
 use crate::feature_history::{
-    ChangeRecord, KeyAction, KeyCall, NO_MATCH, OK, Rights, WITHDRAWN, WRONG_DATA,
+    ChangeRecord, KeyAction, KeyCall, NO_MATCH, OK, OTHER_OBJECT, Rights, WITHDRAWN, WRONG_DATA,
 };
 use crate::invariants::testing::ScriptedRun;
 
@@ -18,7 +18,7 @@ pub(super) const ENCRYPT_ACME: KeyCall =
 pub(super) const NOW_MS: u64 = 1_000_000;
 
 /// Every test gives the check each of these outcomes, so it covers each way to violate the invariant.
-const OUTCOMES: [&str; 11] = [
+const OUTCOMES: [&str; 13] = [
     OK,
     WRONG_DATA,
     NO_MATCH,
@@ -29,6 +29,8 @@ const OUTCOMES: [&str; 11] = [
     "TOKEN_EXPIRED",
     "KEY_STATE",
     "KEY_KIND",
+    OTHER_OBJECT,
+    "ALREADY_EXISTS",
     "INTERNAL",
 ];
 

@@ -35,7 +35,7 @@ pub(super) trait FeatureClient: Clone + Send + Sync + 'static {
     /// What the script asks to have probed.
     type Target: Copy + PartialEq + Send + Sync;
 
-    /// Runs the script once. Returns `None` if the driver has cut the round short.
+    /// Runs the script once. Returns `None` if the round was cut short.
     fn round(&mut self, driver: &mut Driver<Self>) -> impl Future<Output = Option<()>> + Send;
 
     /// Probes `target` on `node`, and returns whether the node has decided.

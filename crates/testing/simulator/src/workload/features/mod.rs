@@ -55,7 +55,7 @@ impl FeatureClients {
         let bindings = BindingClient::prepare(&mut setup).await;
         let grants = GrantClient::prepare(&mut setup).await;
         let logins = LoginClient::prepare(&mut setup).await;
-        let objects = ObjectClient::new(&workload.worker);
+        let objects = ObjectClient::new(&workload.worker, &workload.admin);
         let watches = WatchingClient::prepare(&mut setup).await;
         let derived_keys = DerivedKeyClient::prepare(&mut setup).await;
 
