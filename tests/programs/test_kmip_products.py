@@ -1,4 +1,4 @@
-"""Replays what products send that cannot run here. The sequences follow their manuals, sources and bug reports."""
+"""Replays the requests of products that the default run lacks, from their manuals, sources and bug reports."""
 
 import itertools
 import ssl
@@ -36,7 +36,7 @@ SYMMETRIC_KEYS = attribute("Object Type", SYMMETRIC)
 def query(client):
     result = client.call("query", *(field("query_function", (ENUMERATION, it)) for it in (1, 2, 3)))
     assert result["vendor_identification"] == "Conclave" and len(result.all("object_type")) == 6
-    assert len(result.all("operation")) == {0: 14, 1: 15}.get(client.minor, 17)
+    assert len(result.all("operation")) == {0: 15, 1: 16, 4: 19}.get(client.minor, 18)
 
 
 def retire(client, uid):
