@@ -254,6 +254,44 @@ static void narrowed_searches(void) {
     }
 }
 
+static CK_BBOOL flag(CK_OBJECT_HANDLE object, CK_ATTRIBUTE_TYPE type) {
+    CK_BBOOL value;
+    CK_ATTRIBUTE attribute = {type, &value, 1};
+    OK(C_GetAttributeValue(session, object, &attribute, 1));
+    return value;
+}
+
+/* The attributes say which objects the module changes. `created` is the key `kept`, which has no chosen ID yet. */
+static void permitted_changes(CK_SESSION_HANDLE writable, CK_OBJECT_HANDLE created) {
+    CK_ATTRIBUTE id = {CKA_ID, "\x01", 1};
+    assert(!flag(key, CKA_MODIFIABLE) && !flag(key, CKA_DESTROYABLE));
+    EXPECT(ACTION_PROHIBITED, C_SetAttributeValue(writable, key, &id, 1));
+    EXPECT(ACTION_PROHIBITED, C_DestroyObject(writable, key));
+
+    assert(flag(created, CKA_MODIFIABLE) && flag(created, CKA_DESTROYABLE));
+    OK(C_SetAttributeValue(writable, created, &id, 1));
+
+    CK_OBJECT_HANDLE public = find(session, CKO_PUBLIC_KEY, "kept");
+    assert(!flag(public, CKA_DESTROYABLE));
+    EXPECT(ACTION_PROHIBITED, C_DestroyObject(writable, public));
+}
+
+/* A session key without a name signs in the module only if its template asks for that. */
+static void unnamed_session_keys(CK_MECHANISM *generate, CK_ATTRIBUTE *curve) {
+    CK_BBOOL yes = CK_TRUE;
+    CK_ATTRIBUTE signs = {CKA_SIGN, &yes, 1};
+    CK_OBJECT_HANDLE public, private;
+    CK_SESSION_HANDLE own = open_session();
+
+    OK(C_GenerateKeyPair(own, generate, curve, 1, NULL, 0, &public, &private));
+    assert(!flag(private, CKA_SIGN));
+    EXPECT(KEY_FUNCTION_NOT_PERMITTED, C_SignInit(own, &ecdsa, private));
+
+    OK(C_GenerateKeyPair(own, generate, curve, 1, &signs, 1, &public, &private));
+    OK(C_SignInit(own, &ecdsa, private));
+    OK(C_CloseSession(own));
+}
+
 /* Signs with a session key, writes the file `signature`, and stores the key as `kept`. */
 static void session_keys(void) {
     CK_BBOOL yes = CK_TRUE;
@@ -284,6 +322,8 @@ static void session_keys(void) {
 
     OK(C_CopyObject(own, private, stored, 2, &copy));
     EXPECT(ATTRIBUTE_READ_ONLY, C_SetAttributeValue(own, copy, &label, 1));
+    permitted_changes(own, copy);
+    unnamed_session_keys(&generate, &p384);
     OK(C_CloseSession(own));
     EXPECT(OBJECT_HANDLE_INVALID, C_GetAttributeValue(session, private, &secret, 1));
     EXPECT(ATTRIBUTE_SENSITIVE, C_GetAttributeValue(session, copy, &secret, 1));

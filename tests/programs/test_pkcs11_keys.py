@@ -46,8 +46,12 @@ def destroy(token, label, kind="privkey"):
     return token.tool("--delete-object", "--type", kind, "--label", label, check=False).stderr
 
 
-def keytool(token, *arguments, settings="", check=True):
+def configure_java(token, settings):
     token.write("java.cfg", f"name = Conclave\nlibrary = {MODULE}\n{settings}".encode())
+
+
+def keytool(token, *arguments, settings="", check=True):
+    configure_java(token, settings)
     store = "-keystore NONE -storetype PKCS11 -storepass none -addprovider SunPKCS11 -providerArg java.cfg"
     done = token.run("keytool", f"-J{QUICK_START}", *store.split(), *arguments, check=check)
     return done.stdout + done.stderr
@@ -86,6 +90,16 @@ def test_a_writer_generates_a_key_whose_id_keeps_its_version(site):
     store(renewed, "--label", "web")
     assert site.run("key", "certificate", "show", "web").stdout == read(renewed) + token.read("pki/ca.pem").decode()
 
+    # In the key's new ring, its creator may update keys but not create them.
+    site.run("key-ring", "create", "live")
+    site.run("key", "update", "web", "--ring", "live")
+    site.run("role", "unbind", "Writer", "--principal", "app", "--scope", "instance:default")
+    site.run("role", "bind", "Writer", "--principal", "app", "--scope", "ring:default")
+    site.run("role", "bind", "Manager", "--principal", "app", "--scope", "ring:live", "--only", "GetKey,UpdateKey")
+    renewed = certify(site, "web")
+    store(renewed, "--label", "web")
+    assert site.run("key", "certificate", "show", "web").stdout.startswith(read(renewed))
+
     site.run("key", "rotate", "web")
     site.run("key", "alias", "add", "web", "api")
     token.write("message", b"text")
@@ -114,6 +128,7 @@ def test_destroying_an_object_loses_no_key(site):
 
     undo = re.search(r"to undo that, run `(.*)`", destroy(token, "web"))[1]
     assert "web" not in token.tool("--list-objects").stdout
+    assert "lost name: web,pkcs11-id-00" in site.run("key", "list", "--search", "web").stdout
     for command in undo.split(";"):
         site.run(*shlex.split(command)[1:])
     assert token.tool("--list-objects").stdout == before
@@ -127,7 +142,9 @@ def test_destroying_an_object_loses_no_key(site):
     site.run("policy", "set", "cluster", "--preset=dual-control")
     generate(token, "later", "09")
     key = show(token, "later")["id"]
-    request = re.search(r"conclave approval approve ([\w-]+)", destroy(token, "later"))[1]
+    log = destroy(token, "later")
+    assert f"cancel-deletion {key}; conclave key enable {key}; conclave key alias add -- {key} later" in log
+    request = re.search(r"conclave approval approve ([\w-]+)", log)[1]
     assert show(token, "later")["state"] == "Enabled"
     for manager in "admin", "mary":
         site.run("--token-file", f"{manager}.token", "approval", "approve", request, "--yes", check=False)
@@ -158,6 +175,7 @@ def test_keytool_generates_certifies_and_deletes_keys(site):
     in_cluster = "attributes(generate,*,*) = { CKA_TOKEN = true }"
     aliases = {"shop.example"}
     keytool(token, "-genkeypair", "-alias", "shop.example", "-keyalg", "EC", "-keysize", 521, "-dname", "CN=shop")
+    assert "(PKCS #11: shop.example)" in site.run("key", "list", "--search", "shop.example").stdout
 
     for algorithm in "rsa", "ec":
         for place, options, settings, origin in [
@@ -192,8 +210,15 @@ def test_keytool_generates_certifies_and_deletes_keys(site):
     assert "does not rename" in keytool(token, "-changealias", "-alias", "rsa-java", "-destalias", "new", check=False)
     assert chain_length(token, "rsa-java") == 2
 
+    taken = ["-genkeypair", "-alias", "taken", "-keyalg", "EC", "-dname", "CN=taken", *in_module]
+    site.run("key", "create", "taken")
+    log = keytool(token, *taken, settings=in_cluster, check=False)
+    leftover = re.search(r"remains without a name.*`conclave key delete (\S+)`", log)[1]
+    assert show(token, leftover)["aliases"] == []
+
     deleted = show(token, "ec-cluster")["id"]
-    keytool(token, "-delete", "-alias", "ec-cluster")
+    assert "NOT_FOUND" not in keytool(token, "-delete", "-alias", "ec-cluster")
+    assert "lost name: ec-cluster)" in site.run("key", "list", "--search", "ec-cluster").stdout
     assert show(token, deleted)["state"] == "PendingDeletion"
     keytool(token, *command)
     assert set(re.findall(r"(\S+), PrivateKeyEntry", keytool(token, "-list"))) == aliases | {"ecdsa-p256", "api"}
@@ -228,6 +253,22 @@ def test_java_serves_tls_with_an_rsa_key_and_stores_no_ephemeral_key(site):
     grant(token, "Writer")
     serve("first-with-generation", 1)
     assert count_keys(token) == 2
+
+
+@needs_full_run
+def test_java_uses_its_own_new_keys_whether_or_not_the_token_generates_them(site):
+    token = Token(site)
+    site.execute("javac", "-d", ".", Path(__file__).with_name("Pkcs11FreshKeys.java"))
+
+    def run(settings=""):
+        configure_java(token, settings)
+        return token.run("java", QUICK_START, "Pkcs11FreshKeys", timeout=300).stdout
+
+    assert run() == "done\n"
+    grant(token, "Writer")
+    assert run() == "done\n"
+    assert run("attributes = compatibility") == "done\n"
+    assert count_keys(token) == 1
 
 
 @needs_full_run

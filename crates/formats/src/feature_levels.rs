@@ -3,5 +3,5 @@
 /// From this level on, an audit record says all that its command did, and custodians have names.
 pub const COMPLETE_RECORDS: u32 = 15;
 
-/// From this level on, the creator of a key pair can store its certificates with the action `CreateKey`.
+/// From this level on, the creator of a PKCS #11 key can store its certificates with the action `CreateKey`.
 pub const CREATORS_CERTIFICATES: u32 = 15;

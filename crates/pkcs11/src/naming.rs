@@ -7,13 +7,13 @@ use aws_lc_rs::digest::{SHA256, digest};
 use conclave_client::v1;
 use conclave_formats::limits::MAX_ALIAS;
 use conclave_formats::names;
+use conclave_formats::names::pkcs11::{ID_ALIAS_PREFIX, id_in, id_text};
 use cryptoki_sys::*;
 use data_encoding::HEXLOWER;
 use uuid::Uuid;
 
 /// The version that a chosen ID names, however often the key is rotated.
 pub(crate) const FIRST_VERSION: u32 = 1;
-const ID_ALIAS_PREFIX: &str = "pkcs11-id-";
 /// The longest ID whose hex digits fit into an alias.
 const MAX_CHOSEN_ID: usize = (MAX_ALIAS - ID_ALIAS_PREFIX.len()) / 2;
 const LABEL_HASH_LEN: usize = 4;
@@ -142,18 +142,12 @@ pub(crate) fn id_alias(id: &[u8]) -> Result<String> {
     Ok(format!("{ID_ALIAS_PREFIX}{}", HEXLOWER.encode(id)))
 }
 
-fn id_in(alias: &str) -> Option<Vec<u8>> {
-    let digits = alias.strip_prefix(ID_ALIAS_PREFIX).filter(|digits| !digits.is_empty())?;
-    HEXLOWER.decode(digits.as_bytes()).ok()
-}
-
 /// Returns an ID that is a text, such as `shop.example`, unless that text could be the label of another key.
 fn id_as_label(id: &[u8]) -> Option<&str> {
-    let text = str::from_utf8(id).ok()?;
-    let is_printable = !text.is_empty() && !text.contains(char::is_control);
+    let text = id_text(id)?;
     let is_ambiguous =
         names::alias(text).is_ok() || Uuid::try_parse(text).is_ok() || split_version(text).1 > 0;
-    (is_printable && !is_ambiguous).then_some(text)
+    (!is_ambiguous).then_some(text)
 }
 
 /// Splits `KEY@VERSION`. Without a version it returns 0.

@@ -2,7 +2,7 @@
 
 use crate::failure::Result;
 use crate::mechanism::{MECHANISMS, key_type};
-use crate::naming::{Naming, chosen_id, default_label};
+use crate::naming::{FIRST_VERSION, Naming, default_label};
 use crate::session_key::{RSA_SECRETS, SessionKey};
 use conclave_client::v1;
 use conclave_formats::{Algorithm, KeyKind};
@@ -71,8 +71,9 @@ impl Object {
         common.extend([CKA_START_DATE, CKA_END_DATE, CKA_SUBJECT].map(|kind| (kind, Vec::new())));
         set(&mut common, true, &[CKA_TOKEN]);
         // No object is private, because none needs a login.
-        set(&mut common, false, &[CKA_PRIVATE, CKA_MODIFIABLE, CKA_COPYABLE]);
-        set(&mut common, chosen_id(pair).is_some(), &[CKA_DESTROYABLE]);
+        set(&mut common, false, &[CKA_PRIVATE, CKA_COPYABLE]);
+        let is_own = pair.created_with_pkcs11 && pair.version == FIRST_VERSION;
+        set(&mut common, is_own, &[CKA_MODIFIABLE, CKA_DESTROYABLE]);
         let key = key_attributes(common.clone(), pair, algorithm)?;
 
         let private = (!pair.public_only).then(|| Self {
@@ -127,6 +128,14 @@ impl Object {
         }
         set(&mut private.attributes, false, &[CKA_SENSITIVE]);
         set(&mut private.attributes, true, &[CKA_EXTRACTABLE, CKA_COPYABLE]);
+
+        let allowed: Vec<_> = MECHANISMS
+            .into_iter()
+            .filter(|(_, scheme, _)| scheme.check_key(algorithm).is_ok() && key.allows(*scheme))
+            .flat_map(|(mechanism, ..)| number(mechanism))
+            .collect();
+        set(&mut private.attributes, !allowed.is_empty(), &[CKA_SIGN]);
+        private.attributes.insert(CKA_ALLOWED_MECHANISMS, allowed);
         private.private_key.as_mut()?.session_key = Some(Arc::new(key));
 
         Some([private, public])
@@ -228,7 +237,7 @@ fn public_attributes(mut all: Attributes, signs: bool) -> Attributes {
     all.insert(CKA_CLASS, number(CKO_PUBLIC_KEY));
     set(&mut all, signs, &[CKA_VERIFY]);
     set(&mut all, !signs, &[CKA_ENCRYPT]);
-    set(&mut all, false, &[CKA_VERIFY_RECOVER, CKA_WRAP, CKA_TRUSTED]);
+    set(&mut all, false, &[CKA_VERIFY_RECOVER, CKA_WRAP, CKA_TRUSTED, CKA_DESTROYABLE]);
     all
 }
 
@@ -257,8 +266,9 @@ fn certificate_attributes(mut all: Attributes, der: &[u8], depth: usize) -> Opti
             .map(|it| (it, Vec::new())),
     );
     set(&mut all, false, &[CKA_TRUSTED]);
+    set(&mut all, depth == 0, &[CKA_DESTROYABLE]);
     if depth > 0 {
-        set(&mut all, false, &[CKA_DESTROYABLE]);
+        set(&mut all, false, &[CKA_MODIFIABLE]);
         all.extend([(CKA_ID, Vec::new()), (CKA_LABEL, Vec::new())]);
     }
     Some(all)

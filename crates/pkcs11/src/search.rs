@@ -2,6 +2,7 @@
 
 use crate::catalog::Listing;
 use crate::failure::{Failure, Result, describe};
+use crate::lock;
 use crate::mechanism::key_type;
 use crate::naming::{self, FIRST_VERSION, Naming};
 use crate::object::{Attributes, KeyVersion, Object, number};
@@ -170,12 +171,16 @@ impl<'a> Search<'a> {
 
     /// Describes the first of these key versions that exists. Returns `None`, and logs why, if none does or it cannot be used.
     fn first_of(&self, versions: Vec<(String, u32)>) -> Result<Option<v1::KeyPairAnswer>> {
+        let was_freed =
+            versions.iter().any(|(key, _)| lock(&self.token.freed_aliases).contains(key));
+
         let mut miss = None;
         for (key, version) in versions {
             let subject = format!("key {:.300}", naming::displayed(&key));
             let request = v1::DescribeKeyPairRequest { key, version };
             match self.token.cluster.call(async |client| client.describe_key_pair(request).await) {
                 Ok(pair) => return Ok(Some(pair)),
+                Err(error) if error.reason == Reason::NotFound && was_freed => {}
                 Err(error) if error.reason == Reason::NotFound => {
                     miss.get_or_insert(describe(&subject, &error));
                 }

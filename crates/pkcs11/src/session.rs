@@ -4,6 +4,7 @@ use crate::failure::{Result, require};
 use crate::operations::decrypt::Decryption;
 use crate::operations::digest::Digesting;
 use crate::operations::sign::Signing;
+use crate::operations::verify::Verification;
 use cryptoki_sys::*;
 
 #[derive(Default)]
@@ -11,6 +12,7 @@ pub(crate) struct Session {
     /// The handles that the search has not returned yet.
     pub(crate) search: Operation<std::vec::IntoIter<CK_OBJECT_HANDLE>>,
     pub(crate) signing: Operation<Signing>,
+    pub(crate) verification: Operation<Verification>,
     pub(crate) decryption: Operation<Decryption>,
     pub(crate) digesting: Operation<Digesting>,
 }

@@ -4,11 +4,14 @@
 //! therefore reaches the cluster only when the host stores it. The host can read it, and so use it for ECDH in software.
 
 use crate::failure::{Failure, Result};
+use crate::mechanism::Scheme;
 use crate::operations::digest;
 use aws_lc_rs::digest::Digest;
 use aws_lc_rs::encoding::{AsBigEndian, AsDer};
 use aws_lc_rs::rsa::KeySize;
-use aws_lc_rs::signature::{self, EcdsaKeyPair, KeyPair, RsaEncoding, RsaKeyPair};
+use aws_lc_rs::signature::{
+    self, EcdsaKeyPair, KeyPair, RsaEncoding, RsaKeyPair, RsaPssSaltLength, RsaSignatureEncoding,
+};
 use conclave_client::v1;
 use conclave_formats::Algorithm;
 use conclave_formats::signature::Hash;
@@ -16,6 +19,7 @@ use cryptoki_sys::*;
 use der::Decode;
 use der::asn1::{AnyRef, UintRef};
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use zeroize::Zeroizing;
 
 /// The secret values of an RSA key, in the order of PKCS #1.
@@ -28,7 +32,12 @@ pub(crate) const RSA_SECRETS: [CK_ATTRIBUTE_TYPE; 6] = [
     CKA_COEFFICIENT,
 ];
 
+/// A salt is shorter than the modulus of RSA-4096.
+const SALT_LENGTHS: usize = 512;
+
 pub(crate) struct SessionKey {
+    /// Whether the host expects more of the key than the module's signatures.
+    is_general_purpose: bool,
     signer: Signer,
     /// A SubjectPublicKeyInfo.
     pub(crate) public_key: Vec<u8>,
@@ -42,7 +51,7 @@ enum Signer {
 }
 
 impl SessionKey {
-    pub(crate) fn generate(algorithm: Algorithm) -> Result<Self> {
+    pub(crate) fn generate(algorithm: Algorithm, is_general_purpose: bool) -> Result<Self> {
         let key = match algorithm {
             Algorithm::Rsa2048 => Self::rsa(KeySize::Rsa2048),
             Algorithm::Rsa3072 => Self::rsa(KeySize::Rsa3072),
@@ -61,10 +70,15 @@ impl SessionKey {
                 return Err(Failure::new(CKR_TEMPLATE_INCONSISTENT, reason));
             }
         };
-        Ok(key.ok_or(CKR_FUNCTION_FAILED)?)
+        Ok(Self { is_general_purpose, ..key.ok_or(CKR_FUNCTION_FAILED)? })
     }
 
-    /// Signs as a node would. The salt of PSS is as long as the digest.
+    /// After a refusal, Java signs in software, with any hash. For PSS, it has settled on the module before it asks.
+    pub(crate) fn allows(&self, scheme: Scheme) -> bool {
+        !self.is_general_purpose || scheme == Scheme::Pss
+    }
+
+    /// Signs as a node would.
     pub(crate) fn sign(&self, request: &v1::SignRequest) -> Option<Vec<u8>> {
         let given = request.digest.as_deref()?;
         let import =
@@ -77,7 +91,7 @@ impl SessionKey {
             }
             Signer::Rsa(key) => {
                 let hash = request.hash.parse().ok()?;
-                let encoding = rsa_encoding(hash, request.salt_length.is_some());
+                let encoding = rsa_encoding(hash, request.salt_length)?;
                 let mut signature = vec![0; key.public_modulus_len()];
                 key.sign_digest(encoding, &import(given, hash)?, &mut signature).ok()?;
                 Some(signature)
@@ -96,7 +110,7 @@ impl SessionKey {
         let values = numbers.map(|number| Zeroizing::new(number.as_bytes().to_vec()));
         let secrets = RSA_SECRETS.into_iter().zip(values).collect();
 
-        Some(Self { signer: Signer::Rsa(key), public_key, secrets })
+        Some(Self { is_general_purpose: false, signer: Signer::Rsa(key), public_key, secrets })
     }
 
     fn ecdsa(curve: &'static signature::EcdsaSigningAlgorithm, hash: Hash) -> Option<Self> {
@@ -105,6 +119,7 @@ impl SessionKey {
         let scalar = Zeroizing::new(key.private_key().as_be_bytes().ok()?.as_ref().to_vec());
 
         Some(Self {
+            is_general_purpose: false,
             signer: Signer::Ecdsa(key, hash),
             public_key,
             secrets: [(CKA_VALUE, scalar)].into(),
@@ -112,13 +127,28 @@ impl SessionKey {
     }
 }
 
-fn rsa_encoding(hash: Hash, is_pss: bool) -> &'static dyn RsaEncoding {
-    match (hash, is_pss) {
-        (Hash::Sha384, false) => &signature::RSA_PKCS1_SHA384,
-        (Hash::Sha512, false) => &signature::RSA_PKCS1_SHA512,
-        (_, false) => &signature::RSA_PKCS1_SHA256,
-        (Hash::Sha384, true) => &signature::RSA_PSS_SHA384,
-        (Hash::Sha512, true) => &signature::RSA_PSS_SHA512,
-        (_, true) => &signature::RSA_PSS_SHA256,
-    }
+/// Only PSS has a salt.
+fn rsa_encoding(hash: Hash, salt_length: Option<u32>) -> Option<&'static dyn RsaEncoding> {
+    // AWS-LC signs only with an encoding that is static.
+    static PSS: [OnceLock<[RsaSignatureEncoding; 3]>; SALT_LENGTHS] =
+        [const { OnceLock::new() }; SALT_LENGTHS];
+
+    let Some(length) = salt_length else {
+        return Some(match hash {
+            Hash::Sha384 => &signature::RSA_PKCS1_SHA384,
+            Hash::Sha512 => &signature::RSA_PKCS1_SHA512,
+            _ => &signature::RSA_PKCS1_SHA256,
+        });
+    };
+
+    let length = u16::try_from(length).ok()?;
+    let [sha256, sha384, sha512] = PSS.get(usize::from(length))?.get_or_init(|| {
+        [signature::RSA_PSS_SHA256, signature::RSA_PSS_SHA384, signature::RSA_PSS_SHA512]
+            .map(|encoding| encoding.with_pss_salt_length(RsaPssSaltLength::Custom(length)))
+    });
+    Some(match hash {
+        Hash::Sha384 => sha384,
+        Hash::Sha512 => sha512,
+        _ => sha256,
+    })
 }

@@ -33,6 +33,8 @@ pub(crate) struct Token {
     pub(crate) saved_digests: SavedDigests,
     /// The version that last received a certificate. Java passes the issuers next, without naming the key.
     pub(crate) last_certified: Mutex<Option<KeyVersion>>,
+    /// The aliases of the last key that the host has destroyed. Java searches for its certificate next.
+    pub(crate) freed_aliases: Mutex<Vec<String>>,
     /// Whether the caller may create keys; `None` until a function depends on it.
     may_create: Mutex<Option<bool>>,
     sessions: Mutex<Sessions>,
@@ -60,6 +62,7 @@ impl Token {
             is_inherited: false,
             saved_digests: SavedDigests::default(),
             last_certified: Mutex::default(),
+            freed_aliases: Mutex::default(),
             may_create: Mutex::default(),
             sessions: Mutex::default(),
         }

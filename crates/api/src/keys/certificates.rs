@@ -11,6 +11,7 @@ use conclave_core::state::State;
 use conclave_crypto::x509::chain::{Certificates, pem};
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_SAVED_CHAIN;
+use conclave_formats::names::pkcs11::is_module_key;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::public_keys::{check_readable, usable_version};
@@ -53,6 +54,7 @@ impl KeysService {
             }
             .into(),
             may_have_been_exported: origin.exportable || key.is_export_locked(),
+            created_with_pkcs11: is_module_key(&key.labels),
             aliases: key.aliases,
         })
     }

@@ -7,6 +7,7 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::state::{AliasEntry, State};
+use conclave_formats::names::pkcs11;
 use conclave_proto::v1::KeyOrder;
 use conclave_service::error::ApiError;
 use conclave_service::limits::{
@@ -82,7 +83,12 @@ impl KeyListFilter {
         object.names().chain(former).any(|name| contains(name, &self.wanted))
     }
 
-    /// Whether a listing by alias goes on to read the keys themselves. A search needs that only for objects, which spares a
+    fn has_wanted_pkcs11_name(&self, key: &KeyRecord) -> bool {
+        let names = pkcs11::other_names(&key.labels, &key.aliases, &key.description);
+        names.iter().any(|name| contains(name, &self.wanted))
+    }
+
+    /// Whether a listing by alias goes on to read the keys themselves. A search needs that mainly for objects, which spares a
     /// large instance without visible ones.
     fn reads_keys(&self, state: &State<'_>) -> bool {
         self.wanted.is_empty()
@@ -100,6 +106,7 @@ impl KeyListFilter {
         let is_wanted = self.wanted.is_empty()
             || self.has_wanted_alias(&key)
             || self.is_wanted_object(&key)
+            || self.has_wanted_pkcs11_name(&key)
             || key.id.to_string().eq_ignore_ascii_case(&self.wanted);
         let is_here = self.ring.is_none_or(|ring| key.ring == ring);
         (is_here && is_wanted && self.states.contains(&key.state)).then_some(key)

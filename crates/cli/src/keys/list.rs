@@ -9,6 +9,7 @@ use crate::io::table;
 use crate::io::value_formats::text_json;
 use clap::Args;
 use conclave_client::{Client, v1};
+use conclave_formats::names::pkcs11;
 use serde_json::{Value, json};
 
 /// Arguments of `key list`.
@@ -23,7 +24,7 @@ pub struct ListArgs {
     /// Keys in every state, including Destroyed
     #[arg(long, conflicts_with = "states")]
     all: bool,
-    /// Only keys whose ID equals this string, or whose alias, KMIP name or earlier identifier contains it
+    /// Only keys whose ID equals this string, or whose alias, KMIP or PKCS #11 name, or earlier identifier contains it
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     search: String,
     /// Maximum number of keys to list, 1 to 1000
@@ -65,6 +66,18 @@ fn list_json(page: &v1::ListKeysAnswer) -> Value {
     })
 }
 
+/// Returns a key's aliases, followed by its other names in the PKCS #11 module.
+fn names_text(key: &v1::Key) -> String {
+    let aliases = key.aliases.join(",");
+    let others = pkcs11::other_names(&key.labels, &key.aliases, &key.description).join(",");
+
+    match (aliases.is_empty(), others.is_empty()) {
+        (_, true) => aliases,
+        (true, false) => format!("(PKCS #11, lost name: {others:.80})"),
+        (false, false) => format!("{aliases} (PKCS #11: {others})"),
+    }
+}
+
 fn list_text(page: &v1::ListKeysAnswer) -> String {
     if page.keys.is_empty() {
         return "no keys\n".to_owned();
@@ -78,7 +91,7 @@ fn list_text(page: &v1::ListKeysAnswer) -> String {
             } else if let Some(object) = key.object.as_ref().filter(|_| key.aliases.is_empty()) {
                 super::object::label(object)
             } else {
-                key.aliases.join(",")
+                names_text(key)
             },
             text::state(key),
             key.ring.clone(),

@@ -6,6 +6,7 @@ use std::fmt;
 use uuid::Uuid;
 
 pub mod escaped;
+pub mod pkcs11;
 
 use crate::limits::{
     MAX_ALIAS, MAX_CLUSTER_NAME, MAX_CUSTODIAN_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS,

@@ -1,12 +1,13 @@
-//! The functions that sign and decrypt. Unless it says more, an unsafe block only passes on the host's pointers.
+//! The functions that sign, verify and decrypt. Unless it says more, an unsafe block only passes on the host's pointers.
 
 use super::in_session;
 use super::memory::{Output, bytes, read};
 use crate::failure::{Failure, Result, require};
 use crate::mechanism::{self, Mechanism, Parameters, Scheme, hash_name, invalid_parameters};
-use crate::object::PrivateKey;
+use crate::object::{Attributes, PrivateKey, number};
 use crate::operations::decrypt::Decryption;
 use crate::operations::sign::Signing;
+use crate::operations::verify::Verification;
 use crate::session::Progress;
 use crate::token::Token;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
@@ -62,6 +63,43 @@ pub(super) unsafe extern "C" fn sign_final(
     in_session("C_SignFinal", handle, |token, session| {
         session.signing.step(|signing| {
             finish_signing(token, signing, &unsafe { Output::new(out, out_len) }?, |_| Ok(()))
+        })
+    })
+}
+
+pub(super) unsafe extern "C" fn verify_init(
+    handle: CK_SESSION_HANDLE,
+    mechanism: *mut CK_MECHANISM,
+    key: CK_OBJECT_HANDLE,
+) -> CK_RV {
+    in_session("C_VerifyInit", handle, |token, session| {
+        let supported = Attributes::from([
+            (CKA_CLASS, number(CKO_PUBLIC_KEY)),
+            (CKA_KEY_TYPE, number(CKK_RSA)),
+            (CKA_TOKEN, vec![CK_FALSE]),
+        ]);
+        let key = token.catalog.object(key).filter(|object| object.matches(&supported));
+        let key = key.ok_or(CKR_FUNCTION_NOT_SUPPORTED)?;
+
+        let mechanism = unsafe { read_mechanism(mechanism) }?;
+        session
+            .verification
+            .start(|| Verification::new(&mechanism, key.attribute(CKA_PUBLIC_KEY_INFO)?))
+    })
+}
+
+pub(super) unsafe extern "C" fn verify(
+    handle: CK_SESSION_HANDLE,
+    data: *mut CK_BYTE,
+    data_len: CK_ULONG,
+    signature: *mut CK_BYTE,
+    signature_len: CK_ULONG,
+) -> CK_RV {
+    in_session("C_Verify", handle, |_, session| {
+        session.verification.step(|verification| {
+            let data = unsafe { bytes(data, data_len) }?;
+            let signature = unsafe { bytes(signature, signature_len) }?;
+            verification.check(data, signature).map(|()| Progress::Finished)
         })
     })
 }

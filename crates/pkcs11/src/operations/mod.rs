@@ -3,3 +3,4 @@
 pub(crate) mod decrypt;
 pub(crate) mod digest;
 pub(crate) mod sign;
+pub(crate) mod verify;

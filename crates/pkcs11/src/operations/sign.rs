@@ -51,13 +51,9 @@ impl Signing {
             _ => (message_hash, None),
         };
 
-        let has_unusual_salt =
-            hash.zip(salt_length).is_some_and(|(hash, len)| hash.output_len() != len as usize);
-        if key.session_key.is_some() && has_unusual_salt {
-            return Err(invalid_parameters(
-                "with a session key, the salt must be as long as the digest",
-            ));
-        }
+        // No reason is logged, because Java gets this code for each signature that it makes in software.
+        let is_allowed = key.session_key.as_ref().is_none_or(|local| local.allows(scheme));
+        require(is_allowed, CKR_KEY_FUNCTION_NOT_PERMITTED)?;
 
         let hasher = message_hash.map(|hash| Context::new(digest::algorithm(hash)));
         Ok(Self { key, scheme, hash, salt_length, hasher, data: Vec::new(), has_input: false })

@@ -8,8 +8,9 @@ use crate::naming::default_label;
 use crate::object::KeyVersion;
 use crate::search::Search;
 use crate::token::Token;
-use conclave_client::v1;
+use conclave_client::{Reason, v1};
 use conclave_formats::feature_levels::CREATORS_CERTIFICATES;
+use conclave_formats::names::pkcs11::is_module_key;
 use cryptoki_sys::*;
 use data_encoding::BASE64_MIME;
 use der::{Decode, Encode};
@@ -104,7 +105,8 @@ fn unnamed_key(token: &Token, certificate: &Certificate<'_>) -> Result<v1::KeyPa
 fn set_chain(token: &Token, pair: &v1::KeyPairAnswer) -> Result {
     let subject = format!("the certificate of key {}", default_label(pair));
     let caller = token.call(&subject, async |client| client.get_caller().await)?;
-    let is_creator = metadata(token, &pair.key_id)?.created_by == caller.principal;
+    let key = metadata(token, &pair.key_id)?;
+    let is_creator = key.created_by == caller.principal && is_module_key(&key.labels);
 
     let to_pem = |der: &Vec<u8>| {
         format!(
@@ -120,7 +122,15 @@ fn set_chain(token: &Token, pair: &v1::KeyPairAnswer) -> Result {
         as_creator: is_creator && caller.feature_level >= CREATORS_CERTIFICATES,
         ..Default::default()
     };
-    token.change(&subject, async |client| client.set_certificate(request).await).map(drop)
+
+    token.change(&subject, async |client| match client.set_certificate(request.clone()).await {
+        // In the key's present ring, its creator may have the action UpdateKey without CreateKey.
+        Err(error) if request.as_creator && error.reason == Reason::PermissionDenied => {
+            client.set_certificate(v1::SetCertificateRequest { as_creator: false, ..request }).await
+        }
+        answer => answer,
+    })?;
+    Ok(())
 }
 
 impl<'a> Certificate<'a> {

@@ -1,12 +1,14 @@
 //! Destroys stored objects. A program sees one version under one name, and must not take more than that with it.
 
-use super::{certificates, is_own, metadata};
+use super::{certificates, metadata};
 use crate::failure::{Failure, Result};
+use crate::lock;
 use crate::naming::{FIRST_VERSION, default_label, ordinary_aliases};
 use crate::object::Object;
 use crate::search::Search;
 use crate::token::Token;
-use conclave_client::v1;
+use conclave_client::{Reason, v1};
+use conclave_formats::names::pkcs11::{description, is_module_key};
 use cryptoki_sys::*;
 
 pub(crate) fn destroy(token: &Token, object: &Object) -> Result {
@@ -37,23 +39,53 @@ fn delete_key(token: &Token, key: &v1::Key) -> Result {
         return Err(Failure::new(CKR_ACTION_PROHIBITED, reason));
     }
 
+    record_aliases(token, key);
+
     // Programs expect to use the label and the ID again at once.
     let request =
         v1::DeleteKeyRequest { key: id.clone(), free_aliases: true, ..Default::default() };
-    let deleted = token.change(&subject, async |client| client.delete_key(request).await)?;
+    let deleted = token.cluster.call(async |client| client.delete_key(request).await);
 
-    let is_pending = deleted.key.is_some_and(|key| key.state() == v1::KeyState::PendingDeletion);
-    let undo: &[_] = if is_pending { &["cancel-deletion", "enable"] } else { &["restore"] };
-    let commands: Vec<_> = undo
+    let undo = undo_commands(key);
+    if let Err(error) = deleted {
+        if error.reason == Reason::ApprovalRequired {
+            token.log(&format!(
+                "C_DestroyObject: {subject} will be deleted after an approval; to undo that, run `{undo}`"
+            ));
+        }
+        return Err(Failure::of_change(&subject, error));
+    }
+
+    lock(&token.freed_aliases).clone_from(&key.aliases);
+    token.log(&format!("C_DestroyObject: {subject} is being deleted; to undo that, run `{undo}`"));
+    Ok(())
+}
+
+/// Describes a key that got its names after its creation. The log has them too, so a failure does not stop the deletion.
+fn record_aliases(token: &Token, key: &v1::Key) {
+    if !key.description.is_empty() || key.aliases.is_empty() {
+        return;
+    }
+
+    let description = Some(description(&key.aliases));
+    let request = v1::UpdateKeyRequest { key: key.id.clone(), description, ..Default::default() };
+    let subject = format!("C_DestroyObject: recording the aliases of key {}", key.id);
+    if let Err(failure) = token.change(&subject, async |client| client.update_key(request).await) {
+        token.log(&failure.reason.unwrap_or(subject));
+    }
+}
+
+fn undo_commands(key: &v1::Key) -> String {
+    let id = &key.id;
+    let has_grace = key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0);
+    let verbs: &[_] = if has_grace { &["cancel-deletion", "enable"] } else { &["restore"] };
+
+    let commands: Vec<_> = verbs
         .iter()
         .map(|verb| format!("conclave key {verb} {id}"))
         .chain(key.aliases.iter().map(|alias| format!("conclave key alias add -- {id} {alias}")))
         .collect();
-    token.log(&format!(
-        "C_DestroyObject: {subject} is being deleted; to undo that, run `{}`",
-        commands.join("; ")
-    ));
-    Ok(())
+    commands.join("; ")
 }
 
 fn obstacle(key: &v1::Key) -> Option<&'static str> {
@@ -64,7 +96,7 @@ fn obstacle(key: &v1::Key) -> Option<&'static str> {
     let labels = ordinary_aliases(&key.aliases).count();
     let ids = key.aliases.len() - labels;
 
-    if !is_own(key) {
+    if !is_module_key(&key.labels) {
         Some("was not created through PKCS #11")
     } else if key.primary_version != FIRST_VERSION {
         Some("has other versions, which would be deleted too")

@@ -1,7 +1,7 @@
 //! Generates, imports and names key pairs.
 
 use super::template::{Template, inconsistent};
-use super::{OWN_KEY_LABEL, describe, is_own, material, metadata, object_with};
+use super::{describe, material, metadata, object_with};
 use crate::failure::{Failure, Result, require};
 use crate::naming::{self, FIRST_VERSION, Naming};
 use crate::object::{KeyVersion, Object, number};
@@ -10,6 +10,7 @@ use crate::session_key::SessionKey;
 use crate::token::Token;
 use conclave_client::v1;
 use conclave_formats::Algorithm;
+use conclave_formats::names::pkcs11::{KEY_LABEL, description, is_module_key};
 use cryptoki_sys::*;
 
 /// Returns the handles of the private and the public key.
@@ -25,7 +26,8 @@ pub(crate) fn generate(
             String::from_utf8_lossy(template.value(CKA_LABEL).unwrap_or_default()).into_owned();
         let id = template.value(CKA_ID).unwrap_or_default().to_vec();
         let naming = Naming { label, id, is_pinned: true };
-        let halves = Object::of_session_key(SessionKey::generate(algorithm)?, algorithm, &naming);
+        let key = SessionKey::generate(algorithm, template.is_general_purpose())?;
+        let halves = Object::of_session_key(key, algorithm, &naming);
         return Ok(halves
             .ok_or(CKR_FUNCTION_FAILED)?
             .map(|half| token.catalog.add_to_session(session, half)));
@@ -74,20 +76,14 @@ pub(crate) fn copy(
         return Err(Failure::new(CKR_ACTION_PROHIBITED, reason));
     };
 
-    let described = [
-        CKA_KEY_TYPE,
-        CKA_LABEL,
-        CKA_ID,
-        CKA_SIGN,
-        CKA_MODULUS,
-        CKA_PUBLIC_EXPONENT,
-        CKA_EC_PARAMS,
-    ];
+    let described =
+        [CKA_KEY_TYPE, CKA_LABEL, CKA_ID, CKA_MODULUS, CKA_PUBLIC_EXPONENT, CKA_EC_PARAMS];
     for kind in described.into_iter().chain(key.secrets.keys().copied()) {
         if let Ok(value) = object.attribute(kind) {
             template.0.entry(kind).or_insert_with(|| value.to_vec());
         }
     }
+    template.0.entry(CKA_SIGN).or_insert(vec![CK_TRUE]);
     import(token, &template)
 }
 
@@ -105,7 +101,7 @@ pub(crate) fn name(
     let is_name = |kind| [CKA_LABEL, CKA_ID].contains(kind) && template.value(*kind).is_some();
     require(template.0.keys().all(is_name), CKR_ATTRIBUTE_READ_ONLY)?;
 
-    let source = object.source.as_ref().ok_or(CKR_ATTRIBUTE_READ_ONLY)?;
+    let source = object.source.as_ref().ok_or(CKR_ACTION_PROHIBITED)?;
     let pair = describe(token, source)?;
     // After it has stored a chain, Java sets the ID to the label, and then reads all IDs again.
     let is_new = |name: &&[u8]| !naming::is_label_of(&pair, &String::from_utf8_lossy(name));
@@ -116,7 +112,7 @@ pub(crate) fn name(
         .filter(|id| naming::chosen_id(&pair).as_deref() != Some(id));
 
     if label.is_some() || id.is_some() {
-        add_names(token, &pair, label, id)?;
+        add_names(token, &pair, label, id).map_err(|failure| with_leftover(failure, &pair))?;
     }
 
     // This also updates the second half of a pair, whose names the host sets after those of the first.
@@ -125,6 +121,18 @@ pub(crate) fn name(
         token.catalog.replace(handle, named);
     }
     Ok(())
+}
+
+/// Says what becomes of a key that was generated without names. A Writer may not delete it, and the host may try another name.
+fn with_leftover(mut failure: Failure, pair: &v1::KeyPairAnswer) -> Failure {
+    if pair.aliases.is_empty() && pair.created_with_pkcs11 {
+        let id = &pair.key_id;
+        let next = format!(
+            "the key remains without a name; a Manager removes it with `conclave key delete {id}`"
+        );
+        failure.reason = failure.reason.map(|reason| format!("{reason}; {next}"));
+    }
+    failure
 }
 
 fn add_names(
@@ -138,10 +146,13 @@ fn add_names(
     let has_id = naming::chosen_id(pair).is_some() || !pair.certificates.is_empty();
     let renames = (label.is_some() && has_label) || (id.is_some() && has_id);
     let subject = format!("key {}", naming::default_label(pair));
-    if renames || pair.version != FIRST_VERSION || !is_own(&metadata(token, &pair.key_id)?) {
+    let is_modifiable =
+        pair.version == FIRST_VERSION && is_module_key(&metadata(token, &pair.key_id)?.labels);
+    if renames || !is_modifiable {
+        let code = if is_modifiable { CKR_ATTRIBUTE_READ_ONLY } else { CKR_ACTION_PROHIBITED };
         let reason =
             format!("{subject}: the module does not rename keys; use `conclave key alias add`");
-        return Err(Failure::new(CKR_ATTRIBUTE_READ_ONLY, reason));
+        return Err(Failure::new(code, reason));
     }
 
     let aliases = match id {
@@ -168,13 +179,9 @@ fn new_key(
         check_id_is_free(token, id)?;
     }
 
-    // A deletion frees the aliases, and an operator who cancels it needs them.
-    let description = match aliases.is_empty() {
-        true => String::new(),
-        false => format!("Created as {}", aliases.join(" and ")),
-    };
+    let description = description(&aliases);
     let mut aliases = aliases.into_iter();
-    let (label, value) = OWN_KEY_LABEL;
+    let (label, value) = KEY_LABEL;
 
     Ok(v1::CreateKeyRequest {
         alias: aliases.next().unwrap_or_default(),

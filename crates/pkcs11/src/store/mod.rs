@@ -13,14 +13,6 @@ use crate::token::Token;
 use conclave_client::v1;
 use cryptoki_sys::*;
 
-/// The label of the keys that the module has created. It names and deletes no others.
-const OWN_KEY_LABEL: (&str, &str) = ("created-with", "pkcs11");
-
-fn is_own(key: &v1::Key) -> bool {
-    let (name, value) = OWN_KEY_LABEL;
-    key.labels.get(name).is_some_and(|found| found == value)
-}
-
 fn metadata(token: &Token, key_id: &str) -> Result<v1::Key> {
     let answer =
         token.call(&format!("key {key_id}"), async |client| client.get_key(key_id).await)?;

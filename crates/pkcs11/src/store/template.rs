@@ -113,6 +113,13 @@ impl Template {
         self.flag(kind) == Some(true)
     }
 
+    /// Whether a key has no name, and is not meant only for signing. Java states no use, or all with `attributes = compatibility`.
+    pub(super) fn is_general_purpose(&self) -> bool {
+        let is_named = self.value(CKA_LABEL).or(self.value(CKA_ID)).is_some();
+        let has_other_use = self.is_set(CKA_SIGN_RECOVER) || self.is_set(CKA_DERIVE);
+        !is_named && (has_other_use || !self.is_set(CKA_SIGN))
+    }
+
     /// Checks the template of a private key, and returns the algorithm that it asks for.
     pub(super) fn algorithm(&self, key_type: CK_KEY_TYPE) -> Result<Algorithm> {
         self.check_key_attributes()?;

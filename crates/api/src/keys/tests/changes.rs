@@ -260,8 +260,8 @@ async fn refused_changes_say_why() {
     newest version: VERSION_STATE key_id=01a2ce8b-d400-4aa9-bcfa-2c28d3736b72 version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
     on already: VERSION_STATE key_id=01a2ce8b-d400-4aa9-bcfa-2c28d3736b72 version=1 | version 1 is already enabled | no action is needed
     no version: NOT_FOUND object=Version | key version not found | check the name or ID
-    taken alias: ALREADY_EXISTS name=taken object=Alias | alias already exists: taken | choose another name; a deleted key keeps its aliases until it is purged
-    own alias: ALREADY_EXISTS name=orders object=Alias | alias already exists: orders | choose another name; a deleted key keeps its aliases until it is purged
+    taken alias: ALREADY_EXISTS name=taken object=Alias | alias already exists: taken | choose another name, or look up the live or deleted key that has this alias
+    own alias: ALREADY_EXISTS name=orders object=Alias | alias already exists: orders | choose another name, or look up the live or deleted key that has this alias
     alias of another: NOT_FOUND object=Alias | alias not found | check the name or ID
     too many aliases: INVALID_ARGUMENT limit=50 object=Aliases | the limit is 50 aliases per key | stay within the limit, or remove unused entries first
     period: INVALID_ARGUMENT | the rotation period must be 1 to 2560 days | choose 1 to 2560 days, or at most 730 until all nodes are upgraded
@@ -282,8 +282,8 @@ async fn refused_changes_say_why_at_the_first_feature_level() {
     newest version: VERSION_STATE key_id=01a2ce8b-d400-4d6c-b9e2-754afaf6d209 version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
     on already: VERSION_STATE key_id=01a2ce8b-d400-4d6c-b9e2-754afaf6d209 version=1 | version 1 is already enabled | no action is needed
     no version: NOT_FOUND object=Version | key version not found | check the name or ID
-    taken alias: ALREADY_EXISTS name=taken object=Alias | alias already exists: taken | choose another name; a deleted key keeps its aliases until it is purged
-    own alias: ALREADY_EXISTS name=orders object=Alias | alias already exists: orders | choose another name; a deleted key keeps its aliases until it is purged
+    taken alias: ALREADY_EXISTS name=taken object=Alias | alias already exists: taken | choose another name, or look up the live or deleted key that has this alias
+    own alias: ALREADY_EXISTS name=orders object=Alias | alias already exists: orders | choose another name, or look up the live or deleted key that has this alias
     alias of another: NOT_FOUND object=Alias | alias not found | check the name or ID
     too many aliases: INVALID_ARGUMENT limit=5 object=Aliases | the limit is 5 aliases per key | stay within the limit, or upgrade all nodes, which raises it to 50
     period: INVALID_ARGUMENT | the rotation period must be 1 to 2560 days | choose 1 to 2560 days, or at most 730 until all nodes are upgraded

@@ -624,7 +624,7 @@ pub struct SetCertificate {
     /// The chain, or `None` to remove it.
     #[n(2)]
     pub chain: Option<CertificateChain>,
-    /// Set if the caller acts as the key's creator, who needs the action `CreateKey` instead of `UpdateKey`.
+    /// Set if the caller acts as the creator of a PKCS #11 key, who needs the action `CreateKey` instead of `UpdateKey`.
     #[n(3)]
     pub as_creator: Option<bool>,
 }
@@ -692,6 +692,12 @@ pub enum ObjectChange {
     /// Like `Reinstate`, and removes all dates except that of the activation.
     #[n(8)]
     ReinstateWithoutDates,
+    /// Takes this name from that object of the same key ring. Both objects must be visible.
+    #[n(9)]
+    MoveName(#[n(0)] String, #[n(1)] KeyId),
+    /// Removes this name, which must be at this index. Unlike `DeleteAttribute`, it shows an approver which name goes.
+    #[n(10)]
+    RemoveName(#[n(0)] String, #[n(1)] u32),
 }
 
 /// Ends the alarm for deleted objects. An ID without an unacknowledged deletion is ignored.

@@ -9,6 +9,7 @@ use crate::keys::{decide, on_key};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use conclave_formats::feature_levels::CREATORS_CERTIFICATES;
+use conclave_formats::names::pkcs11::is_module_key;
 
 impl SetCertificate {
     /// Returns the action that the command needs.
@@ -38,7 +39,9 @@ impl CommandRules for SetCertificate {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
-            if self.is_by_creator() && key.created_by != step.principal {
+            // Earlier keys lack the module's label, and a Manager withdraws the right by removing it.
+            let is_own = key.created_by == step.principal && is_module_key(&key.labels);
+            if self.is_by_creator() && !is_own {
                 return Err(Refusal::PermissionDenied { action: Action::UpdateKey });
             }
 

@@ -86,14 +86,14 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::NotFound { .. } => "check the name or ID",
         Refusal::AlreadyExists { what: ObjectKind::Alias } => {
-            "choose another name; a deleted key keeps its aliases until it is purged"
+            "choose another name, or look up the live or deleted key that has this alias"
         }
         Refusal::AlreadyExists { what: ObjectKind::ObjectIdentifier } => {
             "use another key ring, because an object keeps its identifier until it is purged; a key's ID is taken in every ring"
         }
         Refusal::AlreadyExists { .. } => "choose another name",
         Refusal::NameTaken { .. } => {
-            "use that object, or choose another name; to move the name, see: conclave manual clients/kmip"
+            "use that object, or choose another name; to move the name, run: conclave kmip name move --from KEY --to KEY NAME"
         }
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
@@ -127,6 +127,12 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             }
             KeyKindProblem::ObjectDateFinal => {
                 "create a new object, or undo the deactivation: `UpdateObject`"
+            }
+            KeyKindProblem::ObjectDateOrder | KeyKindProblem::ReplacementEnded => {
+                "choose other dates; see those of an existing object: `GetKey`"
+            }
+            KeyKindProblem::ReplacementExportable => {
+                "ask for a replacement that is not exportable, or create a separate object"
             }
             KeyKindProblem::ObjectReplaced => {
                 "use its replacement, which its attribute Link names: `GetKey`"

@@ -3,6 +3,7 @@
 use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
 use conclave_api::testing::{FakeCluster, TestCaller, fact, reason};
 use conclave_core::feature_levels::DECRYPTION_SEARCH;
+use conclave_formats::names::pkcs11;
 use conclave_proto::v1;
 
 const INBOX: &str = "rsa-oaep-2048";
@@ -70,13 +71,55 @@ async fn a_decryption_tries_each_usable_version_with_one_approval() {
     assert_eq!(outcome(&admin, &old).await, "APPROVAL_REQUIRED");
 }
 
+/// Creates a key as the module does, and returns its ID.
+async fn module_key(creator: &TestCaller, alias: &str) -> String {
+    let (label, value) = pkcs11::KEY_LABEL;
+    let request = v1::CreateKeyRequest {
+        alias: alias.into(),
+        algorithm: "ecdsa-p256".into(),
+        description: pkcs11::description(&[alias.to_owned()]),
+        labels: [(label.to_owned(), value.to_owned())].into(),
+        ..Default::default()
+    };
+    creator.create_key(request).await.unwrap().key_id
+}
+
+#[tokio::test]
+async fn a_search_finds_a_key_of_the_module_by_its_text_id_and_by_a_freed_alias() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let search = async |text: &str| -> Vec<String> {
+        let request = v1::ListKeysRequest { search: text.into(), ..Default::default() };
+        admin.list_keys(request).await.unwrap().keys.into_iter().map(|key| key.id).collect()
+    };
+
+    for (alias, name) in [("web", "web"), ("pkcs11-id-4d79204b6579", "My Key")] {
+        let old = module_key(&admin, alias).await;
+        let deletion =
+            v1::DeleteKeyRequest { key: old.clone(), free_aliases: true, ..Default::default() };
+        admin.delete_key(deletion).await.unwrap();
+        let new = module_key(&admin, alias).await;
+
+        let found = search(name).await;
+        assert!(found.len() == 2 && found.contains(&old) && found.contains(&new), "{found:?}");
+    }
+    assert!(search("Created").await.is_empty());
+}
+
 #[tokio::test]
 async fn a_writer_stores_certificates_only_with_its_own_keys_and_under_the_policy_for_updates() {
     let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
     let writer = admin.colleague("wendy", "Writer").await;
     admin.colleague("mary", "Manager").await;
-    let own = writer.key_of("ecdsa-p256").await.unwrap();
-    let foreign = admin.key_of("ed25519").await.unwrap();
+    let own = module_key(&writer, "own").await;
+    let foreign = module_key(&admin, "foreign").await;
+    let ordinary = writer.key_of("ed25519").await.unwrap();
+
+    let withdrawn = module_key(&writer, "withdrawn").await;
+    let remove_labels = vec![pkcs11::KEY_LABEL.0.to_owned()];
+    let update =
+        v1::UpdateKeyRequest { key: withdrawn.clone(), remove_labels, ..Default::default() };
+    admin.update_key(update).await.unwrap();
+
     let store = async |key: &str, subject: &str, as_creator| {
         let chain = admin.certificate(key, 1, subject, "ca").await.into();
         let request =
@@ -84,7 +127,9 @@ async fn a_writer_stores_certificates_only_with_its_own_keys_and_under_the_polic
         writer.set_certificate(request).await
     };
 
-    for (key, as_creator) in [(&foreign, true), (&own, false)] {
+    for (key, as_creator) in
+        [(&foreign, true), (&ordinary, true), (&withdrawn, true), (&own, false)]
+    {
         let refused = store(key, "shop", as_creator).await.unwrap_err();
         assert_eq!(
             [reason(&refused), fact(&refused, "action")],
