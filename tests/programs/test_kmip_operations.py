@@ -64,6 +64,10 @@ def test_pykmip_rotates_a_key_and_reads_its_dates_and_attributes(site):
         _, found = client.get_attributes(uid, list(names) or None)
         return {each.attribute_name.value: each.attribute_value for each in found}
 
+    with ProxyKmipClient(config_file=config, kmip_version=enums.KMIPVersion.KMIP_1_0) as client:
+        uid = client.create(enums.CryptographicAlgorithm.AES, 256)
+        assert values(uid, *client.get_attribute_list(uid))["Cryptographic Length"].value == 256
+
     for minor in 1, 2, 4:
         with ProxyKmipClient(config_file=config, kmip_version=enums.KMIPVersion[f"KMIP_1_{minor}"]) as client:
             first = client.create(enums.CryptographicAlgorithm.AES, 256, name=f"volume {minor}")
@@ -172,7 +176,7 @@ def test_attributes_versions_and_batches(site):
 
     # After a failed creation, Destroy must not hit the object before it.
     items, option = [creation(), ("create",), ("destroy",)], enums.BatchErrorContinuationOption
-    for header, statuses in (option.STOP, [0, 1]), (option.CONTINUE, [0, 1, 1]), (option.UNDO, [1]):
+    for header, statuses in (option.STOP, [0, 1]), (option.CONTINUE, [0, 1, 1]), (option.UNDO, [3, 1]):
         assert [it["result_status"] for it in client.batch(*items, batch_error_continuation_option=header)] == statuses
     assert len(client.locate()) == 4
     refuses("RESPONSE_TOO_LARGE", payload_of, *client.batch(("locate",), maximum_response_size=200))

@@ -1,5 +1,6 @@
 //! The error of an in-process call, with typed access to what the service put into its status.
 
+use conclave_core::machine::outcome::KeyKindProblem;
 use conclave_formats::Reason;
 use conclave_proto::v1::{KeyOrigin, KeyState};
 use http::StatusCode;
@@ -119,9 +120,15 @@ impl CallError {
             && matches!(self.fact("problem"), Some("AwaitsImport" | "MaterialExpired"))
     }
 
+    /// Whether the call failed because of this restriction of its key.
+    pub fn has_problem(&self, problem: KeyKindProblem) -> bool {
+        self.reason == Some(Reason::KeyKind)
+            && self.fact("problem") == Some(format!("{problem:?}").as_str())
+    }
+
     /// Whether the call failed because the key is not an object.
     pub fn is_no_object(&self) -> bool {
-        self.reason == Some(Reason::KeyKind) && self.fact("problem") == Some("NoObject")
+        self.has_problem(KeyKindProblem::NoObject)
     }
 
     /// Whether the call failed because its object is hidden from its client.

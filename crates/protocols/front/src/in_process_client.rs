@@ -78,14 +78,6 @@ impl InProcessClient {
         Self { channel, translate: Arc::new(|error| error) }
     }
 
-    /// Returns this client with its errors translated into those of a protocol.
-    pub fn with_errors<E>(
-        self,
-        translate: impl Fn(CallError) -> E + Send + Sync + 'static,
-    ) -> InProcessClient<E> {
-        InProcessClient { channel: self.channel, translate: Arc::new(translate) }
-    }
-
     /// Sends a complete gRPC request, which has its own headers and is a native call.
     pub(crate) async fn forward(mut self, mut request: Request<Body>) -> Response<Body> {
         *request.extensions_mut() = self.channel.connection;
@@ -95,6 +87,14 @@ impl InProcessClient {
 }
 
 impl<E> InProcessClient<E> {
+    /// Returns this client with its errors translated into those of a protocol.
+    pub fn with_errors<F>(
+        self,
+        translate: impl Fn(CallError) -> F + Send + Sync + 'static,
+    ) -> InProcessClient<F> {
+        InProcessClient { channel: self.channel, translate: Arc::new(translate) }
+    }
+
     /// Returns this client with the header `name` set to `value`.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: HeaderValue) -> Self {

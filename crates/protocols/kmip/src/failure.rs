@@ -1,5 +1,6 @@
 //! The failure of an operation, and the result reasons that the errors of the API become.
 
+use conclave_core::machine::outcome::KeyKindProblem;
 use conclave_formats::Reason;
 use conclave_front::CallError;
 use conclave_proto::v1::KeyState;
@@ -109,6 +110,9 @@ impl From<CallError> for Failure {
             Reason::Unauthenticated | Reason::TokenExpired => R::AuthenticationNotSuccessful,
             Reason::InvalidArgument | Reason::TooLarge => R::InvalidField,
             Reason::AlreadyExists if error.object() == Some("ObjectName") => R::InvalidField,
+            Reason::KeyKind if error.has_problem(KeyKindProblem::ObjectDateOrder) => {
+                R::InvalidField
+            }
             Reason::AlreadyExists => R::IllegalOperation,
             Reason::CiphertextInvalid => R::CryptographicFailure,
             Reason::NoQuorum

@@ -88,6 +88,19 @@ enum ResultStatus {
     Undone = 3,
 }
 
+/// Why no item of a batch is run.
+struct BatchRefusal {
+    /// The item that reports the failure. It is the first one if the cause is an option of the batch.
+    index: usize,
+    failure: Failure,
+}
+
+impl<E: Into<Failure>> From<E> for BatchRefusal {
+    fn from(error: E) -> Self {
+        Self { index: 0, failure: error.into() }
+    }
+}
+
 struct Batch<'a> {
     version: Version,
     /// The items, each with the number of its operation.
@@ -128,16 +141,23 @@ impl<'a> Batch<'a> {
             .iter()
             .map(|(operation, _)| self.labeled(new_client(), *operation))
             .collect();
-        let mut refusal = self.check_options(&clients).await.err();
+        let (first, mut refusal) = match self.check_options(&clients).await {
+            Ok(()) => (0, None),
+            Err(BatchRefusal { index, failure }) => (index, Some(failure)),
+        };
 
-        let mut results = Vec::new();
+        // The items before a refused one are not run.
+        let mut results: Vec<_> = self.items[..first]
+            .iter()
+            .map(|(_, item)| batch_item(Some(item), ResultStatus::Undone, []))
+            .collect();
         let mut size = message(self.version, now_s, Vec::new()).encoded_len();
         let mut placeholder = None;
         let mut created = CreatedObjects::default();
         let mut problem = None;
         let mut is_node_unavailable = false;
 
-        for (&(operation, item), client) in self.items.iter().zip(&clients) {
+        for (&(operation, item), client) in self.items.iter().zip(&clients).skip(first) {
             let used_bytes = size + result_item(Some(item), Ok(Vec::new())).encoded_len();
             let outcome = match &refusal {
                 Some(failure) => Err(failure.clone()),
@@ -147,7 +167,7 @@ impl<'a> Batch<'a> {
                 Ok(fields) if self.on_error == Some(UNDO) && creates(operation) => {
                     created.add(fields, client)
                 }
-                Err(failure) if refusal.is_none() || results.is_empty() => {
+                Err(failure) if refusal.is_none() || results.len() == first => {
                     client.record_refusal(failure.cause).await
                 }
                 _ => {}
@@ -231,11 +251,11 @@ impl<'a> Batch<'a> {
     }
 
     /// Refuses the whole batch, before any change, if one of its options cannot be honored.
-    async fn check_options(&self, clients: &[InProcessClient]) -> Result<(), Failure> {
+    async fn check_options(&self, clients: &[InProcessClient]) -> Result<(), BatchRefusal> {
         for (_, item) in &self.items {
             for extension in item.all(Tag::MessageExtension) {
                 if extension.optional(Tag::CriticalityIndicator, Item::boolean)? == Some(true) {
-                    return Err(Failure::unsupported("a critical message extension"));
+                    return Err(Failure::unsupported("a critical message extension").into());
                 }
             }
         }
@@ -252,7 +272,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Creates and destroys the batch's objects in a dry run, since a role or a policy may allow only the first step.
-    async fn try_creations(&self, clients: &[InProcessClient]) -> Result<(), Failure> {
+    async fn try_creations(&self, clients: &[InProcessClient]) -> Result<(), BatchRefusal> {
         let dry_run = DryRun::default();
         let mut created = CreatedObjects::default();
         for (index, &(operation, item)) in self.items.iter().enumerate() {
@@ -262,12 +282,9 @@ impl<'a> Batch<'a> {
 
             let client = clients[index].attaching(dry_run.clone());
             let outcome = self.run_item(operation, item, &mut None, 0, &client).await;
-            let fields = outcome.map_err(|failure| Failure {
-                message: format!(
-                    "nothing was run, because item {} would fail: {failure}",
-                    index + 1
-                ),
-                ..failure
+            let fields = outcome.map_err(|failure| {
+                let message = format!("nothing was run, because this item would fail: {failure}");
+                BatchRefusal { index, failure: Failure { message, ..failure } }
             })?;
             created.add(&fields, &client);
         }
@@ -277,7 +294,8 @@ impl<'a> Batch<'a> {
             false => ResultReason::FeatureNotSupported.with(format!(
                 "nothing was run, because a creation could not be undone ({failure}); use the batch option Stop"
             )),
-        })
+        })?;
+        Ok(())
     }
 
     /// Undoes the items that have succeeded, and replaces their results, so that the client gets no key that is destroyed.

@@ -85,7 +85,9 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
         Command::SetPublication(set) => keys::publishes(step, set),
         Command::UseKey(_) => has_guarded_effect() && !objects::is_by_owner(step, who),
         Command::UpdateObject(update) => {
-            objects::renames(step, who, update) || has_guarded_effect()
+            objects::renames(step, who, update)
+                || objects::widens_use(step, who, update)
+                || has_guarded_effect()
         }
         Command::SetVersionEnabled(_)
         | Command::SetVersionLimit(_)

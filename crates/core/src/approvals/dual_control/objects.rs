@@ -5,12 +5,12 @@ use crate::access::caller::CredentialRef;
 use crate::access::credentials::PIN_PREFIX;
 use crate::access::roles::Action;
 use crate::access::{AccessLookup, Authenticated};
-use crate::approvals::ApprovalState;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
-use crate::limits;
-use crate::machine::command::{Command, CreateKey, UpdateObject};
+use crate::keys::object::clients::client_credential;
+use crate::keys::object::migration;
+use crate::machine::command::{CreateKey, ObjectChange, UpdateObject};
 use crate::machine::context::ApplyContext;
 use crate::state::State;
 
@@ -18,7 +18,9 @@ use crate::state::State;
 pub fn is_own_object(facts: &dyn AccessLookup, who: &Authenticated, key: &KeyRecord) -> bool {
     key.object.is_some()
         && who.credential().is_some_and(is_pin)
-        && is_at_home(facts, who, key.instance, key.ring)
+        && facts
+            .principal(who.caller().principal())
+            .is_some_and(|client| client.is_client_of(key.instance, key.ring))
 }
 
 /// Whether the caller's deletion of `key` hides it at once, and waits for approval afterwards. Hiding disables the key, so a
@@ -48,7 +50,9 @@ pub(super) fn plants(step: &ApplyContext, who: &Authenticated, create: &CreateKe
     if create.linked_key().is_some() {
         return true;
     }
-    if continues_migration(step, create) {
+    if create.provenance().is_some()
+        && migration::of_caller(step, create.instance, create.ring).is_some()
+    {
         return false;
     }
 
@@ -66,24 +70,13 @@ pub(super) fn renames(step: &ApplyContext, who: &Authenticated, update: &UpdateO
     update.change.is_of_attribute() && !is_by_owner(step, who)
 }
 
-/// Whether two people have recently approved that the caller moves another server's objects into this key ring. Approvers cannot
-/// check imported bytes, so a request for each of a thousand objects would add nothing.
-fn continues_migration(step: &ApplyContext, create: &CreateKey) -> bool {
-    if create.provenance().is_none() {
-        return false;
-    }
+/// Whether somebody other than its client moves a date so that an object can be used sooner or longer, as a reinstatement would.
+pub(super) fn widens_use(step: &ApplyContext, who: &Authenticated, update: &UpdateObject) -> bool {
+    let ObjectChange::SetDate(kind, at_ms) = update.change else { return false };
+    let status = step.key.as_ref().and_then(KeyRecord::object_status);
 
-    let is_recent =
-        |at_ms: u64| step.time.approvals_ms().saturating_sub(at_ms) < limits::MIGRATION_MS;
-    let is_start = |first: &CreateKey| {
-        first.ring == create.ring && first.provenance().is_some_and(|from| from.starts_migration)
-    };
-    step.read().approvals_of(step.principal).iter().any(|request| {
-        matches!(request.state, ApprovalState::Executed { .. })
-            && request.takes_two == Some(true)
-            && request.over_ms.is_some_and(is_recent)
-            && matches!(request.command(), Command::CreateKey(first) if is_start(&first))
-    })
+    status.is_some_and(|status| status.dates().is_widened_by(kind, at_ms))
+        && !is_by_owner(step, who)
 }
 
 fn is_by_client_of(
@@ -92,28 +85,9 @@ fn is_by_client_of(
     instance: InstanceId,
     ring: RingId,
 ) -> bool {
-    let state = step.read();
-    let is_pinned = match who.credential() {
-        Some(CredentialRef::Approval(id)) => {
-            state.approval(*id).is_some_and(|request| is_pin(&request.credential))
-        }
-        credential => credential.is_some_and(is_pin),
-    };
-
-    is_pinned && is_at_home(&state, who, instance, ring)
+    client_credential(&step.read(), who, instance, ring).as_ref().is_some_and(is_pin)
 }
 
 fn is_pin(credential: &CredentialRef) -> bool {
     matches!(credential, CredentialRef::Certificate(id, _) if id.starts_with(PIN_PREFIX))
-}
-
-fn is_at_home(
-    facts: &dyn AccessLookup,
-    who: &Authenticated,
-    instance: InstanceId,
-    ring: RingId,
-) -> bool {
-    facts.principal(who.caller().principal()).is_some_and(|client| {
-        client.home_instance == Some(instance) && client.home_ring(instance) == Some(ring)
-    })
 }

@@ -15,7 +15,7 @@ use crate::keys::model::{ImportExportFlags, KeyRecord, UsageLimit};
 use crate::keys::object::PairCompletion;
 use crate::keys::object::provenance::Provenance;
 use crate::keys::object::replacement::{LinkedObject, Replacement};
-use crate::keys::object::{NewObject, attributes, names};
+use crate::keys::object::{NewObject, attributes, migration, names};
 use crate::keys::transit::NewTransitKey;
 use crate::keys::version_limit::check_version_limit;
 use crate::keys::wrapped_import::WrappedImport;
@@ -184,6 +184,9 @@ impl CommandRules for CreateKey {
         }
         if let Some(access) = access {
             access.write(step);
+        }
+        if let Some(provenance) = self.provenance() {
+            migration::record_import(step, who, self.instance, self.ring, provenance);
         }
         Ok(effect)
     }
@@ -390,6 +393,8 @@ impl CreateKey {
         if self.algorithm != Algorithm::Secret || gets_versions {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectBytes });
         }
+
+        object.dates.unwrap_or_default().check_order(object.active_from_ms)?;
         attributes::check(&object.attributes)
     }
 

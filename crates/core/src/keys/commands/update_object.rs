@@ -1,10 +1,11 @@
 //! Changing the attributes or the status of an object.
 
 use super::{ObjectChange, UpdateObject};
+use crate::approvals::ImpliedAction;
 use crate::approvals::description::format_values::{self, quoted};
 use crate::keys::lifecycle::KeyAction;
-use crate::keys::object::attributes::{self, Attribute};
-use crate::keys::object::{ObjectRecord, hide};
+use crate::keys::object::attributes::{self, Attribute, NAME};
+use crate::keys::object::{ObjectRecord, hide, name_move};
 use crate::keys::{decide, on_key};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
@@ -30,6 +31,7 @@ impl ObjectChange {
         match self {
             Self::AddAttribute(it) | Self::ModifyAttribute(it) => Some(&it.name),
             Self::DeleteAttribute(name, _) => Some(name),
+            Self::MoveName(..) | Self::RemoveName(..) => Some(NAME),
             Self::Activate(_)
             | Self::Revoke(..)
             | Self::SetDate(..)
@@ -56,10 +58,19 @@ impl ObjectChange {
                 all[at] = Attribute { is_fixed: false, ..new.clone() };
             }
             Self::DeleteAttribute(name, index) => drop(all.remove(position(all, name, *index)?)),
+            Self::RemoveName(name, index) => {
+                let at = position(all, NAME, *index)?;
+                if all[at].as_name() != Some(name.as_str()) {
+                    return Err(Refusal::NotFound { what: ObjectKind::Attribute });
+                }
+                all.remove(at);
+            }
+            // `name_move` splits it into a change of each object.
+            Self::MoveName(..) => {}
             Self::Activate(_) if status.is_deactivated(now_ms) || status.is_active(now_ms) => {
                 return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectActivated });
             }
-            Self::Activate(at_ms) => status.active_from_ms = Some(at_ms.unwrap_or(now_ms)),
+            Self::Activate(at_ms) => status.activate(*at_ms, now_ms)?,
             Self::Revoke(revocation, message) => {
                 LimitKind::DescriptionBytes
                     .check(message.len(), limits::REVOCATION_MESSAGE_BYTES)?;
@@ -108,7 +119,19 @@ impl CommandRules for UpdateObject {
             ObjectChange::SetDate(..) | ObjectChange::ReinstateWithoutDates => {
                 feature_levels::OBJECT_DATES
             }
+            ObjectChange::MoveName(..) | ObjectChange::RemoveName(..) => {
+                feature_levels::UNIQUE_NAMES
+            }
             _ => 1,
+        }
+    }
+
+    fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
+        match self.change {
+            ObjectChange::MoveName(_, key) => {
+                vec![ImpliedAction { key, action: Action::UpdateKey }]
+            }
+            _ => Vec::new(),
         }
     }
 
@@ -119,6 +142,12 @@ impl CommandRules for UpdateObject {
 
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Update, step.now_ms)?;
+            if let ObjectChange::MoveName(name, from) = &self.change {
+                let source = name_move::prepare(step, who, name, *from, key)?;
+                source.write(step, CommandName::UpdateObject);
+                return Ok(next);
+            }
+
             let object = key
                 .object
                 .as_mut()
@@ -141,6 +170,12 @@ impl CommandRules for UpdateObject {
                 }
                 ObjectChange::DeleteAttribute(name, index) => {
                     format!("remove the attribute {}[{index}] of {key}", quoted(name))
+                }
+                ObjectChange::RemoveName(name, index) => {
+                    format!("remove the name {} (index {index}) from {key}", quoted(name))
+                }
+                ObjectChange::MoveName(name, from) => {
+                    format!("move the name {} from {} to {key}", quoted(name), words.key(from))
                 }
                 ObjectChange::Activate(None) => format!("activate {key}"),
                 ObjectChange::Activate(Some(at_ms)) => {

@@ -6,6 +6,9 @@ use minicbor::{Decode, Encode};
 use super::ObjectStatus;
 use crate::machine::outcome::{KeyKindProblem, Refusal};
 
+/// The last second of the year 9999. Clients use it for "never", and the API has no later time.
+pub const LAST_DATE_MS: u64 = 253_402_300_799_000;
+
 /// The dates of an object besides its activation, in cluster time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ObjectDates {
@@ -62,6 +65,28 @@ impl ObjectDates {
         self.first_end_ms().is_some_and(|end_ms| end_ms <= now_ms)
     }
 
+    /// Checks the order that KMIP prescribes, in the whole seconds that clients see.
+    ///
+    /// # Errors
+    /// Two dates are out of order.
+    pub fn check_order(self, active_from_ms: Option<u64>) -> Result<(), Refusal> {
+        check_pair(active_from_ms, self.process_from_ms)?;
+        check_pair(active_from_ms, self.active_until_ms)?;
+        self.check_ends()
+    }
+
+    pub(super) fn check_ends(self) -> Result<(), Refusal> {
+        check_pair(self.protect_until_ms, self.active_until_ms)
+    }
+
+    /// Whether the new value of a date allows a use that the present one forbids.
+    pub(crate) fn is_widened_by(mut self, kind: DateKind, at_ms: u64) -> bool {
+        self.date_mut(kind).is_some_and(|present_ms| match kind {
+            DateKind::ProcessStart => at_ms < present_ms,
+            DateKind::ProtectStop | DateKind::Deactivation => at_ms > present_ms,
+        })
+    }
+
     /// Returns the dates that are set.
     pub(crate) fn each(mut self) -> impl Iterator<Item = (DateKind, u64)> {
         let kinds = [DateKind::ProcessStart, DateKind::ProtectStop, DateKind::Deactivation];
@@ -98,13 +123,28 @@ impl ObjectStatus {
     ) -> Result<(), Refusal> {
         let mut dates = self.dates();
         let previous = dates.date_mut(kind).replace(at_ms);
+        if previous == Some(at_ms) {
+            return Ok(());
+        }
 
-        let is_final = self.is_deactivated(now_ms) || previous.is_some_and(|ms| ms <= now_ms);
-        if is_final && previous != Some(at_ms) {
+        if self.is_deactivated(now_ms) || previous.is_some_and(|ms| ms <= now_ms) {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectDateFinal });
+        }
+        match kind {
+            DateKind::ProcessStart => check_pair(self.active_from_ms, dates.process_from_ms)?,
+            DateKind::ProtectStop => dates.check_ends()?,
+            // Like a revocation, a deactivation can cut the other dates short.
+            DateKind::Deactivation => {}
         }
 
         self.dates = Some(dates);
+        Ok(())
+    }
+
+    /// Activates the object at a date, or else now. A Process Start Date that has passed does not prevent the latter.
+    pub(crate) fn activate(&mut self, at_ms: Option<u64>, now_ms: u64) -> Result<(), Refusal> {
+        ObjectDates { protect_until_ms: None, ..self.dates() }.check_order(at_ms)?;
+        self.active_from_ms = Some(at_ms.unwrap_or(now_ms));
         Ok(())
     }
 
@@ -114,5 +154,14 @@ impl ObjectStatus {
         dates.protect_until_ms.take_if(|until_ms| *until_ms <= now_ms);
         dates.active_until_ms.take_if(|until_ms| *until_ms <= now_ms);
         self.dates = dates.if_any();
+    }
+}
+
+fn check_pair(first_ms: Option<u64>, second_ms: Option<u64>) -> Result<(), Refusal> {
+    match first_ms.zip(second_ms) {
+        Some((first_ms, second_ms)) if first_ms / 1_000 > second_ms / 1_000 => {
+            Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectDateOrder })
+        }
+        _ => Ok(()),
     }
 }

@@ -1,12 +1,14 @@
-//! KMIP's ReKey: a new object takes over the names and dates of an existing one, and the two are linked.
+//! KMIP's ReKey: a new object takes over the names, dates and approval policy of an existing one, and the two are linked.
 //!
 //! All of that happens in the log entry that creates the new object, so a search by name always finds exactly one of the two.
 
 pub use super::Replacement;
 use super::attributes::{self, Attribute, AttributeValue, NAME};
-use super::dates::ObjectDates;
+use super::dates::{LAST_DATE_MS, ObjectDates};
 use super::{ObjectRecord, ObjectStatus};
 use crate::access::{self, Resource};
+use crate::approvals::roster::check_satisfiable;
+use crate::approvals::{PolicyInForce, policy_fact};
 use crate::ids::KeyId;
 use crate::keys::lifecycle::{KeyAction, KeyState};
 use crate::keys::{self, model::KeyRecord};
@@ -22,14 +24,11 @@ pub const TO_REPLACEMENT: u32 = 0x106;
 /// The `format` of the link from an object to the one that it replaces.
 pub const TO_REPLACED: u32 = 0x107;
 
-/// The last second of the year 9999. Clients use it for "never", and the API has no later time.
-const LAST_DATE_MS: u64 = 253_402_300_799_000;
-
-/// The change of an object to which a new one is linked, checked but not yet written.
+/// The change of a command's second object, checked but not yet written.
 pub(crate) struct LinkedObject {
     pub(crate) before: KeyRecord,
     pub(super) after: KeyRecord,
-    pub(super) link: Attribute,
+    pub(super) change: ObjectChange,
 }
 
 impl Replacement {
@@ -41,6 +40,8 @@ impl Replacement {
         new: &mut KeyRecord,
     ) -> Result<LinkedObject, Refusal> {
         let before = self.replaceable_key(step, who, new)?;
+        inherit_policy(step, &before, new)?;
+
         let mut after = before.clone();
         let (Some(old), Some(successor)) = (&mut after.object, &mut new.object) else {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::NoObject });
@@ -52,7 +53,7 @@ impl Replacement {
         let link = set_link(old, TO_REPLACEMENT, new.id.to_string())?;
         old.status.attribute_changes = old.status.attribute_changes.saturating_add(1);
 
-        Ok(LinkedObject { before, after, link })
+        Ok(LinkedObject { before, after, change: ObjectChange::AddAttribute(link) })
     }
 
     fn replaceable_key(
@@ -70,6 +71,9 @@ impl Replacement {
         }
         if is_replaced(&step.read(), &key) {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectReplaced });
+        }
+        if new.origin().exportable && !key.origin().exportable {
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::ReplacementExportable });
         }
         Ok(key)
     }
@@ -98,12 +102,26 @@ impl Replacement {
             protect_until_ms: own.protect_until_ms.or(copied.protect_until_ms.map(shift)),
             active_until_ms: own.active_until_ms.or(copied.active_until_ms.map(shift)),
         };
-        // The name would lead to a key that never encrypts, and whose dates the client cannot change.
-        if dates.has_ended(now_ms) && !own.has_ended(now_ms) {
+
+        // The name would lead to a key that never encrypts.
+        let start_ms = new.active_from_ms.or(activation_ms).or(old.active_from_ms);
+        let inherits_end_by = |at_ms: u64| dates.has_ended(at_ms) && !own.has_ended(at_ms);
+        if inherits_end_by(now_ms) {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectEnded });
         }
+        if start_ms.is_some_and(inherits_end_by) {
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::ReplacementEnded });
+        }
 
-        new.active_from_ms = new.active_from_ms.or(activation_ms).or(old.active_from_ms);
+        // Copied dates need no order among themselves, since a deactivation may have cut the others short.
+        if new.active_from_ms.is_none() {
+            own.check_order(start_ms)?;
+        }
+        if own.first_end_ms().is_some() {
+            dates.check_ends()?;
+        }
+
+        new.active_from_ms = start_ms;
         new.dates = dates.if_any();
         Ok(())
     }
@@ -112,14 +130,13 @@ impl Replacement {
 impl LinkedObject {
     /// Writes the object with an audit record of its own, which a search for that key finds.
     pub(crate) fn write(self, step: &mut ApplyContext, whole: CommandName) {
-        let Self { before, after, link } = self;
-        let change = ObjectChange::AddAttribute(link);
+        let Self { before, after, change } = self;
         let part = Command::UpdateObject(UpdateObject { key: before.id, change });
 
-        let facts_of_creation = std::mem::take(&mut step.result_facts);
+        let facts_of_whole = std::mem::take(&mut step.result_facts);
         keys::changed(step, &before, after, part.name());
         parts::audit(step, whole, &part, None);
-        step.result_facts = facts_of_creation;
+        step.result_facts = facts_of_whole;
     }
 }
 
@@ -134,7 +151,7 @@ impl ObjectRecord {
 /// Whether `key` is an object that links to a visible replacement in its key ring.
 pub fn is_replaced(state: &State<'_>, key: &KeyRecord) -> bool {
     let link = key.object.as_ref().and_then(|object| object.link(TO_REPLACEMENT));
-    link.and_then(|id| state.object_by_earlier_id(key.ring, &id).or(id.parse().ok().map(KeyId)))
+    link.and_then(|id| super::earlier_id::find(state, key.ring, &id))
         .and_then(|id| state.key(id))
         .is_some_and(|successor| successor.ring == key.ring && !is_hidden(&successor))
 }
@@ -159,6 +176,26 @@ fn is_hidden(key: &KeyRecord) -> bool {
 
 fn is_link(attribute: &Attribute, format: u32) -> bool {
     attribute.name == LINK && attribute.format == format
+}
+
+/// Gives `new` the approval policy of `old`, so that a client cannot shed it by rotating.
+fn inherit_policy(
+    step: &mut ApplyContext,
+    old: &KeyRecord,
+    new: &mut KeyRecord,
+) -> Result<(), Refusal> {
+    let Some(policy) = old.approvals.as_ref().filter(|_| old.approvals != new.approvals) else {
+        return Ok(());
+    };
+
+    // Approvers whose role is bound to the old key alone could not act on the new one.
+    let ring = Scope::Ring(new.instance, new.ring);
+    check_satisfiable(step, &PolicyInForce::of(ring, policy.clone()))?;
+
+    step.record_result("scope", &Scope::Key(new.id));
+    step.record_result(policy_fact::POLICY, &policy_fact::format(Some(policy)));
+    new.approvals = Some(policy.clone());
+    Ok(())
 }
 
 /// The names keep their indexes, by which clients modify them. Further names of the new object follow.

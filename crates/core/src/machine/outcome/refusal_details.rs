@@ -138,6 +138,20 @@ pub enum KeyKindProblem {
     #[error("is a KMIP object that has already been replaced")]
     #[n(26)]
     ObjectReplaced,
+    /// KMIP prescribes the order of an object's dates.
+    #[error(
+        "would have dates out of order: its Activation Date must not be later than its Process Start Date or Deactivation Date, nor its Protect Stop Date later than its Deactivation Date"
+    )]
+    #[n(27)]
+    ObjectDateOrder,
+    /// The replacement of an object would never encrypt.
+    #[error("has an end date that its replacement would reach before it becomes active")]
+    #[n(28)]
+    ReplacementEnded,
+    /// The replacement of an object would expose new data more than the old data.
+    #[error("cannot be exported, so its replacement must not be exportable either")]
+    #[n(29)]
+    ReplacementExportable,
 }
 
 /// Why a key's transit settings cannot change as requested.

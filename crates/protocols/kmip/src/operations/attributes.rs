@@ -9,12 +9,12 @@ use super::call::{Call, Outcome, timestamp};
 use crate::failure::{Failure, ResultReason};
 use crate::model::attribute::{Attribute, settable};
 use crate::model::attribute_table::{
-    ALWAYS_SENSITIVE, Access, DEACTIVATION_DATE, DIGEST, FRESH, LINK, NEVER_EXTRACTABLE,
-    POLICY_NAME, REVOCATION_REASON, has_default,
+    ACTIVATION_DATE, ALWAYS_SENSITIVE, Access, DIGEST, FRESH, LINK, NEVER_EXTRACTABLE, POLICY_NAME,
+    REVOCATION_REASON, has_default,
 };
 use crate::model::dates::{self, DateSetter};
 use crate::model::derived::{attributes_of, purpose};
-use crate::wire::{Item, Tag, Value};
+use crate::wire::{Item, Tag, Value, Version};
 
 /// How often an addition is repeated because a concurrent one has taken its index.
 const RETRIES: usize = 8;
@@ -46,8 +46,14 @@ fn is_sent_unasked(name: &str, object: &StoredObject) -> bool {
 
 pub(super) async fn list(call: &Call<'_>) -> Outcome {
     let object = call.object(Action::GetKey).await?;
-    let names: std::collections::BTreeSet<_> =
+    let mut names: std::collections::BTreeSet<_> =
         attributes_of(&object, call.version).into_iter().map(|it| it.name).collect();
+
+    // Clients go on to get all listed attributes, and PyKMIP cannot parse a Digest of version 1.0.
+    if call.version == Version(1, 0) {
+        names.remove(DIGEST);
+    }
+
     Ok([call.id_item()?]
         .into_iter()
         .chain(names.into_iter().map(|it| Item(Tag::AttributeName, Value::Text(it))))
@@ -67,7 +73,9 @@ pub(super) async fn add(call: &Call<'_>) -> Outcome {
 async fn try_add(call: &Call<'_>) -> Outcome {
     let mut new = Attribute::read(call.payload.field(Tag::Attribute)?)?;
     if let Some(setter) = dates::setter(&new.name) {
-        return set_date(call, setter, new).await;
+        let object = call.object(setter.action).await?;
+        check_date_is_new(&object, &new)?;
+        return set_date(call, object, setter, new).await;
     }
 
     let object = call.object(Action::UpdateKey).await?;
@@ -78,8 +86,7 @@ async fn try_add(call: &Call<'_>) -> Outcome {
         .map(|it| it.index.saturating_add(1))
         .max();
     if changeable(&new.name)? == Access::Single && new.index.is_some() {
-        return Err(ResultReason::IllegalOperation
-            .with(format!("the object already has {}; modify it", new.name)));
+        return Err(already_present(&new.name));
     }
     apply(call, object, Change::AddAttribute(new.to_stored()?), new).await
 }
@@ -87,7 +94,8 @@ async fn try_add(call: &Call<'_>) -> Outcome {
 pub(super) async fn modify(call: &Call<'_>) -> Outcome {
     let new = Attribute::read(call.payload.field(Tag::Attribute)?)?;
     if let Some(setter) = dates::setter(&new.name) {
-        return set_date(call, setter, new).await;
+        let object = call.object(setter.action).await?;
+        return set_date(call, object, setter, new).await;
     }
 
     let object = call.object(Action::UpdateKey).await?;
@@ -111,9 +119,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Outcome {
     let index = call.payload.optional(Tag::AttributeIndex, Item::count)?.map(|it| it as u32);
     let object = call.object(Action::UpdateKey).await?;
     if dates::is_date(name) {
-        return Err(
-            ResultReason::PermissionDenied.with(format!("the {name} cannot be deleted; modify it"))
-        );
+        return Err(not_deletable(name));
     }
     changeable(name)?;
     let stored =
@@ -135,15 +141,36 @@ fn changeable(name: &str) -> Result<Access, Failure> {
     }
 }
 
-async fn set_date(call: &Call<'_>, setter: DateSetter, date: Attribute) -> Outcome {
-    let change = (setter.change)(timestamp(date.value.time()?));
-    let object = call.object(setter.action).await?;
+fn already_present(name: &str) -> Failure {
+    ResultReason::IllegalOperation.with(format!("the object already has {name}; modify it"))
+}
 
-    // Like a revocation, a deactivation can cut the other dates short.
-    if date.name != DEACTIVATION_DATE {
-        dates::check_order(&date, &attributes_of(&object, call.version))?;
+fn not_deletable(name: &str) -> Failure {
+    ResultReason::PermissionDenied.with(format!("the {name} cannot be deleted; set another date"))
+}
+
+/// Refuses an addition that would overwrite a date. Clients of earlier releases may rely on that for the Activation Date.
+fn check_date_is_new(object: &StoredObject, date: &Attribute) -> Result<(), Failure> {
+    let seconds = timestamp(date.value.time()?).seconds;
+    let differs = dates::stored(object, &date.name).is_some_and(|own| own.seconds != seconds);
+
+    if differs && date.name != ACTIVATION_DATE {
+        return Err(already_present(&date.name));
     }
-    apply(call, object, change, date).await
+    Ok(())
+}
+
+async fn set_date(
+    call: &Call<'_>,
+    object: StoredObject,
+    setter: DateSetter,
+    date: Attribute,
+) -> Outcome {
+    match dates::seconds_of(&date)? {
+        Some(seconds) => apply(call, object, (setter.change)(timestamp(seconds)), date).await,
+        None if dates::stored(&object, &date.name).is_some() => Err(not_deletable(&date.name)),
+        None => Ok(vec![call.id_item()?, date.into_item(call.version)]),
+    }
 }
 
 async fn apply(

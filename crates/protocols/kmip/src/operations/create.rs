@@ -158,10 +158,10 @@ impl Draft {
     pub(super) fn new(kind: ObjectType, given: Vec<Attribute>) -> Result<Self, Failure> {
         let mut draft = Self { kind, attributes: vec![Attribute::new(OBJECT_TYPE, kind.item().1)] };
         for new in given {
-            if dates::is_date(&new.name) {
-                dates::check_order(&new, &draft.attributes)?;
-            } else {
+            if !dates::is_date(&new.name) {
                 settable(&new.name)?;
+            } else if dates::seconds_of(&new)?.is_none() {
+                continue;
             }
             if draft.attributes.iter().any(|it| it.name == new.name && it.value == new.value) {
                 continue;

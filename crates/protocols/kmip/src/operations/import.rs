@@ -52,10 +52,8 @@ const KEY_COMPROMISE: u32 = 2;
 
 pub(super) async fn import(call: &mut Call<'_>) -> Outcome {
     let identifier = call.payload.field(Tag::UniqueIdentifier)?.text()?;
-    if call.payload.optional(Tag::ReplaceExisting, Item::boolean)? == Some(true) {
-        return Err(ResultReason::FeatureNotSupported
-            .with("an object's bytes never change; leave out Replace Existing"));
-    }
+    // The value makes no difference, because an existing object is never replaced.
+    call.payload.optional(Tag::ReplaceExisting, Item::boolean)?;
     let request = import_request(identifier, Attribute::all_in(call.payload)?, call.payload)?;
 
     let response = vec![id_item(identifier.to_owned())];
@@ -70,7 +68,7 @@ pub(super) async fn import(call: &mut Call<'_>) -> Outcome {
 pub(crate) fn is_importable(attribute: &Attribute, others: &[Attribute]) -> bool {
     let name = &attribute.name;
     if dates::is_date(name) {
-        return dates::check_order(attribute, others).is_ok();
+        return dates::fits(attribute, others);
     }
     is_of_server(name) || (settable(name).is_ok() && attribute.to_stored().is_ok())
 }
@@ -111,11 +109,18 @@ pub(crate) fn import_request(
     });
     let mut object = Draft::new(kind, attributes)?.request(Source::Material(bytes))?;
 
+    // An assumed activation must not put the given dates out of order.
+    let given = object.dates.unwrap_or_default();
+    let first_date = [created_at, given.process_from, given.active_until]
+        .into_iter()
+        .flatten()
+        .min_by_key(|date| date.seconds);
+
     // PyKMIP's server stores the state without its dates. The epoch stands for now.
     object.active_from = object.active_from.or(match state {
         PRE_ACTIVE => None,
         ACTIVE => Some(Timestamp::default()),
-        _ => Some(created_at.unwrap_or_default()),
+        _ => Some(created_at.and(first_date).unwrap_or_default()),
     });
     Ok(v1::ImportObjectRequest {
         identifier: identifier.to_owned(),

@@ -9,6 +9,7 @@ use crate::failure::{Failure, ResultReason};
 use crate::limits::MAX_LOCATED;
 use crate::model::attribute::Attribute;
 use crate::model::attribute_table::{self, Access, LINK, Shape, USAGE_MASK};
+use crate::model::dates::UNDEFINED;
 use crate::model::derived::{attributes_of, purpose, state_attribute};
 use crate::wire::{Item, Tag, Value, Version};
 
@@ -142,6 +143,10 @@ fn matches(object: &v1::StoredObject, wanted: &[Attribute]) -> bool {
         present.push(state_attribute(object.status(), v1::KeyState::Enabled));
     }
     wanted.iter().all(|Attribute { name, value, .. }| {
+        if is_wanted_undefined(name, wanted) && present.iter().all(|own| own.name != *name) {
+            return true;
+        }
+
         present.iter().filter(|it| it.name == *name).any(|it| match (&it.value.1, &value.1) {
             (Value::Integer(has), Value::Integer(bits)) if name == USAGE_MASK => {
                 has & bits == *bits
@@ -162,4 +167,13 @@ fn matches(object: &v1::StoredObject, wanted: &[Attribute]) -> bool {
             (has, value) => has == value,
         })
     })
+}
+
+/// Whether the search is for objects without this date of the standard. In a range, the largest date is only the upper end.
+fn is_wanted_undefined(name: &str, wanted: &[Attribute]) -> bool {
+    let mut values = wanted.iter().filter(|attribute| attribute.name == name);
+
+    values.all(|attribute| attribute.value.1 == Value::DateTime(UNDEFINED))
+        && attribute_table::spec(name).is_some()
+        && !name.starts_with("x-")
 }

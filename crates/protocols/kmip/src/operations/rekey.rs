@@ -4,6 +4,7 @@ use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::Action;
 use conclave_core::keys::object::replacement::{TO_REPLACED, TO_REPLACEMENT};
 use conclave_core::machine::outcome::KeyKindProblem;
+use conclave_front::CallError;
 use conclave_proto::v1::create_object_request::Source;
 use conclave_proto::{rpc, v1};
 
@@ -40,21 +41,24 @@ pub(super) async fn rekey(call: &mut Call<'_>) -> Outcome {
 
     call.limit.check(1, &[])?;
     let instance = key.instance.parse().map_err(|_| Failure::no_object())?;
-    let client = call.client.clone().in_instance(instance);
-    let id = client.change::<rpc::CreateObject>(request).await.map_err(with_next_step)?.key_id;
+    let client = call.client.clone().in_instance(instance).with_errors(with_next_step);
+    let id = client.change::<rpc::CreateObject>(request).await?.key_id;
     Ok(vec![id_item(call.placeholder.insert(id).clone())])
 }
 
 /// The advice of the API names native calls, so a KMIP client does not get it.
-fn with_next_step(mut failure: Failure) -> Failure {
-    for (problem, next) in [
+fn with_next_step(error: CallError) -> Failure {
+    let steps = [
         (KeyKindProblem::ObjectReplaced, "; find the new key by its name, or by this key's Link"),
         (KeyKindProblem::ObjectEnded, "; give an Offset or new dates"),
-    ] {
-        if failure.message.ends_with(&problem.to_string()) {
-            failure.message.push_str(next);
-        }
-    }
+        (KeyKindProblem::ReplacementEnded, "; give new end dates"),
+        (KeyKindProblem::ObjectDateOrder, "; give all dates, since the others are copied"),
+        (KeyKindProblem::ReplacementExportable, "; leave out Extractable and Sensitive"),
+    ];
+    let step = steps.into_iter().find(|(problem, _)| error.has_problem(*problem));
+
+    let mut failure = Failure::from(error);
+    failure.message.extend(step.map(|(_, next)| next));
     failure
 }
 

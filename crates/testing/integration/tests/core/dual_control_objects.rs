@@ -13,11 +13,12 @@ use conclave_core::ids::ApprovalId;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::keys::object::NewObject;
+use conclave_core::keys::object::dates::DateKind;
 use conclave_core::limits::APPROVALS_PER_PRINCIPAL;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, Refusal};
 
-const PIN: [u8; 32] = [9; 32];
+pub const PIN: [u8; 32] = [9; 32];
 const NOT_ITS_OWN: CommandResult = Err(Refusal::PermissionDenied { action: Action::DeleteKey });
 
 /// Returns a cluster whose client db has the object `disk`. It also has a token, and a role beyond its home ring.
@@ -132,6 +133,32 @@ fn changing_what_a_client_finds_takes_two_unless_the_client_does_it() {
     waits(script.admin().send(move_to("foreign", ring_id("kmip"))));
     waits(script.admin().send(set_home_ring("db", "default", home().default_ring(), true)));
     waits(script.admin().send(add_credential("db", Credential::Certificate(pin_id(&[8; 32])))));
+}
+
+#[test]
+fn one_person_can_tighten_a_date_but_only_two_or_the_client_can_relax_it() {
+    for (kind, [loose, tight]) in [
+        (DateKind::ProcessStart, [1, 2]),
+        (DateKind::ProtectStop, [2, 1]),
+        (DateKind::Deactivation, [2, 1]),
+    ] {
+        let mut script = with_client(ApprovalPreset::DualControl);
+        let now_ms = script.time().at_ms;
+        let set =
+            |days: u64| update_object("disk", ObjectChange::SetDate(kind, now_ms + days * DAY));
+        for days in [loose, tight, tight] {
+            assert!(matches!(script.admin().send(set(days)), Ok(Effect::Key { .. })), "{kind:?}");
+        }
+
+        let mut unattended = script.clone();
+        client(&mut unattended).send(set(loose)).unwrap();
+        let relaxed = unattended.key("disk").object_status();
+
+        let request = waits(script.admin().send(set(loose)));
+        assert_ne!(script.key("disk").object_status(), relaxed);
+        script.by("mary").send(approve(request)).unwrap();
+        assert_eq!(script.key("disk").object_status(), relaxed);
+    }
 }
 
 #[test]

@@ -130,6 +130,37 @@ fn a_policy_of_the_object_covers_its_replacement_and_its_dates() {
 }
 
 #[test]
+fn a_replacement_keeps_the_policy_of_the_object() {
+    let mut script = with_object();
+    let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::DeleteKey].into()));
+    script.admin().send(set_policy(Scope::Key(key_id("old")), Some(policy))).unwrap();
+    script.admin().send(create("new", replacing("old"))).unwrap();
+    assert_eq!(script.key("new").approvals, script.key("old").approvals);
+
+    let request = waits(script.admin().delete("new"));
+    script.by("mary").send(approve(request)).unwrap();
+    assert!(script.key("new").deletion.is_some());
+}
+
+#[test]
+fn no_command_stores_a_date_out_of_order() {
+    let mut script = company();
+    let at_ms = script.time().at_ms + DAY;
+    let dates = Some(ObjectDates { active_until_ms: Some(at_ms), ..Default::default() });
+    let object = |from_ms| NewObject { active_from_ms: Some(from_ms), dates, ..Default::default() };
+    script.admin().send(create("old", object(at_ms - HOUR))).unwrap();
+
+    for command in [
+        create("new", object(at_ms + HOUR)),
+        update_object("old", ObjectChange::Activate(Some(at_ms + HOUR))),
+        set_date(DateKind::ProcessStart, at_ms - 2 * HOUR),
+        set_date(DateKind::ProtectStop, at_ms + HOUR),
+    ] {
+        assert_eq!(script.admin().send(command), refused(KeyKindProblem::ObjectDateOrder));
+    }
+}
+
+#[test]
 fn a_date_can_change_until_the_instant_at_which_it_is_reached() {
     for kind in [DateKind::ProcessStart, DateKind::ProtectStop, DateKind::Deactivation] {
         let mut script = with_object();

@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 const HOUR_S: u64 = 3_600;
 const ACTIVE: &str = "enum:2";
 const DEACTIVATED: &str = "enum:3";
+const INVALID_FIELD: &str = r#""ResultReason":"enum:7""#;
+const ILLEGAL_OPERATION: &str = r#""ResultReason":"enum:11""#;
 const DATES: [&str; 4] =
     ["Activation Date", "Process Start Date", "Protect Stop Date", "Deactivation Date"];
 
@@ -176,6 +178,61 @@ async fn rekey_copies_the_dates_or_moves_them_by_its_offset() {
 }
 
 #[tokio::test]
+async fn rekey_checks_the_requested_dates_against_the_copied_ones() {
+    let client = Client::new().await;
+    let id = client.create_with_dates().await;
+
+    for (name, date, cause) in [
+        ("Activation Date", client.in_hours(2), "before it becomes active; give new end dates"),
+        ("Process Start Date", "time:5".to_owned(), "give all dates"),
+        ("Protect Stop Date", client.in_hours(4), "give all dates"),
+        ("Deactivation Date", client.in_hours(1), "give all dates"),
+    ] {
+        client.on(&id, "ReKey", with_template(&[attribute(name, date)])).await.is(400).has(cause);
+    }
+
+    // A deactivation before the Protect Stop Date does not prevent a rotation.
+    let sooner = json!({"Attribute": attribute("Deactivation Date", client.in_hours(1))});
+    client.on(&id, "ModifyAttribute", sooner).await.is(200);
+    client.on(&id, "ReKey", json!({})).await.is(200);
+}
+
+#[tokio::test]
+async fn an_addition_can_repeat_a_date_but_not_overwrite_it() {
+    let client = Client::new().await;
+    let id = client.create_with_dates().await;
+
+    for name in &DATES[1..] {
+        let other = json!({"Attribute": attribute(name, client.in_hours(0))});
+        let same = json!({"Attribute": attribute(name, client.value(&id, name).await)});
+        client.on(&id, "AddAttribute", other).await.is(400).has(ILLEGAL_OPERATION);
+        client.on(&id, "AddAttribute", same).await.is(200);
+    }
+}
+
+#[tokio::test]
+async fn the_largest_date_stands_for_no_date() {
+    let client = Client::new().await;
+    let undefined = |name: &str| attribute(name, format!("time:{}", i64::MAX));
+    let dated = client.create_with_dates().await;
+    let undated = id_of(client.create(&DATES.map(undefined)).await);
+
+    for name in DATES {
+        let change = json!({"Attribute": undefined(name)});
+        client.on(&undated, "AddAttribute", change.clone()).await.is(200);
+        client.on(&dated, "ModifyAttribute", change).await.is(400).has("cannot be deleted");
+
+        assert_eq!(client.value(&undated, name).await, Value::Null, "{name}");
+        assert_eq!(client.locate(undefined(name)).await, undated, "{name}");
+        assert_eq!(client.locate(json!([attribute(name, "time:1"), undefined(name)])).await, dated);
+
+        let too_late = attribute(name, "time:253402300800");
+        client.create(&[too_late]).await.is(400).has(&format!("{name} must not be after"));
+    }
+    assert_eq!(client.locate(undefined("x-date")).await, Value::Null);
+}
+
+#[tokio::test]
 async fn the_dates_govern_the_state_and_the_ciphers_but_never_get() {
     let client = Client::new().await;
     let id = client.create_with_dates().await;
@@ -205,7 +262,7 @@ async fn dates_must_be_in_order_and_the_earliest_end_is_the_deactivation_date() 
     let client = Client::new().await;
     for [earlier, later] in [[0, 1], [0, 3], [2, 3]] {
         let dates = [attribute(DATES[earlier], "time:9"), attribute(DATES[later], "time:8")];
-        client.create(&dates).await.is(400).has("must not be later");
+        client.create(&dates).await.is(400).has("must not be later").has(INVALID_FIELD);
     }
 
     let id = id_of(client.create(&[]).await);
@@ -214,9 +271,12 @@ async fn dates_must_be_in_order_and_the_earliest_end_is_the_deactivation_date() 
         .await;
     let expiry = "time:4102444800";
     let sooner = client.in_hours(1);
-    for (set, reported) in [("time:5000000000", expiry), (sooner.as_str(), sooner.as_str())] {
+    for (operation, set, reported) in [
+        ("AddAttribute", "time:5000000000", expiry),
+        ("ModifyAttribute", sooner.as_str(), sooner.as_str()),
+    ] {
         client
-            .on(&id, "AddAttribute", json!({"Attribute": attribute("Deactivation Date", set)}))
+            .on(&id, operation, json!({"Attribute": attribute("Deactivation Date", set)}))
             .await
             .is(200);
         assert_eq!(client.value(&id, "Deactivation Date").await, reported);
@@ -252,7 +312,7 @@ async fn each_version_gets_the_attributes_that_it_defines() {
         for (name, first) in since {
             let has = [&listed, &asked, &unasked]
                 .map(|reply| reply.text().contains(&format!("{name:?}")));
-            assert_eq!(has, [minor >= first, minor >= first, false], "{name} in 1.{minor}");
+            assert_eq!(has, [minor >= first.max(1), minor >= first, false], "{name} in 1.{minor}");
         }
     }
 }
@@ -275,6 +335,8 @@ async fn a_search_finds_what_the_server_has_set_and_only_generated_keys_have_a_d
         assert_eq!(client.locate(attribute(name, name != "Extractable")).await, closed, "{name}");
     }
 
+    let opened = with_template(&[attribute("Extractable", true), attribute("Sensitive", false)]);
+    client.on(&closed, "ReKey", opened).await.is(400).has("either; leave out Extractable");
     let successor = id_of(client.on(&closed, "ReKey", json!({})).await);
     client.on(&successor, "Get", json!({})).await.is(400).has("export");
 

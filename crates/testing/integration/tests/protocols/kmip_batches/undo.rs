@@ -71,8 +71,8 @@ async fn a_batch_that_cannot_be_undone_is_refused_before_any_change() {
         (vec![on_old(Destroy)], "unsupported"),
         (vec![on_old(Operation::ReKey)], "unsupported"),
         (vec![locate(&[named("old")]), bare(Activate)], "unsupported"),
-        (vec![create(&[named("old")])], "invalid"),
-        (vec![create(&[named("new")])], "invalid"),
+        (vec![create(&[named("old")])], "undone invalid"),
+        (vec![create(&[named("new")])], "undone invalid"),
     ] {
         let items = [vec![create(&[named("new")])], middle, vec![bare(Get)]].concat();
         assert_eq!(outcomes(&client.batch(UNDO, &items).await), expected, "{items:?}");
