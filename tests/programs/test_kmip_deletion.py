@@ -8,6 +8,7 @@ import subprocess
 from kmip_support import Client, creation, named, start
 from support import CONCLAVE, wait
 
+AWAITS_APPROVAL = 4
 QUESTION = b"Type yes: "
 FACTS = ['object "master"', "status Active", "Clients: db, standby.", "Last fetch: db at", "does not mean disuse"]
 
@@ -49,6 +50,7 @@ def test_deleting_an_active_object_warns_asks_and_raises_an_alarm(site):
         site.run("key", "impact", uid).stdout,
         site.run("key", "disable", "--ring", "kmip-db", "--dry-run").stderr,
         declined_prompt(site, "key", "delete", uid),
+        site.run("key", "disable", uid, "--yes").stderr,
         site.run("-o", "json", "key", "delete", uid, "--yes").stderr,
     ]:
         assert all(fact in shown for fact in FACTS), shown
@@ -67,3 +69,11 @@ def test_deleting_an_active_object_warns_asks_and_raises_an_alarm(site):
     site.run("instance", "create", "shop")
     site.run("--instance", "shop", "kmip", "create", "disk", "--ring", "default")
     assert "has KMIP objects" in site.run("instance", "close", "shop", "--yes", check=False).stderr
+
+    guarded = client.new(creation(named("guarded")), activate=True)
+    for approver in "mary", "max":
+        site.principal(approver, "cluster", "Manager")
+    site.run("policy", "set", "cluster", "--preset", "dual-control")
+    waiting = site.run("key", "delete", guarded, "--yes", check=False)
+    assert waiting.returncode == AWAITS_APPROVAL
+    assert "Clients: db, standby." in waiting.stderr and "approval withdraw" in waiting.stderr

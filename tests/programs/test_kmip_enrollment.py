@@ -36,7 +36,7 @@ def suggested_renewal(site, name):
 
 def test_each_kind_of_certificate(site):
     start(site)
-    site.run("kmip", "enroll", "rsa", "--rsa", "--pki", "pki")
+    site.run("kmip", "enroll", "rsa", "--rsa", "--pki", "pki", "--port", "20983")
     assert "rsaEncryption" in site.execute("openssl", "x509", "-in", "rsa/client.pem", "-text").stdout
     claims = ["-addext", "subjectAltName=URI:conclave://test/operator/operator", "-addext", "basicConstraints=CA:true"]
     own_request(site, "csr", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", *claims)
@@ -69,6 +69,9 @@ def test_each_kind_of_certificate(site):
     ]:
         assert f"kmip enroll {name} --instance default {options}" in " ".join(suggested_renewal(site, name))
         works(site, name)
+
+    assert suggested_renewal(site, "rsa")[-2:] == ["--port", "20983"]
+    assert "--port" not in suggested_renewal(site, "db")
 
     without_token = {name: it for name, it in site.environment.items() if "TOKEN" not in name}
     as_client = ["--client-cert", "rsa/client.pem", "--client-key", "rsa/client.key"]

@@ -113,9 +113,15 @@ fn pin(request: &v1::OnboardPrincipalRequest) -> Result<Option<DescribedPin>, Ap
     let origin = CertificateOrigin::ALL.into_iter().find(|known| known.as_str() == given.origin);
     let origin = origin.ok_or_else(|| invalid("origin must be client, csr, self-signed or ca"))?;
 
+    let port = u16::try_from(given.port).map_err(|_| invalid("port must be at most 65535"))?;
+    let port = (port != 0).then_some(port);
+
     // A certificate is valid throughout its last second.
     let validity = Validity { since_ms, until_ms: last_ms.saturating_add(1_000) };
-    Ok(Some(DescribedPin { sha256, details: PinDetails { validity, origin, is_rsa: given.rsa } }))
+    Ok(Some(DescribedPin {
+        sha256,
+        details: PinDetails { validity, origin, is_rsa: given.rsa, port },
+    }))
 }
 
 fn token(request: &v1::OnboardPrincipalRequest) -> Result<Option<NewToken>, ApiError> {

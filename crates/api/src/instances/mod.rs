@@ -225,7 +225,7 @@ impl InstancesService {
         let mut instance = render::instance(&state, &point.view, &record);
         if call.lookup_purpose.is_none() {
             instance.closing_warning =
-                conclave_service::keys::holders::closing_warning(&state, record.id)
+                conclave_service::keys::holders::closing_warning(&state, &point.view, record.id)
                     .unwrap_or_default();
         }
         Ok(v1::InstanceAnswer {

@@ -16,6 +16,7 @@ use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
+use conclave_service::keys::holders::{deletion_warning, disabling_warning};
 use conclave_service::keys::row_warnings::RowRisk;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{Mutation, PrepareContext};
@@ -58,8 +59,12 @@ impl KeysService {
         call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::DisableKey>(&request)?;
+        let key = validate::key(&request.key)?;
+
+        let change = KeyChangeRequest { asked, key: &key, action: Action::DisableKey };
         let command = |key| Command::DisableKey(DisableKey { key });
-        self.transition_key::<rpc::DisableKey>(call, request, Action::DisableKey, command).await
+        self.stop_with_warning(call, change, disabling_warning, &command).await
     }
 
     pub(super) async fn cancel_deletion(
@@ -172,7 +177,7 @@ impl KeysService {
         let action = Action::DeleteKey;
         let risk = RowRisk::of_deletion(aliases);
         let change = KeyChangeRequest { asked, key: &key, action };
-        self.delete_with_warning(call, change, &|key| {
+        self.stop_with_warning(call, change, deletion_warning, &|key| {
             Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms })
         })
         .await
@@ -191,7 +196,7 @@ impl KeysService {
             return Err(ApiError::field("successor", "expected a key ID (UUID)"));
         };
         let change = KeyChangeRequest { asked, key: &key, action: Action::DeleteKey };
-        self.delete_with_warning(call, change, &|key| {
+        self.stop_with_warning(call, change, deletion_warning, &|key| {
             Command::ReplaceKey(ReplaceKey { key, successor })
         })
         .await

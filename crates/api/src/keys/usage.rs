@@ -34,7 +34,7 @@ impl KeysService {
         let period = last.is_some().then_some(USAGE_DAYS);
         Ok(v1::UsageAnswer {
             usage_gaps: usage_gaps(&state, &key, point.now, period),
-            holders: Some(holders::of_key(&state, &key, now_ms, ObjectName::Withheld)),
+            holders: Some(holders::of_key(&state, &key, &point, ObjectName::Withheld)),
             last_used_at: last.as_ref().map(|last| time::timestamp(last.at_ms)),
             days: days.iter().flat_map(|record| day(&point.view, record)).collect(),
             data_keys: last.map_or(0, |last| last.data_keys_since_yesterday(now_ms)),

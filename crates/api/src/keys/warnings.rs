@@ -1,28 +1,29 @@
-//! Adds the warnings about stored rows and deleted objects to the response to a change.
+//! Adds the warnings about stored rows and KMIP objects to the response to a change.
 
 use super::KeysService;
 use super::state_and_metadata::KeyChangeRequest;
 use conclave_core::ids::KeyId;
+use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::Command;
 use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
-use conclave_service::keys::holders::deletion_warning;
 use conclave_service::keys::row_warnings::RowRisk;
 use conclave_service::request::call_context::CallContext;
+use conclave_service::request::read_point::ViewAndTime;
 use std::sync::OnceLock;
 
 impl KeysService {
-    /// Runs a command that deletes a key, and warns if a client may still need that key as an object.
-    pub(super) async fn delete_with_warning(
+    /// Runs a command that disables or deletes a key, and warns if a client may still need that key as an object.
+    pub(super) async fn stop_with_warning(
         &self,
         call: &CallContext,
         change: KeyChangeRequest<'_>,
+        warning: fn(&State<'_>, &KeyRecord, &ViewAndTime) -> Option<String>,
         command: &(dyn Fn(KeyId) -> Command + Send + Sync),
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let warning_in = |state: &State<'_>, id: KeyId| {
-            deletion_warning(state, &state.key(id)?, self.ctx.local().now.at_ms)
-        };
+        let warning_in =
+            |state: &State<'_>, id: KeyId| warning(state, &state.key(id)?, &self.ctx.local());
 
         // The warning is written first, because a deletion policy can purge the key at once.
         let prepared = OnceLock::new();

@@ -326,8 +326,15 @@ fn credential_json(credential: &v1::Credential) -> Value {
 }
 
 fn credential_text(credential: &v1::Credential) -> String {
+    credential_text_at(credential, jiff::Timestamp::now().as_second())
+}
+
+fn credential_text_at(credential: &v1::Credential, now_s: i64) -> String {
+    let has_expired = credential.expires_at.is_some_and(|end| end.seconds < now_s);
+    let verb = if has_expired { "expired" } else { "expires" };
+
     let expiry = time_text(credential.expires_at);
-    let expiry = expiry.map(|time| format!(", expires {time}")).unwrap_or_default();
+    let expiry = expiry.map(|time| format!(", {verb} {time}")).unwrap_or_default();
     let used = time_text(credential.last_used_at);
     let used = used.map(|time| format!(", last used {time}")).unwrap_or_default();
     format!("{}  {}{expiry}{used}\n", credential.kind, credential.id)
@@ -368,10 +375,13 @@ mod tests {
             ], "email": null,
             "home_rings": [{"instance": "shop", "ring": "till", "deleted": false}]})
         );
-        assert!(
-            principal_text(&principal).contains(
-                "token  t1, expires 2026-11-21T10:00:00Z, last used 2026-11-21T09:00:00Z"
-            )
-        );
+        assert!(principal_text(&principal).contains("token  t1, expire"));
+
+        for (now_s, verb) in [(1_795_255_199, "expires"), (1_795_255_201, "expired")] {
+            assert_eq!(
+                credential_text_at(&principal.credentials[0], now_s),
+                format!("token  t1, {verb} 2026-11-21T10:00:00Z, last used 2026-11-21T09:00:00Z\n")
+            );
+        }
     }
 }

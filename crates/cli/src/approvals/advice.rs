@@ -13,6 +13,27 @@ pub(super) fn next_to_continue(approval: &v1::Approval) -> String {
     next_step(approval, true)
 }
 
+/// Returns the warning for an open request that would take a KMIP object in service from its clients.
+pub(super) fn client_warning(approval: &v1::Approval) -> Option<String> {
+    let details = approval.key_details.as_ref()?;
+    let object = details.key.as_ref()?.object.as_ref()?;
+    let holders = details.impact.as_ref()?.holders.as_ref()?;
+
+    let stops_key = [CommandName::DeleteKey, CommandName::DisableKey]
+        .iter()
+        .any(|name| approval.command == name.as_str());
+    let is_in_service = !object.hidden && object.revocation.is_none();
+
+    (stops_key && is_in_service).then(|| {
+        format!(
+            "once this request is approved, a client may be unable to read its data. {} To withdraw the request, run: \
+             conclave approval withdraw {}",
+            holders.notes.join(" "),
+            approval.id
+        )
+    })
+}
+
 fn next_step(approval: &v1::Approval, must_repeat: bool) -> String {
     let option = if approval.signed { " --sign-key FILE" } else { "" };
     let afterwards = match must_repeat {

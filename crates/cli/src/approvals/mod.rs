@@ -291,6 +291,9 @@ async fn show_with_advice(
 ) -> CliResult {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
     reason::warn_if_not_shown(&approval, globals);
+    if let Some(warning) = advice::client_warning(&approval) {
+        output::warn(&warning);
+    }
 
     let next = advise(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });

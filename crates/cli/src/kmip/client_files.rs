@@ -12,6 +12,7 @@ use crate::io::text_file;
 use crate::pki::pinned::ClientCertificate;
 
 pub(super) const CERTIFICATE: &str = "client.pem";
+pub(super) const DEFAULT_PORT: u16 = 5696;
 const PYKMIP_CONFIG: &str = "pykmip.conf";
 /// Marks a directory whose certificate has been pinned, so that a repeated command cannot undo a revocation.
 pub(super) const ENROLLED: &str = ".enrolled";
@@ -70,6 +71,13 @@ pub(super) fn origin(dir: &Path, is_self_issued: bool) -> CertificateOrigin {
         (false, true) => CertificateOrigin::Ca,
         (false, false) => CertificateOrigin::Csr,
     }
+}
+
+/// Returns the port of the configuration in `dir`, unless it is the default. A repeated enrollment need not pass it again.
+pub(super) fn custom_port(dir: &Path) -> Option<u16> {
+    let config = std::fs::read_to_string(dir.join(PYKMIP_CONFIG)).ok()?;
+    let port = config.lines().find_map(|line| line.strip_prefix("port="))?;
+    port.trim().parse().ok().filter(|port| *port != DEFAULT_PORT)
 }
 
 fn pykmip_config(dir: &Path, servers: &Servers<'_>) -> String {

@@ -33,7 +33,7 @@ pub struct EnrollArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// The nodes' KMIP port, for the file pykmip.conf
-    #[arg(long, default_value_t = 5696)]
+    #[arg(long, default_value_t = client_files::DEFAULT_PORT)]
     port: u16,
     #[command(flatten)]
     new: CertificateArgs,
@@ -212,6 +212,7 @@ fn valid_certificate(
         not_after: Some(Timestamp { seconds: found.ends_s, nanos: 0 }),
         origin: origin.unwrap_or(CertificateOrigin::Client).as_str().to_owned(),
         rsa: found.rsa_bytes.is_some(),
+        port: dir.and_then(client_files::custom_port).map_or(0, u32::from),
     };
     Ok((std::array::from_fn(|at| found.sha256[at]), Some(details)))
 }

@@ -45,6 +45,7 @@ fn item_json(item: &v1::Deadline) -> Value {
         "subject_id": text_json(&item.subject_id),
         "principal": text_json(&item.principal),
         "warning": item.warning,
+        "expired": item.expired,
         "warns_at": time_json(item.warns_at),
         "estimated": item.estimated,
     })
@@ -53,7 +54,11 @@ fn item_json(item: &v1::Deadline) -> Value {
 /// The command has a line of its own, because it is too long for a column and is meant to be copied.
 fn item_text(item: &v1::Deadline) -> String {
     let at = item.at.as_ref().and_then(minute_text).unwrap_or_default();
-    let notes = [(item.warning, " (warning)"), (item.estimated, " (at the present rate)")];
+    let notes = [
+        (item.expired, " (expired)"),
+        (item.warning && !item.expired, " (warning)"),
+        (item.estimated, " (at the present rate)"),
+    ];
     let notes: String = notes.into_iter().filter_map(|(is, note)| is.then_some(note)).collect();
     let [kind, subject, next] =
         [&item.kind, &item.subject, &item.next].map(|text| escape_hidden_chars(text));

@@ -194,7 +194,8 @@ impl PinDetails {
                     record.fact("pin_until_ms", &validity.until_ms);
                 },
                 origin: record.fact("pin_origin", &origin.as_str()),
-                is_rsa: record.flag("pin_rsa", *is_rsa)
+                is_rsa: record.flag("pin_rsa", *is_rsa),
+                port: record.fact("pin_port", port)
             } = self
         );
     }

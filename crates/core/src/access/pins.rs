@@ -1,6 +1,7 @@
 //! What an enrollment records about a pinned certificate, so that the cluster can announce its renewal even if the client
 //! never connects. None of it decides whether the certificate is accepted.
 
+use conclave_formats::values::warning_period::warning_start_ms;
 use minicbor::{Decode, Encode};
 
 use super::credentials::pin_id;
@@ -41,6 +42,15 @@ pub struct PinDetails {
     /// Whether it has an RSA key.
     #[n(2)]
     pub is_rsa: bool,
+    /// The port in the configuration that the enrollment has written, unless it is KMIP's default.
+    #[n(3)]
+    pub port: Option<u16>,
+}
+
+impl PinDetails {
+    fn warns_at_ms(&self) -> u64 {
+        warning_start_ms(Some(self.validity.since_ms), self.validity.until_ms)
+    }
 }
 
 /// The details of a pin that a principal has, or gets in the same onboarding.
@@ -60,14 +70,16 @@ impl PrincipalRecord {
         self.credentials.iter().flatten().find(|added| added.credential.id() == id)?.pin
     }
 
-    /// Records a pin's details, and returns false if the principal lacks that pin. Recorded details stay, so that one person
-    /// cannot postpone the warning for an approved enrollment.
+    /// Records a pin's details, and returns false if the principal lacks that pin. One person can do this alone, so
+    /// new details replace recorded ones only if they bring the warning forward.
     pub(crate) fn describe_pin(&mut self, pin: &DescribedPin) -> bool {
         let id = pin_id(&pin.sha256);
         let mut all = self.credentials.iter_mut().flatten();
         let Some(added) = all.find(|added| added.credential.id() == id) else { return false };
 
-        added.pin.get_or_insert(pin.details);
+        if added.pin.is_none_or(|recorded| pin.details.warns_at_ms() < recorded.warns_at_ms()) {
+            added.pin = Some(pin.details);
+        }
         true
     }
 }

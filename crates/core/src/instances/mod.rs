@@ -14,6 +14,7 @@ use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::model::KeyRecord;
+use crate::keys::object::deleted::DeletedObject;
 use crate::machine::command_name::CommandName;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
@@ -62,6 +63,7 @@ pub(crate) fn add(
         created_at_ms: now_ms,
         created_by: by,
         keys: 0,
+        migration: None,
     });
 }
 
@@ -200,4 +202,13 @@ pub(crate) fn note_approvals(step: &mut ApplyContext, id: InstanceId, policy: &A
         None => known.push(policy.clone()),
     }
     step.state.put_instance(&instance);
+}
+
+/// Raises the alarm `object_deleted` for an instance that is being closed, if it has objects.
+pub(crate) fn record_deleted_objects(step: &mut ApplyContext, instance: InstanceId) {
+    if step.machine.feature_level() >= feature_levels::KEY_HOLDERS
+        && !step.read().rings_with_objects(instance).is_empty()
+    {
+        step.state.put_deleted_object(&DeletedObject { instance, key: None, at_ms: step.now_ms });
+    }
 }

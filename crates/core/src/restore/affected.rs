@@ -31,7 +31,7 @@ super::described_enum::described_enum! {
     VersionsUnusable = "versions_unusable": "Keys with versions that are disabled, erased or below a minimum version; see `conclave key versions`",
     TrimCancelled = "trim_cancelled": "Keys whose pending trim is cancelled; trim them again if you still want those versions erased",
     Revoked = "revoked": "KMIP objects that stay revoked; undo that with `conclave kmip reinstate`",
-    Hidden = "hidden": "KMIP objects that were deleted and stay hidden from their clients; delete them again with `conclave key delete`",
+    Hidden = "hidden": "KMIP objects that were deleted and stay hidden from their clients; enable those that a client needs at its next start, and delete the others again with `conclave key delete`",
     AttributesLost = "attributes_lost": "KMIP objects that have their earlier attributes again; a client may not find them until it sets their names again",
     NameLost = "name_lost": "KMIP objects that are back without a name, because another object has it; `conclave key show` says how to move the name",
     NoAlias = "no_alias": "Keys without an alias; add it with `conclave key alias add` before a transit client creates another key of that name",

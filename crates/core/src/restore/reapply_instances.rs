@@ -64,7 +64,10 @@ pub(super) fn instance(
         }
         merge.tighten_tenant(step, &mut instance.approvals, approvals);
         match (closing, later) {
-            (None, Some(_)) => merge.count(ReappliedChange::ClosedInstances),
+            (None, Some(_)) => {
+                merge.count(ReappliedChange::ClosedInstances);
+                instances::record_deleted_objects(step, instance.id);
+            }
             (Some(_), None) => {
                 merge.count(ReappliedChange::CancelledDeletions);
                 step.state.clear_deleted_object(instance.id.0);

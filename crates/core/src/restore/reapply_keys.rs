@@ -9,7 +9,8 @@ use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::client_cache::MessageFormat;
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
-use crate::keys::object::names;
+use crate::keys::object::deleted::DeletedObject;
+use crate::keys::object::{ObjectStatus, names};
 use crate::keys::publication::Publication;
 use crate::keys::{self, rotation, timers};
 use crate::machine::commands::raise_feature_level::raise_level;
@@ -55,6 +56,9 @@ fn restore(step: &mut ApplyContext, merge: &mut RestoreContext, before: KeyRecor
     let later = later_fact(merge, &before);
     if is_purged(merge, &before, later.as_ref()) {
         merge.name(RestoreProblem::Purged, instance_name(step, &before), Some(before.id.0));
+        let last_known = later.as_ref().and_then(|later| later.object).or(before.object_status());
+        record_deleted_object(step, &before, last_known);
+
         let purged = as_purged(merge, before, later.as_ref());
         keys::audit_records::record_purge_within(step, &purged, merge.action);
         keys::remove(step, &purged, step.now_ms);
@@ -86,6 +90,7 @@ fn restore(step: &mut ApplyContext, merge: &mut RestoreContext, before: KeyRecor
         object_status(step, merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
+    record_deleted_object(step, &before, key.object_status().filter(|status| status.is_hidden));
     if !names::to_drop(&step.read(), &before, &key).is_empty() {
         // An earlier release would forget the lost names. No old members remain, so the level can be raised.
         raise_level(step, feature_levels::UNIQUE_NAMES);
@@ -109,6 +114,29 @@ fn restore(step: &mut ApplyContext, merge: &mut RestoreContext, before: KeyRecor
         keys::changed(step, &before, key, merge.action);
     } else if key != before {
         keys::put(step.state, Some(&before), &key);
+    }
+}
+
+/// Raises the alarm for an object that was deleted after the backup with the status `deleted`, unless it was revoked. A ledger
+/// says neither who deleted it nor whether that was acknowledged.
+fn record_deleted_object(
+    step: &mut ApplyContext,
+    before: &KeyRecord,
+    deleted: Option<ObjectStatus>,
+) {
+    let Some((was, deleted)) = before.object_status().zip(deleted) else { return };
+    let is_in_backup = was.is_hidden && was.revoked.is_none();
+
+    if step.machine.feature_level() >= feature_levels::KEY_HOLDERS
+        && deleted.revoked.is_none()
+        && !is_in_backup
+    {
+        let key = Some((before.ring, before.id));
+        step.state.put_deleted_object(&DeletedObject {
+            instance: before.instance,
+            key,
+            at_ms: step.now_ms,
+        });
     }
 }
 

@@ -173,6 +173,11 @@ impl StateView {
         changed.map(|record| Scope::Instance(record.id)).collect()
     }
 
+    /// All principals, ascending by id.
+    pub fn principals(&self) -> impl Iterator<Item = &PrincipalRecord> {
+        self.access.principals.values().map(Arc::as_ref)
+    }
+
     /// All tokens, ascending by id.
     pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
         self.access.tokens.values().map(Arc::as_ref)

@@ -161,7 +161,7 @@ pub fn detailed(
         context.extend(super::lockout::warning(state, point, record));
     }
     if may_see && shown.state == ApprovalState::Open.name() {
-        context.extend(crate::keys::holders::of_request(state, record, point.now.at_ms));
+        context.extend(crate::keys::holders::of_request(state, record, point));
     }
 
     v1::Approval { key_details, context, credential_problem, ..shown }

@@ -28,7 +28,7 @@ impl ApprovalRequestSummary {
             request: v1::Approval {
                 context: [
                     access_context::of(state, point, record),
-                    holders::of_request(state, record, point.now.at_ms),
+                    holders::of_request(state, record, point),
                 ]
                 .concat(),
                 ..render::approval(state, point, record, PrincipalId::NOBODY)

@@ -63,10 +63,12 @@ pub async fn list(
             && rules.is_none_or(|rules| rules.refusing(call.peer.address()).is_none())
     };
 
-    // A bounded scan would need a cursor with the ID of another tenant's key.
-    let all = state.deleted_objects(after, usize::MAX);
-    let mut visible = all.iter().filter(|deleted| sees_all || may_read(deleted));
-    let page: Vec<&DeletedObject> = visible.by_ref().take(limit).collect();
+    // The scan ends when the page is full. Ending it sooner would need a cursor with the ID of another tenant's key.
+    let read = |after| state.deleted_objects(after, limit + 1);
+    let batches =
+        std::iter::successors(Some(read(after)), |batch| Some(read(Some(batch.last()?.id()))));
+    let mut visible = batches.flatten().filter(|deleted| sees_all || may_read(deleted));
+    let page: Vec<DeletedObject> = visible.by_ref().take(limit).collect();
     let next_cursor = visible.next().and(page.last()).map(|last| last.id().to_string());
 
     let deletions = page.iter().map(|deleted| {

@@ -12,10 +12,12 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::limits::DAY_MS;
 use conclave_core::machine::command::Command;
 use conclave_core::state::State;
+use conclave_core::state::view::StateView;
 use conclave_formats::KeyKind;
 use conclave_proto::v1::{self, ObjectStatus};
 
 use super::render_object;
+use crate::request::read_point::ViewAndTime;
 use crate::time::{rfc3339, timestamp};
 
 /// Number of days of key usage that an impact report covers.
@@ -40,13 +42,19 @@ pub enum ObjectName {
 }
 
 /// Returns who may hold `key`, and what its recent uses do not show.
-pub fn of_key(state: &State<'_>, key: &KeyRecord, now_ms: u64, name: ObjectName) -> v1::KeyHolders {
+pub fn of_key(
+    state: &State<'_>,
+    key: &KeyRecord,
+    point: &ViewAndTime,
+    name: ObjectName,
+) -> v1::KeyHolders {
+    let now_ms = point.now.at_ms;
     let fetches = state.last_fetches(key.id);
     let mut clients = Vec::new();
 
     let notes = match render_object::object(key, now_ms) {
         Some(object) => {
-            clients = clients_of(state, key.instance, &[key.ring]);
+            clients = clients_of(&point.view, key.instance, &[key.ring]);
             let name = match name {
                 ObjectName::Shown if !object.name.is_empty() => {
                     format!("the KMIP object {}", quoted(&object.name))
@@ -73,22 +81,38 @@ pub fn of_key(state: &State<'_>, key: &KeyRecord, now_ms: u64, name: ObjectName)
 }
 
 /// Returns the warning for the deletion of an object that is in service, or whose deletion has raised the alarm.
-pub fn deletion_warning(state: &State<'_>, key: &KeyRecord, now_ms: u64) -> Option<String> {
+pub fn deletion_warning(state: &State<'_>, key: &KeyRecord, point: &ViewAndTime) -> Option<String> {
     if !key.is_object_in_service() && !state.has_deleted_object(key.id.0) {
         return None;
     }
 
-    let notes = of_key(state, key, now_ms, ObjectName::Shown).notes.join(" ");
+    let notes = of_key(state, key, point, ObjectName::Shown).notes.join(" ");
     Some(format!(
         "a client may lose its data with this key. {notes} To undo or acknowledge the deletion, see: conclave manual guide/key-usage"
     ))
 }
 
+/// Returns the warning for disabling an object that is in service.
+pub fn disabling_warning(
+    state: &State<'_>,
+    key: &KeyRecord,
+    point: &ViewAndTime,
+) -> Option<String> {
+    key.is_object_in_service().then(|| {
+        let notes = of_key(state, key, point, ObjectName::Shown).notes.join(" ");
+        format!("a client may fail at its next start while this key is disabled. {notes} To undo this, run: conclave key enable {}", key.id)
+    })
+}
+
 /// Returns the warning for closing an instance, if it has objects. Administrators read it, so it names none of them.
-pub fn closing_warning(state: &State<'_>, instance: InstanceId) -> Option<String> {
+pub fn closing_warning(
+    state: &State<'_>,
+    view: &StateView,
+    instance: InstanceId,
+) -> Option<String> {
     let rings = state.rings_with_objects(instance);
     (!rings.is_empty()).then(|| {
-        let clients = clients_text(&clients_of(state, instance, &rings));
+        let clients = clients_text(&clients_of(view, instance, &rings));
         format!("The instance has KMIP objects. {clients} {SILENT_CLIENT}")
     })
 }
@@ -137,9 +161,15 @@ pub(super) fn version_warning(
 }
 
 /// Returns what approvers should know about the objects of a request that stops many keys.
-pub(crate) fn of_request(state: &State<'_>, record: &ApprovalRecord, now_ms: u64) -> Vec<String> {
+pub(crate) fn of_request(
+    state: &State<'_>,
+    record: &ApprovalRecord,
+    point: &ViewAndTime,
+) -> Vec<String> {
     match record.command() {
-        Command::CloseInstance(close) => Vec::from_iter(closing_warning(state, close.instance)),
+        Command::CloseInstance(close) => {
+            Vec::from_iter(closing_warning(state, &point.view, close.instance))
+        }
         Command::ChangeKeys(change)
             if change.action == BulkAction::Disable
                 && !state.rings_with_objects(change.instance).is_empty() =>
@@ -151,7 +181,7 @@ pub(crate) fn of_request(state: &State<'_>, record: &ApprovalRecord, now_ms: u64
                 format!(
                     "{}: {}",
                     key.id,
-                    of_key(state, &key, now_ms, ObjectName::Shown).notes.join(" ")
+                    of_key(state, &key, point, ObjectName::Shown).notes.join(" ")
                 )
             };
 
@@ -200,14 +230,15 @@ fn newest_of_each_principal(newest_first: &[Fetch]) -> Vec<Fetch> {
 }
 
 /// Returns the sorted names of the principals whose home is one of `rings`, except for retired ones.
-fn clients_of(state: &State<'_>, instance: InstanceId, rings: &[RingId]) -> Vec<String> {
-    let mut names: Vec<String> = state
-        .principals(None, usize::MAX)
-        .into_iter()
+///
+/// A limit could drop a client from a warning, so this reads the view, whose records are already decoded.
+fn clients_of(view: &StateView, instance: InstanceId, rings: &[RingId]) -> Vec<String> {
+    let mut names: Vec<String> = view
+        .principals()
         .filter(|client| {
             !client.disabled && client.home_ring(instance).is_some_and(|ring| rings.contains(&ring))
         })
-        .map(|client| client.name)
+        .map(|client| client.name.clone())
         .collect();
     names.sort_unstable();
     names

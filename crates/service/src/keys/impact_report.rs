@@ -27,7 +27,7 @@ pub fn impact(state: &State<'_>, point: &ViewAndTime, key: &KeyRecord) -> v1::Im
         recent: recent(state, &point.view, key.id, now_ms),
         data_keys: state.last_use(key.id).map_or(0, |last| last.data_keys_since_yesterday(now_ms)),
         usage_gaps: usage_gaps(state, key, point.now, Some(RECENT_DAYS)),
-        holders: Some(holders::of_key(state, key, now_ms, ObjectName::Shown)),
+        holders: Some(holders::of_key(state, key, point, ObjectName::Shown)),
         blocked_by: blocked_by(key, now_ms),
         destroys_at: destroys_at_ms.map(timestamp),
         purge_at: purge_at_ms.map(timestamp),

@@ -8,7 +8,6 @@ use crate::ids::InstanceId;
 use crate::instances;
 use crate::instances::model::InstanceClosure;
 use crate::keys::model::KeyRecord;
-use crate::keys::object::deleted::DeletedObject;
 use crate::keys::timers::DeletionTimes;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
@@ -53,13 +52,7 @@ impl CommandRules for CloseInstance {
             held: None,
         };
         instances::set_closing(step, &instance, Some(closing));
-
-        if step.machine.feature_level() >= feature_levels::KEY_HOLDERS
-            && !step.read().rings_with_objects(instance.id).is_empty()
-        {
-            let deleted = DeletedObject { instance: instance.id, key: None, at_ms: step.now_ms };
-            step.state.put_deleted_object(&deleted);
-        }
+        instances::record_deleted_objects(step, instance.id);
         Ok(Effect::Instance(self.instance))
     }
 

@@ -17,7 +17,7 @@ pub struct DeletedObject {
     /// The object with its key ring, or `None` if the instance was closed with all its objects.
     #[n(1)]
     pub key: Option<(RingId, KeyId)>,
-    /// When the deletion started, in cluster time.
+    /// When the deletion started, or when a restore reapplied it, in cluster time.
     #[n(2)]
     pub at_ms: u64,
 }

@@ -88,7 +88,12 @@ fn of_pin(state: &State<'_>, owner: &PrincipalRecord, latest: &KnownCertificate)
     let days = (until_ms.saturating_sub(since_ms) / DAY_MS).saturating_sub(1).max(1);
     let format = if days > 2 { "%Y-%m-%d" } else { "%Y-%m-%d-%H%M" };
     let date = UtcTime::from_unix_ms(until_ms).map(|time| time.format(format)).unwrap_or_default();
-    let with = options([("days", days.to_string()), ("dir", format!("{}-{date}", owner.name))]);
+    let port = pin.port.map(|port| port.to_string()).unwrap_or_default();
+    let with = options([
+        ("days", days.to_string()),
+        ("dir", format!("{}-{date}", owner.name)),
+        ("port", port),
+    ]);
 
     let command = enroll(state, owner, &format!("{kind}{with}"));
     format!("{command}  # then give the files to the client")

@@ -68,6 +68,7 @@ impl ClusterHealth {
                 next: advice.next,
                 subject_id: advice.subject_id,
                 principal: deadline.owner().map(|id| name_of(&state, id)).unwrap_or_default(),
+                expired: entry.has_expired(now),
                 warning: entry.is_warning(now),
                 warns_at: entry.warns_at_ms.map(timestamp),
                 estimated: deadline.kind.rules().is_estimate && deadline.at_ms > entry.now_ms(now),

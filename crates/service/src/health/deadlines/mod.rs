@@ -70,6 +70,24 @@ impl CalendarEntry {
         }
     }
 
+    /// Whether the date is an expiry that has passed, rather than a forecast or an overdue task.
+    fn has_expired(&self, now: EntryTime) -> bool {
+        use DeadlineKind as Kind;
+
+        let is_expiry = matches!(
+            self.deadline.kind,
+            Kind::Credential
+                | Kind::ClientCertificate
+                | Kind::NodeCertificate
+                | Kind::CaCertificate
+                | Kind::KmipCertificate
+                | Kind::KeyCertificate
+                | Kind::RoleBinding
+                | Kind::KeyExpiry
+        );
+        is_expiry && !self.is_undated() && self.deadline.at_ms <= self.now_ms(now)
+    }
+
     pub(crate) fn is_warning(&self, now: EntryTime) -> bool {
         self.warns_at_ms.is_some_and(|at_ms| at_ms <= self.now_ms(now))
     }

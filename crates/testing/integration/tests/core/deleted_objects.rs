@@ -2,6 +2,7 @@
 
 use crate::core::approvals::{approve, waits};
 use crate::core::dual_control_objects::{client, destroy, with_client};
+use crate::core::restore::restored;
 use crate::core::script::*;
 use conclave_core::approvals::policy::ApprovalPreset;
 use conclave_core::feature_levels::KEY_HOLDERS;
@@ -93,4 +94,36 @@ fn an_approved_deletion_raises_the_alarm_unless_the_client_asked_for_it() {
     let mut script = with_client(ApprovalPreset::DualControl);
     destroy(&mut script, "disk").unwrap();
     assert!(!is_raised(&script));
+}
+
+#[test]
+fn a_restore_raises_the_alarm_for_a_deletion_after_the_backup() {
+    for (level, is_revoked, days, expected) in [
+        (KEY_HOLDERS, false, 0, true),
+        (KEY_HOLDERS, false, 100, true),
+        (KEY_HOLDERS, true, 0, false),
+        (KEY_HOLDERS - 1, false, 0, false),
+    ] {
+        let backup = with_object(level);
+        let mut lost = backup.clone();
+        if is_revoked {
+            let revoke = ObjectChange::Revoke(Revocation::default(), String::new());
+            lost.admin().send(update_object("disk", revoke)).unwrap();
+        }
+        lost.admin().delete("disk").unwrap();
+        lost.wait_ms(days * DAY);
+        lost.tick();
+
+        let (script, _) = restored(&backup, Some(&lost));
+        assert_eq!(is_raised(&script), expected, "{level} {is_revoked} {days}");
+    }
+}
+
+#[test]
+fn a_restore_keeps_an_acknowledgment_that_is_in_the_backup() {
+    let mut backup = with_object(KEY_HOLDERS);
+    backup.admin().delete("disk").unwrap();
+    backup.admin().send(acknowledge("disk", 1)).unwrap();
+
+    assert!(!is_raised(&restored(&backup, Some(&backup)).0));
 }

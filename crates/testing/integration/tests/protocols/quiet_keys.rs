@@ -147,6 +147,53 @@ async fn deleting_an_active_object_succeeds_with_a_warning_and_an_alarm() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn disabling_a_key_warns_if_it_is_an_object_in_service() {
+    let node = node().await;
+    let request = json!({"requestId": request_id(), "key": database(&node).await});
+    for _attempt in 0..2 {
+        assert_describes_database(
+            &manage(&node, "Keys/DisableKey", request.clone()).await["warnings"].to_string(),
+        );
+    }
+
+    node.admin.key("plain").await;
+    assert!(node.admin.disable_key(TestCaller::of_key("plain")).await.unwrap().warnings.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_of_deletions_reaches_past_those_that_the_caller_cannot_see() {
+    let node = node().await;
+    let mut ids = Vec::new();
+    for _ in 0..7 {
+        let source = Some(v1::create_object_request::Source::RandomBytes(32));
+        let request = v1::CreateObjectRequest { source, ..Default::default() };
+        ids.push(node.admin.create_object(request).await.unwrap().key_id);
+    }
+    ids.sort();
+
+    let tenant = node.admin.colleague_in(&format!("key:{}", ids[6]), "tom", "Manager").await;
+    for id in &ids {
+        node.admin.delete(id, false).await.unwrap();
+    }
+
+    for (who, expected) in [(&node.admin, &ids[..]), (&tenant, &ids[6..])] {
+        let mut cursor = String::new();
+        for id in expected {
+            let page = who
+                .list_deleted_objects(v1::ListDeletedObjectsRequest { limit: 1, cursor })
+                .await
+                .unwrap();
+            assert_eq!(
+                Vec::from_iter(page.deletions.iter().map(|deletion| &deletion.key_id)),
+                [id]
+            );
+            cursor = page.next_cursor;
+        }
+        assert_eq!(cursor, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn closing_an_instance_with_objects_warns_and_raises_the_alarm_until_it_is_reopened() {
     let node = node().await;
     node.admin.instance("shop", Default::default()).await;

@@ -19,6 +19,7 @@ fn enrollment(days: u8, origin: &str, rsa: bool) -> v1::OnboardPrincipalRequest 
         not_after: Some(timestamp(START_MS + u64::from(days) * DAY_MS)),
         origin: origin.into(),
         rsa,
+        port: 0,
     };
     let role = v1::OnboardingRole {
         role: "Manager".into(),
@@ -122,7 +123,8 @@ async fn a_standby_is_announced_with_its_kind_of_certificate_until_it_is_retired
 
         for days in [2, 10, 200] {
             pass_days(&node, days);
-            let next = item(&node).await.next;
+            let v1::Deadline { next, expired, .. } = item(&node).await;
+            assert_eq!(expired, days > 2);
             assert!(
                 next.starts_with(&format!("conclave kmip enroll db --instance default {options}")),
                 "{next}"
@@ -171,6 +173,7 @@ async fn a_pin_without_a_date_is_listed_until_a_connection_or_an_enrollment_give
         let node = Node::new().await;
         enroll_without_date(&node, 3).await;
         assert!(item(&node).await.subject.ends_with("whose expiry is unknown"));
+        assert!(!item(&node).await.expired);
         assert!(!has_alarm(&node).await);
         assert_role_stays(&node).await;
 
@@ -262,4 +265,39 @@ async fn an_enrollment_with_invalid_details_is_refused() {
         let refused = node.admin.onboard_principal(request).await.unwrap_err();
         assert_eq!(reason(&refused), "INVALID_ARGUMENT");
     }
+}
+
+#[tokio::test]
+async fn a_false_expiry_can_be_corrected_but_no_warning_can_be_postponed() {
+    let node = Node::new().await;
+    enroll_without_date(&node, 30).await;
+    let too_late =
+        v1::OnboardPrincipalRequest { cert_sha256: vec![30; 32], ..enrollment(250, "ca", false) };
+    node.admin.onboard_principal(too_late.clone()).await.unwrap();
+    enroll(&node, 30).await;
+
+    // An earlier expiry with a short lifetime would start its warning later.
+    let mut too_short =
+        v1::OnboardPrincipalRequest { cert_sha256: vec![30; 32], ..enrollment(29, "ca", false) };
+    too_short.cert_details.as_mut().unwrap().not_before = Some(timestamp(START_MS + 28 * DAY_MS));
+
+    for request in [too_late, too_short] {
+        let shown = node.admin.onboard_principal(request).await.unwrap().principal.unwrap();
+        assert_eq!(shown.credentials[0].expires_at, Some(timestamp(START_MS + 30 * DAY_MS)));
+    }
+}
+
+#[tokio::test]
+async fn a_suggested_renewal_repeats_a_valid_port() {
+    let node = Node::new().await;
+    let enroll_with = async |port| {
+        let mut request = enrollment(3, "ca", false);
+        request.cert_details.as_mut().unwrap().port = port;
+        node.admin.onboard_principal(request).await
+    };
+
+    assert_eq!(reason(&enroll_with(65_536).await.unwrap_err()), "INVALID_ARGUMENT");
+
+    enroll_with(15_696).await.unwrap();
+    assert!(item(&node).await.next.contains(" --port 15696 "));
 }

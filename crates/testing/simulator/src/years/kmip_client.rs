@@ -55,6 +55,7 @@ impl KmipClient {
             not_after: Some(timestamp(identity.over_ms - 1_000)),
             origin: if self.kind.is_from_ca { "ca" } else { "self-signed" }.to_owned(),
             rsa: self.kind.is_rsa,
+            port: 0,
         };
 
         v1::OnboardPrincipalRequest {

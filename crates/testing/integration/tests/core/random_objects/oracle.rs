@@ -60,6 +60,16 @@ impl Findings {
             self.judge_alarms(before, after, executed);
         }
 
+        if let Some(Command::UpdateObject(UpdateObject { key, change })) = executed
+            && let ObjectChange::MoveName(name, from) = change
+        {
+            let source = &after.objects[from];
+            let is_found = after.holders(source.ring, name).contains(key);
+            self.require(is_found, Violation::NeedlessLoss, change);
+            self.require(source.lost_names.contains(name), Violation::UnreportedLoss, change);
+            self.count(true, "a name is moved");
+        }
+
         let has_names = |id: KeyId| !before.objects[&id].names.is_empty();
         self.count(replaced_by(executed).is_some_and(has_names), "a replacement takes over a name");
     }
@@ -106,6 +116,11 @@ impl Findings {
                 Violation::UnreportedLoss,
                 object,
             );
+
+            let has_alarm = after.alarms.contains(id);
+            let needs_alarm = backup.level >= KEY_HOLDERS && was.is_visible && object.is_active;
+            let is_right = if object.is_visible { !has_alarm } else { has_alarm || !needs_alarm };
+            self.require(is_right, Violation::WrongAlarm, &("restore", object));
 
             let has_returned = object.is_visible && !was.is_visible;
             let is_freed =
@@ -243,7 +258,13 @@ fn as_requested(before: &Snapshot, command: Option<&Command>) -> Snapshot {
                 {
                     names.insert(new.index, new.value.to_string());
                 }
-                ObjectChange::DeleteAttribute(_, index) => drop(names.remove(index)),
+                ObjectChange::DeleteAttribute(_, index) | ObjectChange::RemoveName(_, index) => {
+                    drop(names.remove(index))
+                }
+                ObjectChange::MoveName(name, from) => {
+                    names.insert(u32::MAX, name.clone());
+                    objects.get_mut(from).unwrap().names.retain(|_, kept| kept != name);
+                }
                 _ => {}
             }
         }
@@ -294,6 +315,7 @@ fn describe(command: &Command) -> &'static str {
         (Command::UpdateObject(update), _) => match update.change {
             ObjectChange::AddAttribute(_) => "added name",
             ObjectChange::ModifyAttribute(_) => "modified name",
+            ObjectChange::MoveName(..) => "moved name",
             _ => command.name(),
         },
         _ => command.name(),

@@ -499,3 +499,22 @@ fn a_lost_rekey_leaves_the_name_on_the_old_object_and_is_reported() {
     assert_eq!(script.key("old").object, backup.key("old").object);
     assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::AttributesLost));
 }
+
+#[test]
+fn an_instance_with_objects_that_was_closed_after_the_backup_keeps_its_alarm() {
+    let instance = instance_id("shop");
+    let mut backup = company();
+    backup.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
+    let object = CreateKey {
+        instance,
+        ring: instance.default_ring(),
+        ..create_object("disk", Default::default())
+    };
+    backup.admin().send(Command::CreateKey(object)).unwrap();
+
+    let mut lost = backup.clone();
+    close(&mut lost, "shop");
+
+    let (script, _) = restored(&backup, Some(&lost));
+    assert!(script.machine.state().has_deleted_object(instance.0));
+}

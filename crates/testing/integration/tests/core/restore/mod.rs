@@ -85,6 +85,7 @@ pub fn restored(
             let ledgers = read(&[ledger_of(&lost.machine).1]);
             let report = restore(&mut script.machine, &ledgers, LedgerGapPolicy::Unchanged);
             oracle::assert_nothing_revived(&script.machine, &lost.machine);
+            oracle::assert_alarms_kept(&backup.machine, &script.machine, &lost.machine);
             report
         }
         None => restore(&mut script.machine, &LedgerSet::default(), LedgerGapPolicy::DisableKeys),

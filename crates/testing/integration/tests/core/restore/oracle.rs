@@ -8,6 +8,7 @@ use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::ApprovalPolicy;
+use conclave_core::feature_levels::KEY_HOLDERS;
 use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState};
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
@@ -69,6 +70,21 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     }
     for key in restored.keys(None, ALL) {
         assert_key(restored, known, &key);
+    }
+}
+
+/// Asserts that an object that is in service in `backup` keeps the alarm that it has in `known`, unless it is revoked there.
+pub fn assert_alarms_kept(backup: &Node, restored: &Node, known: &Node) {
+    let [backup, restored, known] = [backup, restored, known].map(|node| node.state());
+    if backup.machine().feature_level() < KEY_HOLDERS {
+        return;
+    }
+
+    for key in backup.keys(None, ALL).into_iter().filter(KeyRecord::is_object_in_service) {
+        let revoked = known.key(key.id).and_then(|later| later.object_status()?.revoked);
+        if known.has_deleted_object(key.id.0) && revoked.is_none() {
+            assert!(restored.has_deleted_object(key.id.0), "an alarm is lost: {key:?}");
+        }
     }
 }
 
