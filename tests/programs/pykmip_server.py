@@ -13,9 +13,9 @@ from support import listens, wait
 PYKMIP = 100
 
 
-def pykmip_server(site, policies=None):
-    cert, key = site.issue(PYKMIP, site.host)
-    (site.directory / "policies").mkdir()
+def pykmip_server(site, policies=None, identity=None, cleanup=None):
+    cert, key = identity or site.issue(PYKMIP, site.host)
+    (site.directory / "policies").mkdir(exist_ok=True)
     if policies:
         (site.directory / "policies/site.json").write_text(json.dumps(policies))
     (site.directory / "server.conf").write_text(
@@ -26,6 +26,6 @@ def pykmip_server(site, policies=None):
     program = Path(sys.executable).with_name("pykmip-server")
     server = site.spawn("pykmip", "setsid", program, "-f", "server.conf", "-l", site.directory / "server.log")
     # It starts processes of its own.
-    site.cleanup.callback(os.killpg, server.pid, signal.SIGKILL)
+    (cleanup or site.cleanup).callback(os.killpg, server.pid, signal.SIGKILL)
     wait("PyKMIP listens", lambda: listens(site.host, PORT))
     return server

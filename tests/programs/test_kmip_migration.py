@@ -27,7 +27,7 @@ from kmip_support import (
     start,
 )
 from pykmip_server import PYKMIP, pykmip_server
-from support import stop, wait
+from support import listens, stop, wait
 
 KEY = bytes(range(32))
 RELAY = 101
@@ -166,10 +166,11 @@ def test_objects_move_and_keep_their_identifiers(site):
     # A dry run reports what cannot be kept.
     planned = migrate(site, "--dry-run", code=1)
     failed, notes = reasons(planned["failed"]), reasons(planned["notes"])
-    assert counts(planned) == (len(copied), 0, 0) and target.locate() == [native]
-    assert failed.keys() == {withheld, split} and "Get fails" in failed[withheld] and "not supported" in failed[split]
-    assert notes.keys() == {second, taken, sensitive}
-    assert f'"{first}"' in notes[second] and native in notes[taken] and "Sensitive" in notes[sensitive]
+    assert counts(planned) == (len(copied) - 1, 0, 0) and target.locate() == [native]
+    assert failed.keys() == {withheld, split, taken} and native in failed[taken]
+    assert "Get fails" in failed[withheld] and "not supported" in failed[split]
+    assert notes.keys() == {second, sensitive}
+    assert f'"{first}"' in notes[second] and "Sensitive" in notes[sensitive]
 
     # The source lists in short pages and then fails. The next run continues.
     relay = Relay(site)
@@ -179,11 +180,11 @@ def test_objects_move_and_keep_their_identifiers(site):
     assert "it will continue" in str(migrate(site, **relayed, code=3))
     done = len(target.locate()) - 1
     assert 3 <= done <= 5 and relay.operations.count("LOCATE") == 6
+    done -= taken in target.locate()
     relay.max_gets, relay.ignores_offset = None, True
     report = migrate(site, **relayed, code=1)
-    assert (
-        counts(report) == (len(copied) - done, 0, done) and "cannot list in pages" in reasons(report["notes"])["--from"]
-    )
+    assert counts(report) == (len(copied) - 1 - done, 0, done) and native in reasons(report["failed"])[taken]
+    assert "cannot list in pages" in reasons(report["notes"])["--from"]
     assert set(relay.operations) == READS and (site.directory / "pykmip.db").read_bytes() == database
 
     assert target.locate(attribute("Fresh", True)) == [native]
@@ -196,6 +197,15 @@ def test_objects_move_and_keep_their_identifiers(site):
     assert target.locate(named("twice")) == [first] and target.locate(named("taken")) == [native]
     assert len(target.locate(named("pair"))) == len(target.locate(named("Symmetric Key"))) == 2
 
+    # Every run fails until the copy has its name.
+    key_ids = {key["object"]["earlier_identifier"]: key["id"] for key in site.json("key", "list")["keys"]}
+    move = f"kmip name move --from {native} --to {key_ids[taken]}"
+    assert move in reasons(migrate(site, "--only", taken, code=1)["failed"])[taken]
+    site.run("kmip", "name", "remove", native, "taken")
+    assert "no key" in reasons(migrate(site, "--only", taken, code=1)["failed"])[taken]
+    site.run("kmip", "name", "add", key_ids[taken], "taken")
+    assert counts(migrate(site, "--only", taken)) == (0, 0, 1)
+
     # A later run takes over changes of state, but does not undo a reinstatement.
     active, pending = states["ACTIVE"], states["PRE_ACTIVE"]
     source.on(pending, "activate")
@@ -203,7 +213,6 @@ def test_objects_move_and_keep_their_identifiers(site):
     only = ["--only", active, "--only", pending]
     assert counts(migrate(site, *only, "--dry-run")) == counts(migrate(site, *only)) == (0, 2, 0)
     assert [target.state(active), target.state(pending)] == ["DEACTIVATED", "ACTIVE"]
-    key_ids = {key["object"]["earlier_identifier"]: key["id"] for key in site.json("key", "list")["keys"]}
     site.run("kmip", "reinstate", key_ids[active])
     report = migrate(site, *only)
     assert counts(report) == (0, 0, 2) and "keeps its status" in reasons(report["notes"])[active]
@@ -219,7 +228,14 @@ def test_objects_move_and_keep_their_identifiers(site):
     assert neighbor.get(first) == source.get(first)
     refuses("ITEM_NOT_FOUND", target.get, first)
 
+    assert "db cannot find the KMIP objects" in site.run("principal", "home", "db", "--clear").stderr
+
     under_dual_control(site, source, whole[:3])
+
+    # Approvers learn that a change separates a client from its objects.
+    for change in ("key", "update", native), ("principal", "home", "old"):
+        waiting = site.run(*change, "--ring", "default", check=False)
+        assert waiting.returncode == 4 and "After this change" in waiting.stdout
 
 
 def under_dual_control(site, source, uids):
@@ -236,12 +252,37 @@ def under_dual_control(site, source, uids):
     waiting = run(code=4)
     request = waiting["approval_request"]["id"]
     assert run(code=4)["approval_request"]["id"] == request and "run this command again" in waiting["next"]
-    assert "any further objects" in site.run("approval", "show", request).stdout
+    assert f"up to {len(uids) - 1} further objects" in site.run("approval", "show", request).stdout
     site.run("--token-file", approver, "approval", "approve", request)
 
     assert counts(run()) == (len(uids) - 1, 0, 1)
     client = Client(site, "guarded")
     assert [client.get(uid) for uid in uids] == [source.get(uid) for uid in uids]
+    assert run("--only", source.new(creation()), code=4)["approval_request"]["id"] != request
+
+
+@pytest.mark.skipif(not scale.FULL, reason="starts PyKMIP twice")
+def test_pykmip_with_an_rsa_certificate_works_after_the_advised_restart(site):
+    def self_signed(name, *key):
+        files = site.directory / f"{name}.pem", site.directory / f"{name}.key"
+        options = ["-nodes", "-subj", "/CN=old-kms", "-out", files[0], "-keyout", files[1]]
+        site.execute("openssl", "req", "-x509", "-newkey", *key, *options)
+        return files
+
+    start(site)
+    site.run("kmip", "enroll", "old", "--pki", "pki")
+    with contextlib.ExitStack() as first_server:
+        pykmip_server(site, identity=self_signed("rsa", "rsa:2048"), cleanup=first_server)
+        config = str(site.directory / "old/pykmip.conf")
+        with ProxyKmipClient(site.ip(PYKMIP), PORT, ca=str(site.directory / "rsa.pem"), config_file=config) as client:
+            uid = client.register(objects.SymmetricKey(AES, 256, KEY))
+        error = str(migrate(site, ca="rsa.pem", code=3))
+    wait("PyKMIP has stopped", lambda: not listens(site.host, PORT))
+
+    pykmip_server(site, identity=self_signed("ec", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"))
+    assert counts(migrate(site, ca="ec.pem")) == (1, 0, 0)
+    assert Client(site, "old").get(uid) == KEY
+    assert "only CBC cipher suites" in error and "ECDSA certificate" in error, error
 
 
 @pytest.mark.skipif(not scale.FULL, reason="hundreds of objects, and RSA keys for wrapped imports")

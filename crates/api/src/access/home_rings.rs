@@ -12,6 +12,7 @@ use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
+use conclave_service::keys::move_warnings;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
@@ -29,15 +30,24 @@ impl AccessService {
     ) -> Result<v1::HomeRingAnswer, ApiError> {
         let asked = call.asked::<rpc::SetHomeRing>(request)?;
         let principal = validate::principal(&request.principal)?;
+
+        let mut warning = None;
         let done = match request.ring.as_str() {
-            "" => self.clear_home(call, asked, &principal).await,
-            ring => self.set_home(call, asked, &principal, &selector::ring(ring)?).await,
+            "" => self.clear_home(call, asked, &principal, &mut warning).await,
+            ring => {
+                self.set_home(call, asked, &principal, &selector::ring(ring)?, &mut warning).await
+            }
         };
         let done = done.map_err(explain_denial)?;
         let Effect::Principal(id) = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let shown = answer(&State(&*snapshot), id, self.ctx.local().within(call)?)?;
-        Ok(v1::HomeRingAnswer { log_index: done.index, replayed: done.replayed, ..shown })
+        Ok(v1::HomeRingAnswer {
+            log_index: done.index,
+            replayed: done.replayed,
+            warning: warning.unwrap_or_default(),
+            ..shown
+        })
     }
 
     pub(super) async fn get_home_ring(
@@ -66,13 +76,16 @@ impl AccessService {
         asked: IdempotencyKey,
         principal: &PrincipalSelector,
         ring: &RingSelector,
+        warning: &mut Option<String>,
     ) -> Result<AppliedMutation, ApiError> {
         let (action, on) = (Action::BindRole, AccessTarget::Ring(ring));
         self.mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let ((instance, ring), principal) =
                     (basis.ring(ring)?, principal.resolve(&basis.state)?);
-                Ok(Command::SetHomeRing(SetHomeRing { principal, instance, ring, is_home: true }))
+                let change = SetHomeRing { principal, instance, ring, is_home: true };
+                *warning = move_warnings::of_client(&basis.state, &change);
+                Ok(Command::SetHomeRing(change))
             })
             .await
     }
@@ -83,6 +96,7 @@ impl AccessService {
         call: &CallContext,
         asked: IdempotencyKey,
         principal: &PrincipalSelector,
+        warning: &mut Option<String>,
     ) -> Result<AppliedMutation, ApiError> {
         let ring = self.visible_home(call, principal).await?;
         let (action, on) =
@@ -97,7 +111,9 @@ impl AccessService {
                     .principal(principal)
                     .ok_or(NO_PRINCIPAL)?
                     .ring_for_new_keys(instance);
-                Ok(Command::SetHomeRing(SetHomeRing { principal, instance, ring, is_home: false }))
+                let change = SetHomeRing { principal, instance, ring, is_home: false };
+                *warning = move_warnings::of_client(&basis.state, &change);
+                Ok(Command::SetHomeRing(change))
             })
             .await;
         match cleared {

@@ -34,7 +34,7 @@ impl KeysService {
             call.begin_dry_run();
         }
 
-        let starts_migration = request.starts_migration;
+        let starts_migration = request.further_imports.is_some();
         Box::pin(self.find_or_import(call, request)).await.map_err(|error| {
             let point = self.ctx.local();
             let is_dual_control =
@@ -128,7 +128,7 @@ impl KeysService {
             != stored
         {
             return Err(taken(
-                "but other bytes",
+                "but other bytes, which never change",
                 "import the objects of each server into a key ring of their own",
             ));
         }
@@ -177,6 +177,6 @@ fn provenance(request: &v1::ImportObjectRequest) -> Result<Provenance, ApiError>
         created_at_ms: validate::time("created_at", request.created_at)?,
         revoked: revocation.map(|revocation| (revoked_at_ms.unwrap_or(0), revocation)),
         revocation_message: request.revocation.clone().unwrap_or_default().message,
-        starts_migration: request.starts_migration,
+        further_imports: request.further_imports.unwrap_or(0),
     })
 }

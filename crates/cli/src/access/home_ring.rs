@@ -1,6 +1,6 @@
 //! `conclave principal home`.
 
-use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::output::{CliResult, CommandOutput, change_json, warn};
 use clap::Args;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -26,6 +26,10 @@ pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client)
         }
         None => client.get_home_ring(v1::GetPrincipalRequest { principal }).await?,
     };
+    if !answer.warning.is_empty() {
+        warn(&answer.warning);
+    }
+
     let (name, home) = (&answer.principal, answer.home_ring.as_ref());
     let text = match home {
         None => format!(

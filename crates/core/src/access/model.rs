@@ -75,6 +75,17 @@ impl PrincipalRecord {
         self.home_rings.as_ref()?.get(&instance).copied()
     }
 
+    /// The key ring in which the principal finds its objects over KMIP: its home ring in its home instance.
+    pub fn object_ring(&self) -> Option<(InstanceId, RingId)> {
+        let instance = self.home_instance?;
+        Some((instance, self.home_ring(instance)?))
+    }
+
+    /// Whether the principal finds its objects in this key ring.
+    pub fn is_client_of(&self, instance: InstanceId, ring: RingId) -> bool {
+        self.object_ring() == Some((instance, ring))
+    }
+
     /// The key ring of the principal's new keys that name none.
     pub fn ring_for_new_keys(&self, instance: InstanceId) -> RingId {
         self.home_ring(instance).unwrap_or(instance.default_ring())

@@ -153,9 +153,29 @@ pub struct RingRecord {
     /// The number of keys in the key ring.
     #[n(5)]
     pub keys: u64,
+    /// The imports that an approval still covers.
+    #[n(6)]
+    pub migration: Option<ApprovedMigration>,
 }
 
 impl Encodable for RingRecord {}
+
+/// Lets one principal import another server's objects into a key ring without further approvals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ApprovedMigration {
+    /// Who may import.
+    #[n(0)]
+    pub requester: PrincipalId,
+    /// The number of imports that remain, at least 1.
+    #[n(1)]
+    pub imports_left: u32,
+    /// The time of the approval, on the unscaled clock that dates the uses of credentials.
+    #[n(2)]
+    pub approved_at_ms: u64,
+    /// The end, on the clock by which approval requests expire.
+    #[n(3)]
+    pub until_ms: u64,
+}
 
 /// A key pair and nonce with which a client wraps key material for import and proves that it has the material.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -4,6 +4,7 @@
 
 use super::local_encryption;
 use crate::access::render::{name_of, scope_text};
+use crate::keys::move_warnings;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::Resource;
 use conclave_core::access::credentials::Credential;
@@ -82,7 +83,10 @@ impl AccessContext<'_> {
                 self.add(format!("Roles of the group {}", quoted(&set.group)), roles);
                 self.add_credentials(set.principal);
             }
-            Command::SetHomeRing(set) => self.add_users(Scope::Ring(set.instance, set.ring)),
+            Command::SetHomeRing(set) => {
+                self.add_users(Scope::Ring(set.instance, set.ring));
+                self.sentences.extend(move_warnings::of_client(self.state, set));
+            }
             Command::OnboardPrincipal(onboard) => {
                 for part in onboard.parts() {
                     self.add_command(&part);
@@ -106,6 +110,7 @@ impl AccessContext<'_> {
                 if let Some((key, ring)) = self.state.key(update.key).zip(update.ring) {
                     self.add_users(Scope::Ring(key.instance, ring));
                 }
+                self.sentences.extend(move_warnings::of_object(self.state, update));
             }
             Command::ReplaceKey(replace) => self.add_users(Scope::Key(replace.key)),
             Command::UseKey(key_use) => match key_use.purpose {

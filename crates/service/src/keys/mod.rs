@@ -2,6 +2,7 @@
 
 pub mod holders;
 pub mod impact_report;
+pub mod move_warnings;
 pub mod name_warnings;
 pub mod public_jwks;
 pub mod render;

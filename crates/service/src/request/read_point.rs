@@ -19,6 +19,7 @@ use conclave_core::audit::caller_credential::CredentialId;
 use conclave_core::ids::{InstanceId, KeyId, RingId, TokenId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::object::earlier_id;
 use conclave_core::machine::command::Scope;
 use conclave_core::machine::entry::{Caller, CredentialRef, EntryTime};
 use conclave_core::machine::outcome::{ObjectKind, Refusal, RestrictionProblem};
@@ -415,13 +416,14 @@ impl ViewAndTime {
                 Some(within) => keys.id_of(within, alias)?,
                 None => None,
             },
-            KeySelector::Object(identifier) => match selector.literal_id() {
-                Some(id) if keys.key_of(id)?.is_some() => Some(id),
-                _ => match self.home_ring(call) {
-                    Some(ring) => keys.id_of_object(ring, identifier)?,
-                    None => None,
+            KeySelector::Object(identifier) => earlier_id::resolve(
+                identifier,
+                |id| keys.key_of(id).map(|key| key.is_some()),
+                || {
+                    self.home_ring(call)
+                        .map_or(Ok(None), |ring| keys.id_of_object(ring, identifier))
                 },
-            },
+            )?,
         };
         let Some(id) = id else { return Ok(None) };
         let key = keys.key_of(id)?;
@@ -432,7 +434,7 @@ impl ViewAndTime {
     /// Returns the authenticated caller's home ring in its home instance.
     fn home_ring(&self, call: &CallContext) -> Option<RingId> {
         let caller = self.view.principal(call.principal()?)?;
-        caller.home_ring(caller.home_instance?)
+        caller.object_ring().map(|(_, ring)| ring)
     }
 
     /// Resolves a key ring selector within the call's instance.

@@ -34,6 +34,7 @@ impl CommandRules for CreateRing {
             created_at_ms: step.now_ms,
             created_by: step.principal,
             keys: 0,
+            migration: None,
         });
         Ok(Effect::Ring { instance, ring: id })
     }

@@ -1,10 +1,12 @@
 //! Adding a member's key usage counts to the replicated statistics.
 
 use super::{CountUses, KeyUseCount};
+use crate::access::credentials::PIN_PREFIX;
 use crate::access::last_use::CredentialUse;
 use crate::audit::journal::Operation;
 use crate::feature_levels;
 use crate::ids::{KeyId, TokenId};
+use crate::keys::object::migration;
 use crate::keys::usage_counts::{HOURS, PrincipalOperationCount, UsageReportId, hour_of};
 use crate::keys::usage_coverage;
 use crate::limits;
@@ -88,6 +90,10 @@ fn note_credential(step: &mut ApplyContext, used: &CredentialUse) {
         let mut record = state.credential_use(&id).unwrap_or_default();
         record.add(at_ms, used.certificate);
         step.state.put_credential_use(&id, &record);
+    }
+
+    if id.starts_with(PIN_PREFIX) || used.certificate.is_some() {
+        migration::record_connection(step, used.principal, at_ms);
     }
 }
 

@@ -8,6 +8,7 @@ use crate::approvals::{ImpliedAction, PrivilegeImpact};
 use crate::feature_levels;
 use crate::keys::lifecycle::{self, DeletionPolicy, KeyAction};
 use crate::keys::model::{Deletion, KeyRecord};
+use crate::keys::object::clients::client_credential;
 use crate::keys::object::deleted::DeletedObject;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
@@ -140,15 +141,8 @@ fn record_deleted_object(step: &mut ApplyContext, who: &Authenticated, key: &Key
 
 /// Whether the requester has used a certificate, as every KMIP client does, and has the object's key ring as its home.
 fn is_by_client(step: &ApplyContext, who: &Authenticated, key: &KeyRecord) -> bool {
-    let state = step.read();
-    let credential = match who.credential() {
-        Some(CredentialRef::Approval(id)) => state.approval(*id).map(|request| request.credential),
-        other => other.cloned(),
-    };
-
-    let requester = state.principal(who.caller().principal());
+    let credential = client_credential(&step.read(), who, key.instance, key.ring);
     matches!(credential, Some(CredentialRef::Certificate(..)))
-        && requester.is_some_and(|client| client.home_ring(key.instance) == Some(key.ring))
 }
 
 /// Refuses to delete a key that is under retention, or that has registered resources unless `force` is set.

@@ -1,11 +1,13 @@
 //! An earlier identifier never changes, and is unique in its key ring until the object is purged. A hidden object therefore
 //! always comes back with it.
 
+use std::convert::Infallible;
+
 use uuid::Uuid;
 
 use super::Revocation;
 use super::provenance::Provenance;
-use crate::approvals::description::format_values::quoted;
+use crate::approvals::description::format_values::{counted, quoted};
 use crate::ids::{KeyId, RingId};
 use crate::keys::model::KeyRecord;
 use crate::limits;
@@ -18,9 +20,7 @@ pub const IDENTIFIER_TAKEN: Refusal = Refusal::AlreadyExists { what: ObjectKind:
 impl Provenance {
     /// Checks the limits, and that the identifier is neither a key's ID nor taken in `ring`.
     pub(crate) fn check(&self, state: &State<'_>, ring: RingId) -> Result<(), Refusal> {
-        let is_key_id =
-            Uuid::try_parse(&self.identifier).is_ok_and(|id| state.key(KeyId(id)).is_some());
-        if is_key_id || state.object_by_earlier_id(ring, &self.identifier).is_some() {
+        if find(state, ring, &self.identifier).is_some() {
             return Err(IDENTIFIER_TAKEN);
         }
 
@@ -40,7 +40,9 @@ impl Provenance {
                     record.fact("compromised_at_ms", compromised_at_ms);
                 },
                 revocation_message: record.erasable("message", !revocation_message.is_empty()),
-                starts_migration: record.flag("starts_migration", *starts_migration)
+                further_imports: if *further_imports > 0 {
+                    record.fact("further_imports", further_imports);
+                }
             } = self
         );
     }
@@ -51,13 +53,14 @@ impl Provenance {
         if self.revoked.is_some() {
             text.push_str(", revoked");
         }
-        if !self.starts_migration {
+        if self.further_imports == 0 {
             return text;
         }
 
+        let objects = counted(self.further_imports.into(), "further object");
         let hours = limits::MIGRATION_MS / limits::HOUR_MS;
         format!(
-            "{text}; under dual-control, also let the requester import any further objects into this key ring for {hours} hours"
+            "{text}; under dual-control, also let the requester import up to {objects} into this key ring, for {hours} hours or until one of its clients connects"
         )
     }
 }
@@ -72,6 +75,30 @@ impl KeyRecord {
     pub fn earlier_id(&self) -> Option<&str> {
         self.object.as_ref()?.earlier_id.as_deref()
     }
+}
+
+/// Returns the key that a KMIP client means by `identifier`. An earlier identifier never shadows a key's ID.
+pub fn resolve<E>(
+    identifier: &str,
+    is_key: impl FnOnce(KeyId) -> Result<bool, E>,
+    by_earlier_id: impl FnOnce() -> Result<Option<KeyId>, E>,
+) -> Result<Option<KeyId>, E> {
+    if let Ok(id) = Uuid::try_parse(identifier).map(KeyId)
+        && is_key(id)?
+    {
+        return Ok(Some(id));
+    }
+    by_earlier_id()
+}
+
+/// Resolves `identifier` for a client of `ring`.
+pub(crate) fn find(state: &State<'_>, ring: RingId, identifier: &str) -> Option<KeyId> {
+    let Ok(found) = resolve::<Infallible>(
+        identifier,
+        |id| Ok(state.key(id).is_some()),
+        || Ok(state.object_by_earlier_id(ring, identifier)),
+    );
+    found
 }
 
 /// Refuses to move a key into a ring in which another object has its earlier identifier.

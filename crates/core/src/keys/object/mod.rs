@@ -2,11 +2,14 @@
 //! objects. The state machine interprets only their names, types and links.
 
 pub mod attributes;
+pub(crate) mod clients;
 pub mod dates;
 pub mod deleted;
 pub(crate) mod duplicates;
 pub mod earlier_id;
 pub(crate) mod hide;
+pub(crate) mod name_move;
+pub(crate) mod migration;
 pub mod names;
 pub mod pair;
 pub mod provenance;
@@ -103,7 +106,7 @@ pub struct ObjectRecord {
     /// When that server created the object.
     #[n(5)]
     pub first_created_at_ms: Option<u64>,
-    /// The names that the object last lost because others had taken them while it was hidden.
+    /// The names that other objects have taken from this one, by a move or while it was hidden. The latest is first.
     #[n(6)]
     pub lost_names: Option<Vec<String>>,
 }

@@ -22,10 +22,9 @@ pub struct Provenance {
     /// The explanation of the revocation.
     #[n(3)]
     pub revocation_message: String,
-    /// Whether an approval under `dual-control` also covers the requester's further imports into the key ring, for
-    /// [`crate::limits::MIGRATION_MS`].
+    /// How many further imports of the requester into the key ring an approval under `dual-control` also covers.
     #[n(4)]
-    pub starts_migration: bool,
+    pub further_imports: u32,
 }
 
 impl Provenance {

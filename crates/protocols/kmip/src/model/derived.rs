@@ -120,9 +120,9 @@ fn flags(object: &StoredObject, stored: &[Attribute]) -> [(&'static str, bool); 
     [
         (FRESH, !object.fetched() && given(FRESH) != Some(false)),
         (SENSITIVE, is_sensitive),
-        (ALWAYS_SENSITIVE, is_sensitive),
+        (ALWAYS_SENSITIVE, is_sensitive && object.generated),
         (EXTRACTABLE, is_extractable),
-        (NEVER_EXTRACTABLE, !is_extractable),
+        (NEVER_EXTRACTABLE, !is_extractable && object.generated),
     ]
 }
 

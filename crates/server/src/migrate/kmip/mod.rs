@@ -23,9 +23,9 @@ pub async fn run(migration: &KmipMigration, client: &Client, instance: &str) -> 
 
     // Locate returns the newest key first. Copying one at a time, from the end, keeps the order that clients are used to.
     let progress = spinner();
-    for mut object in objects.into_iter().rev() {
+    for (remaining, mut object) in objects.into_iter().enumerate().rev() {
         let result = match source.fetch(&object.identifier).await {
-            Ok(content) => target.copy(&mut object, &content, &mut report).await,
+            Ok(content) => target.copy(&mut object, &content, remaining, &mut report).await,
             Err(error) => Err(error),
         };
         report.add(&object.identifier, result)?;

@@ -147,17 +147,22 @@ impl Source {
                 Ok(response) => return Ok(portable::response_payload(&response)),
                 // Some servers close the connection after each response.
                 Err(_) if is_reused => {}
-                Err(error) => {
-                    let message = format!(
-                        "cannot use the source {}, port {}: {error}",
-                        self.host.to_str(),
-                        self.port
-                    );
-                    let next = "check --from and the three files, then run the same command again; it will continue. For TLS errors, see conclave manual operations/migrate";
-                    return Err(Error::new(Reason::Unreachable, message, next));
-                }
+                Err(error) => return Err(self.unusable(&error)),
             }
         }
+    }
+
+    fn unusable(&self, error: &io::Error) -> Error {
+        let mut message =
+            format!("cannot use the source {}, port {}: {error}", self.host.to_str(), self.port);
+
+        let next = if tls::is_mismatch(error) {
+            message.push_str("; it probably offers only CBC cipher suites or TLS below 1.2, as PyKMIP does with an RSA certificate");
+            "restart PyKMIP with auth_suite=TLS1.2 and a self-signed ECDSA certificate, and pass that as --kmip-ca-cert; on another server, enable ECDHE with AES-GCM. For the steps, see conclave manual operations/migrate"
+        } else {
+            "check --from and the three files, then run the same command again; it will continue. For TLS errors, see conclave manual operations/migrate"
+        };
+        Error::new(Reason::Unreachable, message, next)
     }
 
     /// Keeps the connection only after a complete response, so that no late response is taken for that of another request.

@@ -6,6 +6,7 @@ use conclave_client::{Client, Error, Reason};
 use conclave_core::feature_levels;
 use conclave_core::keys::object::attributes::NAME;
 use conclave_crypto::hierarchy::import::wrap_for_import;
+use conclave_formats::values::shell;
 use conclave_kmip::portable::ForeignObject;
 use conclave_kmip::wire::Item;
 use conclave_node::process::clock_and_entropy::SystemEntropy;
@@ -52,34 +53,64 @@ impl<'a> Target<'a> {
         Ok(Self { client, ring, dry_run, import_params })
     }
 
-    /// Copies one object. `content` is the payload of the source's response to Get.
+    /// Copies one object. `content` is the payload of the source's response to Get, and `remaining` is the number of
+    /// objects that follow.
     pub(super) async fn copy(
         &self,
         object: &mut ForeignObject,
         content: &Item,
+        remaining: usize,
         report: &mut Report,
     ) -> Result<CopyOutcome, CopyError> {
         for name in &object.dropped {
             report.note(&object.identifier, format!("the attribute {name:?} is not kept"));
         }
 
+        let names = unique_names(object);
+        let (outcome, copy_id) = self.import(object, content, remaining, report).await?;
+
+        match names.difference(&unique_names(object)).next() {
+            Some(name) => Err(CopyError::Key(self.explain_missing_name(name, copy_id).await?)),
+            None => Ok(outcome),
+        }
+    }
+
+    /// Imports an object or updates its copy, and returns the copy's key ID if it exists. Removes those names from `object` that
+    /// the copy lacks.
+    async fn import(
+        &self,
+        object: &mut ForeignObject,
+        content: &Item,
+        remaining: usize,
+        report: &mut Report,
+    ) -> Result<(CopyOutcome, Option<String>), CopyError> {
         loop {
-            let request = self.request(object, content)?;
+            let mut request = self.request(object, content)?;
+            request.further_imports = u32::try_from(remaining).ok();
+
             let error = match self.client.import_object(request.clone()).await {
                 Ok(v1::KeyAnswer { replayed: true, key: Some(copy), .. }) => {
-                    return self.update(copy, &request, report).await;
+                    for name in unique_names(object) {
+                        if !has_name(&copy, &name) {
+                            object.remove_name(&name);
+                        }
+                    }
+                    let copy_id = Some(copy.id.clone());
+                    return Ok((self.update(copy, &request, report).await?, copy_id));
                 }
-                Ok(_) => return Ok(CopyOutcome::Copied),
+                Ok(answer) => {
+                    return Ok((CopyOutcome::Copied, (!self.dry_run).then_some(answer.key_id)));
+                }
                 Err(error) => error,
             };
 
             match error.reason {
-                Reason::AlreadyExists if self.drop_taken_names(object, &error, report).await? => {}
+                Reason::AlreadyExists if self.drop_taken_names(object, &error).await? => {}
                 Reason::ApprovalRequired if self.dry_run => {
                     let note =
                         "the real run requests an approval, and continues when you repeat it";
                     report.note(&object.identifier, note.to_owned());
-                    return Ok(CopyOutcome::Copied);
+                    return Ok((CopyOutcome::Copied, None));
                 }
                 // This request stands for the remaining objects too.
                 Reason::ApprovalRequired if error.metadata.contains_key("starts_migration") => {
@@ -98,7 +129,6 @@ impl<'a> Target<'a> {
         let mut request = object
             .import_request(content)
             .map_err(|failure| CopyError::Key(failure.to_string()))?;
-        request.starts_migration = true;
         request.dry_run = self.dry_run;
         let new = request.object.get_or_insert_default();
         new.ring = self.ring.to_owned();
@@ -125,26 +155,48 @@ impl<'a> Target<'a> {
         &self,
         object: &mut ForeignObject,
         refusal: &Error,
-        report: &mut Report,
     ) -> Result<bool, Error> {
         let Some(holder) = refusal.metadata.get("holder") else { return Ok(false) };
-        let held =
-            self.client.get_key(holder).await?.key.and_then(|key| key.object).unwrap_or_default();
+        let holder = self.client.get_key(holder).await?.key.unwrap_or_default();
 
         let mut taken = unique_names(object);
-        taken.retain(|name| {
-            held.attributes
-                .iter()
-                .any(|attribute| attribute.name == NAME && attribute.display == *name)
-        });
+        taken.retain(|name| has_name(&holder, name));
         for name in &taken {
-            let note = format!(
-                "the name {name:?} is left to key {holder}, so a client that searches for it gets other bytes than from the source; to move it, see conclave kmip name --help"
-            );
-            report.note(&object.identifier, note);
             object.remove_name(name);
         }
         Ok(!taken.is_empty())
+    }
+
+    async fn explain_missing_name(
+        &self,
+        name: &str,
+        copy_id: Option<String>,
+    ) -> Result<String, Error> {
+        let wanted = v1::ObjectAttribute {
+            name: NAME.to_owned(),
+            value: Some(v1::object_attribute::Value::Text(name.to_owned())),
+            ..Default::default()
+        };
+        let search = v1::LocateObjectsRequest {
+            ring: self.ring.to_owned(),
+            attributes: vec![wanted],
+            ..Default::default()
+        };
+
+        let holders = self.client.locate_objects(search).await?.objects;
+        let holder = holders.first().map(|holder| &holder.key_id);
+        let found = holder.map_or_else(|| "no key".to_owned(), |id| format!("key {id}"));
+        let command = match holder.zip(copy_id.as_ref()) {
+            Some((from, to)) => format!(
+                "conclave kmip name move --from {from} --to {to} -- {}",
+                shell::quoted(name)
+            ),
+            None => "conclave kmip name --help".to_owned(),
+        };
+
+        Ok(format!(
+            "its copy lacks the name {name:?}, so a client that searches for that name gets {found}; give the name to the copy before the client starts: {command}"
+        ))
     }
 
     /// Takes over an activation or a revocation that came after the copy, and reports other differences.
@@ -198,6 +250,14 @@ impl<'a> Target<'a> {
         }
         Ok(CopyOutcome::Updated)
     }
+}
+
+fn has_name(key: &v1::Key, name: &str) -> bool {
+    let mut attributes = key.object.iter().flat_map(|object| &object.attributes);
+    attributes.any(|attribute| {
+        attribute.name == NAME
+            && matches!(&attribute.value, Some(v1::object_attribute::Value::Text(text)) if text == name)
+    })
 }
 
 /// Returns the names of the values that only one side has.

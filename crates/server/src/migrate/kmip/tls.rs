@@ -1,5 +1,6 @@
 //! TLS with a KMIP server, whose certificates are often older than the rules of the web.
 
+use std::io;
 use std::sync::Arc;
 
 use conclave_cli::offline::KmipMigration;
@@ -10,7 +11,9 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{
+    AlertDescription, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
+};
 use tokio_rustls::TlsConnector;
 
 const NEXT: &str = "pass the PEM files with which the client connects to the source";
@@ -42,6 +45,19 @@ pub(super) fn connector(migration: &KmipMigration) -> Result<TlsConnector, Error
         .with_custom_certificate_verifier(Arc::new(IssuedOrPinned { by_issuer, trusted }))
         .with_client_cert_resolver(Arc::new(identity));
     Ok(Arc::new(config).into())
+}
+
+/// Whether the error is one that a server causes if it shares no TLS version or cipher suite with this client.
+pub(super) fn is_mismatch(error: &io::Error) -> bool {
+    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+
+    matches!(
+        error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>()),
+        Some(
+            rustls::Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
+                | rustls::Error::PeerIncompatible(_)
+        )
+    )
 }
 
 /// Accepts a certificate that a trusted CA has issued for the host, or one that is itself among the trusted certificates.

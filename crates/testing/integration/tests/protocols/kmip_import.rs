@@ -107,7 +107,7 @@ async fn an_identifier_leads_to_the_same_bytes_within_its_ring() {
     db.ok("Import", import("44", BYTES)).await;
     db.ok("Import", import("44", BYTES)).await;
     other.get("44").await.is(400).has("no object");
-    other.ok("Import", import("44", OTHER_BYTES)).await;
+    other.ok("Import", with(import("44", OTHER_BYTES), "ReplaceExisting", true)).await;
     let native = other.ok("Register", registration(BYTES)).await;
     let key_id = native["UniqueIdentifier"].as_str().unwrap();
 
@@ -174,5 +174,37 @@ async fn an_import_keeps_the_state_the_dates_and_the_links() {
             assert_eq!(&db.value(&identifier, name).await, value, "{name} of {identifier}");
         }
         db.get(&identifier).await.is(200).has(BYTES);
+    }
+}
+
+#[tokio::test]
+async fn bytes_that_a_client_has_supplied_were_not_always_sensitive() {
+    let node = Node::new().await;
+    let db = Client::enroll(&node, "db", "default").await;
+    let flags = json!([attribute("Sensitive", true), attribute("Extractable", false)]);
+    db.ok("Import", with(import("44", BYTES), "Attribute", flags)).await;
+
+    for name in ["Sensitive", "Always Sensitive", "Extractable", "Never Extractable"] {
+        let filter = json!({"Attribute": attribute(name, name == "Sensitive")});
+        assert_eq!(db.ok("Locate", filter).await["UniqueIdentifier"], "44", "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_the_home_ring_warns_if_it_leaves_objects_behind() {
+    let node = Node::new().await;
+    let ring = v1::KeyRingRequest { name: "empty".into(), ..Default::default() };
+    node.admin.create_key_ring(ring).await.unwrap();
+    let db = Client::enroll(&node, "db", "default").await;
+    db.ok("Register", registration(BYTES)).await;
+
+    for (ring, warns) in [("default", false), ("empty", true), ("default", false), ("", true)] {
+        let home = v1::SetHomeRingRequest {
+            principal: "db".into(),
+            ring: ring.into(),
+            ..Default::default()
+        };
+        let warning = node.admin.set_home_ring(home).await.unwrap().warning;
+        assert_eq!(warning.contains("db cannot find the KMIP objects"), warns, "{ring}: {warning}");
     }
 }

@@ -248,6 +248,7 @@ pub fn ring(from: &mut PostcardReader<'_>) -> PostcardResult<RingRecord> {
         created_at_ms: from.u64()?,
         created_by: PrincipalId(from.uuid()?),
         keys: from.u64()?,
+        migration: None,
     })
 }
 

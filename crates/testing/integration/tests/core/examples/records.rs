@@ -158,6 +158,7 @@ pub fn ring_record() -> RingRecord {
         created_at_ms: START_MS,
         created_by: principal_id("bob"),
         keys: 3,
+        migration: None,
     }
 }
 

@@ -45,7 +45,7 @@ impl Workload {
             revoked: self.maybe(20, |workload| (0, workload.revocation())),
             revocation_message: self.text(),
             // One person may continue an approved migration, which the oracles of approvals do not model.
-            starts_migration: false,
+            further_imports: 0,
         }
     }
 
