@@ -1,6 +1,7 @@
 """The life of a real PyKMIP client under the signed preset `dual-control`."""
 
 import json
+import re
 
 import pytest
 from kmip.core import enums
@@ -36,6 +37,9 @@ def test_a_client_lives_without_waiting_and_people_approve_the_rest(site):
         assert done.returncode == 4 and "will not start" not in done.stderr, done.stderr
         return json.loads(done.stdout)["approval_request"]["id"]
 
+    def text_of(request):
+        return site.run("approval", "show", request).stdout
+
     def connect(directory):
         return site.cleanup.enter_context(ProxyKmipClient(config_file=str(site.directory / directory / "pykmip.conf")))
 
@@ -68,10 +72,23 @@ def test_a_client_lives_without_waiting_and_people_approve_the_rest(site):
     request = waits("key", "enable", created)
     assert "will be without the name" in site.run("approval", "show", request).stdout
     sign(request)
-    assert "came back without its name" in site.run("approval", "show", request).stdout
+    assert "has lost its name" in site.run("approval", "show", request).stdout
     assert site.json("kmip", "create", "master", "--ring", "kmip-db")["key"]["id"] == successor
     assert client.locate(attributes=[name("master")]) == [successor]
     assert client.get(created).value == material
+
+    # The printed move is one request, and the name leads to a key before and after it.
+    for source, target in (successor, created), (created, successor):
+        hint = site.run("key", "show", target).stdout.partition("run: conclave ")[2].splitlines()[0]
+        request = waits(*hint.split())
+        assert re.search(f'move the name "master" from key {source}.* to key {target}', text_of(request))
+        assert client.locate(attributes=[name("master")]) == [source]
+        sign(request)
+        assert client.locate(attributes=[name("master")]) == [target] and open_requests() == []
+
+    request = waits("kmip", "name", "remove", successor, "master")
+    assert 'remove the name "master"' in text_of(request)
+    site.run("approval", "withdraw", request)
 
     # A renewal is one request, and repeating the first enrollment does not undo the revocation of its pin.
     [old] = site.json("principal", "credential", "list", "db")["credentials"]

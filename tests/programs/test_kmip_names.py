@@ -22,6 +22,11 @@ def test_a_name_leads_to_one_key_through_repeated_scripts_and_an_undone_deletion
     def search():
         return {key["id"] for key in site.json("key", "list", "--search", "bob's")["keys"]}
 
+    def refused_move(source, target, name=NAME):
+        done = site.run("kmip", "name", "move", "--from", source, "--to", target, "--", name, check=False)
+        assert done.returncode != 0
+        return done.stderr
+
     with ThreadPoolExecutor(3) as pool:
         runs = [*pool.map(lambda _: create(), range(3)), create()]
     [old] = {id_of(done) for done in runs}
@@ -41,14 +46,26 @@ def test_a_name_leads_to_one_key_through_repeated_scripts_and_an_undone_deletion
     new = id_of(replaced)
     assert f"the deleted key {old}" in replaced.stderr
     assert "will be without the name" in site.run("key", "cancel-deletion", old).stderr
+    assert f"key enable {old}" in refused_move(new, old)
     warning = site.run("key", "enable", old).stderr
-    assert "came back without its name" in warning and "came back" in site.run("key", "show", old).stdout
+    assert "has lost its name" in warning and "has lost its name" in site.run("key", "show", old).stdout
     assert client.locate(named(NAME)) == [new] and search() == {old, new}
     assert new in site.run("kmip", "name", "add", old, "--", NAME, check=False).stderr
 
-    # The printed commands work as they are, and can be repeated.
-    for command in 2 * warning.partition("run: ")[2].split(" && "):
-        site.run(*shlex.split(command)[1:])
-    assert client.locate(named(NAME)) == [old] and search() == {old}
+    assert "two objects" in refused_move(new, new) and "does not lead to" in refused_move(new, old, "typo")
+
+    # The printed command works as it is, and can be repeated.
+    for _ in range(2):
+        site.run(*shlex.split(warning.partition("run: ")[2])[1:])
+    assert client.locate(named(NAME)) == [old] and search() == {old, new}
+    assert "lost name" in site.run("key", "show", new).stdout and "lost" not in site.run("key", "show", old).stdout
     assert client.get(new) != client.get(old)
     assert site.json("kmip", "name", "duplicates") == {"duplicates": []}
+
+    for name in NAME, "login":
+        hint = site.run("key", "show", "--", name, check=False).stderr.partition("ID with: conclave ")[2]
+        assert f"KMIP: {name}" in site.run(*shlex.split(hint.splitlines()[0])).stdout
+
+    site.run("key", "disable", old, "--yes")
+    warning = create().stderr
+    assert "is disabled" in warning and "not active" not in warning.lower()

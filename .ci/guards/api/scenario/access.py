@@ -55,7 +55,9 @@ def principals(s: Session) -> None:
         s.ok("kmip reinstate {key}", key=created["key"]["id"])
         if s.offers("kmip name add"):
             s.ok("kmip name add {key} spare", key=created["key"]["id"])
-            s.ok("kmip name remove {key} spare", key=created["key"]["id"])
+            other = s.ok("kmip create other-key --ring kmip-mysql")["key"]["id"]
+            s.ok("kmip name move --from {key} --to {other} spare", key=created["key"]["id"], other=other)
+            s.ok("kmip name remove {key} spare", key=other)
             s.ok("kmip name duplicates")
     if s.offers("kmip deleted"):
         retired = s.ok("kmip create retired-key --ring kmip-mysql")["key"]["id"]

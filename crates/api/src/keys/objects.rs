@@ -158,10 +158,47 @@ impl KeysService {
         request: v1::UpdateObjectRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::UpdateObject>(&request)?;
-        let (key, change) = (validate::key(&request.key)?, change(request.change)?);
+        let key = validate::key(&request.key)?;
+        if let Some(Change::MoveName(given)) = request.change {
+            let request = KeyChangeRequest { asked, key: &key, action: Action::UpdateKey };
+            return self.move_name(call, request, given).await;
+        }
+
+        let change = change(request.change)?;
+        // On stale state, `name_removal` could find an earlier name.
+        if matches!(&change, ObjectChange::DeleteAttribute(name, _) if name == attributes::NAME) {
+            self.ctx.fresh(call).await?;
+        }
+
         let request = KeyChangeRequest { asked, key: &key, action: change.action() };
-        self.change_key(call, request, &|_, key| {
-            Ok(Command::UpdateObject(UpdateObject { key, change: change.clone() }))
+        self.change_key(call, request, &|basis, key| {
+            let change = name_removal(&basis.state, key, &change).unwrap_or_else(|| change.clone());
+            Ok(Command::UpdateObject(UpdateObject { key, change }))
+        })
+        .await
+    }
+
+    async fn move_name(
+        &self,
+        call: &CallContext,
+        request: KeyChangeRequest<'_>,
+        given: v1::ObjectNameMove,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let name = within("name", given.name, ATTRIBUTE_BYTES)?;
+        let from = validate::key(&given.from_key)?;
+        let to = request.key;
+
+        self.change_key(call, request, &|basis, key| {
+            let source = basis.key(&from)?;
+            if source.ring != basis.key(to)?.ring {
+                return Err(AccessTarget::Key(&from).missing(basis.call));
+            }
+            if source.id == key {
+                return Err(ApiError::field("from_key", "must be another object than key"));
+            }
+
+            let change = ObjectChange::MoveName(name.clone(), source.id);
+            Ok(Command::UpdateObject(UpdateObject { key, change }))
         })
         .await
     }
@@ -327,11 +364,14 @@ pub(super) fn parse_revocation(given: &v1::ObjectRevocation) -> Result<Revocatio
     Ok(Revocation { code: given.code, compromised_at_ms })
 }
 
-fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
-    let within = |field, text: String, limit| match text.len() {
+fn within(field: &'static str, text: String, limit: usize) -> Result<String, ApiError> {
+    match text.len() {
         len if len > limit => Err(ApiError::too_large(field, len, limit)),
         _ => Ok(text),
-    };
+    }
+}
+
+fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
     let set_date = |kind, field, at| {
         validate::time(field, Some(at))
             .map(|at_ms| ObjectChange::SetDate(kind, at_ms.unwrap_or_default()))
@@ -362,12 +402,27 @@ fn change(given: Option<Change>) -> Result<ObjectChange, ApiError> {
         Some(
             Change::Activate(false)
             | Change::Reinstate(false)
-            | Change::ReinstateWithoutDates(false),
+            | Change::ReinstateWithoutDates(false)
+            // `move_name` has taken this one.
+            | Change::MoveName(_),
         )
         | None => {
             return Err(ApiError::field("change", "is required"));
         }
     })
+}
+
+/// Turns the deletion of a name into the change that says which name it is. An approval then covers no other name.
+fn name_removal(state: &State<'_>, key: KeyId, change: &ObjectChange) -> Option<ObjectChange> {
+    let ObjectChange::DeleteAttribute(name, index) = change else { return None };
+    if state.machine().feature_level() < feature_levels::UNIQUE_NAMES {
+        return None;
+    }
+
+    let all = state.key(key)?.object?.attributes;
+    let removed =
+        all.iter().find(|attribute| attribute.name == *name && attribute.index == *index)?;
+    Some(ObjectChange::RemoveName(removed.as_name()?.to_owned(), *index))
 }
 
 fn parse_attributes(given: &[v1::ObjectAttribute]) -> Result<Vec<Attribute>, ApiError> {

@@ -15,6 +15,7 @@ pub(crate) mod import_export;
 mod import_material;
 mod json;
 mod list;
+pub(crate) mod lookup;
 mod object;
 mod policy;
 mod publication;
@@ -196,7 +197,9 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::Csr(args) => return csr(args, globals, &client).await,
         KeySubcommand::Certificate(verb) => return certificate::run(verb, globals, &client).await,
         KeySubcommand::Create(args) => (KeyChange::Created, args.create(globals, &client).await?),
-        KeySubcommand::Show(arg) => return Ok(answer_of(&client.get_key(&arg.key).await?)),
+        KeySubcommand::Show(arg) => {
+            return Ok(answer_of(&lookup::get_key(&arg.key, &client).await?));
+        }
         KeySubcommand::Rotate(args) => match args.keys.key {
             Some(key) => (KeyChange::Rotated, client.rotate_key(request(KeyArg { key })).await?),
             None => return bulk::run(args.change(), &args.keys, globals, &client).await,

@@ -57,6 +57,7 @@ pub(super) fn fields(object: &v1::StoredObject) -> Vec<(&'static str, String)> {
     fields.extend(
         object.attributes.iter().map(|it| ("attribute", format!("{} = {}", it.name, it.display))),
     );
+    fields.extend(object.lost_names.iter().map(|name| ("lost name", name.clone())));
     fields.extend(object.name_warnings.iter().map(|warning| ("warning", warning.clone())));
     fields
 }

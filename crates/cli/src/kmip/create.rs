@@ -125,8 +125,18 @@ fn existing(
     }
 
     output::note(&format!("{found}; nothing was created"));
-    if key.state() != KeyState::Enabled || object.status() != ObjectStatus::Active {
-        output::warn("the existing key is not active, so its client may be unable to use it");
+    if key.state() == KeyState::Disabled {
+        output::warn(&format!(
+            "the existing key is disabled, so its client cannot use it; to enable it, run: conclave key enable {}",
+            key.id
+        ));
+    } else if key.state() != KeyState::Enabled {
+        output::warn("the existing key is not enabled, so its client may be unable to use it");
+    }
+    if object.status() != ObjectStatus::Active {
+        output::warn(
+            "the existing key's KMIP status is not Active, so its client may be unable to use it",
+        );
     }
     Ok(keys::answer_of(&v1::KeyAnswer { replayed: true, ..answer }))
 }

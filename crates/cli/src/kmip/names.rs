@@ -4,6 +4,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use conclave_client::v1::{self, update_object_request::Change};
 use conclave_client::{Client, Error, Reason};
+use conclave_core::feature_levels;
 use conclave_core::keys::object::attributes::NAME;
 use serde_json::json;
 
@@ -12,13 +13,13 @@ use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
-use crate::keys;
+use crate::keys::{self, lookup::search_advice};
 
 /// Only the client knows which key its data is under, so this names none.
 const ADVICE: &str = "
 Do not delete any of these keys: each may protect data, even if no use is recorded.
-Find out which key the client needs under each name, and remove the name from the others:
-  conclave kmip name remove KEY NAME
+Find out which key the client needs under each name, and move the name to it from each of the others:
+  conclave kmip name move --from OTHER --to KEY NAME
 They keep their bytes and IDs, and you can move the name again. See: conclave manual clients/kmip
 ";
 
@@ -29,8 +30,13 @@ pub enum NameSubcommand {
     Add(NameArgs),
     /// Remove a name from an object, which keeps its bytes and its ID
     ///
-    /// A client that finds no key under a name may create a new one. To move a name, stop the client first.
+    /// A client that finds no key under a name may create a new one. To give the name to another object, use `conclave kmip name move`.
     Remove(NameArgs),
+    /// Move a name to another object of the key ring in one step
+    ///
+    /// The object that loses the name keeps its bytes and its ID, and a search for keys still finds it by that name. A client
+    /// that knows only the name can no longer read what it has written under that object.
+    Move(MoveArgs),
     /// List the objects that an earlier release has stored under the same name
     ///
     /// The list covers every instance whose keys you can list, unless you select one.
@@ -47,10 +53,25 @@ pub struct NameArgs {
     name: String,
 }
 
+/// Arguments of `kmip name move`.
+#[derive(Debug, Args)]
+pub struct MoveArgs {
+    /// Name by which a client locates the object
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// Key ID (UUID) or alias of the object that has the name
+    #[arg(long, value_name = "KEY")]
+    from: String,
+    /// Key ID (UUID) or alias of the object that gets the name
+    #[arg(long, value_name = "KEY")]
+    to: String,
+}
+
 pub(super) async fn run(verb: NameSubcommand, globals: &GlobalArgs, client: &Client) -> CliResult {
     match verb {
         NameSubcommand::Add(args) => change(&args, additions, globals, client).await,
         NameSubcommand::Remove(args) => change(&args, removals, globals, client).await,
+        NameSubcommand::Move(args) => move_name(&args, globals, client).await,
         NameSubcommand::Duplicates => duplicates(globals, client).await,
     }
 }
@@ -88,12 +109,7 @@ async fn change(
     client: &Client,
 ) -> CliResult {
     let mut answer = client.get_key(&args.key).await?;
-    let Some(object) = answer.key.as_ref().and_then(|key| key.object.clone()) else {
-        let message = format!("the key {} is not a KMIP object", args.key);
-        return Err(
-            Error::new(Reason::KeyKind, message, "name it with: conclave key alias add").into()
-        );
-    };
+    let object = object_of(&answer, &args.key)?;
 
     // The SDK generates the IDs of further requests.
     let mut request_id = globals.request_id();
@@ -106,6 +122,76 @@ async fn change(
         answer = client.update_object(request).await?;
     }
     Ok(keys::answer_of(&answer))
+}
+
+fn object_of(answer: &v1::KeyAnswer, selector: &str) -> Result<v1::StoredObject, Error> {
+    answer.key.as_ref().and_then(|key| key.object.clone()).ok_or_else(|| {
+        let message = format!("the key {selector} is not a KMIP object");
+        Error::new(Reason::KeyKind, message, "name it with: conclave key alias add")
+    })
+}
+
+async fn move_name(args: &MoveArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let from = client.get_key(&args.from).await?;
+    let to = client.get_key(&args.to).await?;
+    if !is_move_needed(args, &from, &to)? {
+        output::note(&format!(
+            "the object already has the name {:?}; nothing was changed",
+            args.name
+        ));
+        return Ok(keys::answer_of(&to));
+    }
+
+    // A node of an earlier release would see a request without any change.
+    if client.get_caller().await?.feature_level < feature_levels::UNIQUE_NAMES {
+        let message = "the cluster cannot move names yet";
+        return Err(
+            Error::new(Reason::FeatureLevel, message, "upgrade all nodes, then retry").into()
+        );
+    }
+
+    let moved = v1::ObjectNameMove { name: args.name.clone(), from_key: args.from.clone() };
+    let request = v1::UpdateObjectRequest {
+        request_id: globals.request_id(),
+        key: args.to.clone(),
+        change: Some(Change::MoveName(moved)),
+    };
+    Ok(keys::answer_of(&client.update_object(request).await?))
+}
+
+/// Returns false if the name has been moved already. Explains the mistakes for which the cluster would only say `NOT_FOUND`.
+fn is_move_needed(
+    args: &MoveArgs,
+    from: &v1::KeyAnswer,
+    to: &v1::KeyAnswer,
+) -> Result<bool, Error> {
+    let source = object_of(from, &args.from)?;
+    let target = object_of(to, &args.to)?;
+    let rings = [from, to].map(|answer| answer.key.as_ref().map(|key| (&key.instance, &key.ring)));
+    if source.key_id == target.key_id || rings[0] != rings[1] {
+        let message = "--from and --to must be two objects of the same key ring";
+        return Err(Error::new(Reason::InvalidArgument, message, search_advice(&args.name)));
+    }
+    if target.hidden {
+        let message = format!("the object {} is hidden from its client", args.to);
+        let next = format!(
+            "undo its deletion if there is one, then run: conclave key enable {}",
+            target.key_id
+        );
+        return Err(Error::new(Reason::KeyState, message, next));
+    }
+
+    let [source_has_it, target_has_it] = [&source, &target]
+        .map(|object| !object.hidden && !indexes_of(object, &args.name).is_empty());
+    if !source_has_it && !target_has_it {
+        let message = format!("the name {:?} does not lead to the object {}", args.name, args.from);
+        let next = format!(
+            "give a free name with `conclave kmip name add`; {}",
+            search_advice(&args.name)
+        );
+        return Err(Error::new(Reason::NotFound, message, next));
+    }
+    Ok(source_has_it)
 }
 
 fn additions(object: &v1::StoredObject, name: &str) -> Vec<Change> {

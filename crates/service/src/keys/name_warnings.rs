@@ -1,5 +1,7 @@
 //! Tells operators when a name does not lead to an object, or not only to it.
 
+use std::fmt::Display;
+
 use conclave_core::approvals::description::quoted;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::feature_levels;
@@ -60,21 +62,27 @@ fn warnings(state: &State<'_>, key: &KeyRecord, taken: &[(&str, KeyId)]) -> Vec<
 }
 
 fn lost(state: &State<'_>, key: &KeyRecord, name: &str) -> String {
-    let end_of_options = if name.starts_with('-') { "-- " } else { "" };
-    let command = |verb: &str, id: KeyId| {
-        format!("conclave kmip name {verb} {id} {end_of_options}{}", shell::quoted(name))
-    };
-
-    let loss = format!("the object came back without its name {}", quoted(name));
+    let loss = format!("the object has lost its name {}", quoted(name));
     match names::holder(state, key, name) {
         Some(holder) => format!(
-            "{loss}, which the object {holder} has; if its client needs this key instead of that one, stop the \
-             client and run: {} && {}",
-            command("remove", holder),
-            command("add", key.id)
+            "{loss}, which the object {holder} has; either key may protect data; if the client needs this key \
+             instead of that one, stop the client and run: {}",
+            move_command(name, holder, key.id)
         ),
-        None => {
-            format!("{loss}, which is free again; to give it back, run: {}", command("add", key.id))
-        }
+        None => format!(
+            "{loss}, which is free again; to give it back, run: conclave kmip name add {} {}",
+            key.id,
+            last_argument(name)
+        ),
     }
+}
+
+/// Returns the command that moves a name between the keys with these IDs.
+pub fn move_command(name: &str, from: impl Display, to: impl Display) -> String {
+    format!("conclave kmip name move --from {from} --to {to} {}", last_argument(name))
+}
+
+fn last_argument(name: &str) -> String {
+    let end_of_options = if name.starts_with('-') { "-- " } else { "" };
+    format!("{end_of_options}{}", shell::quoted(name))
 }

@@ -316,6 +316,16 @@ impl ObjectChange {
                 record.erasable("attribute", !name.is_empty());
                 record.fact("attribute_index", index);
             }
+            Self::RemoveName(_, index) => {
+                record.fact("change", &"remove");
+                record.erasable("attribute", true);
+                record.fact("attribute_index", index);
+            }
+            Self::MoveName(_, from) => {
+                record.fact("change", &"move");
+                record.erasable("attribute", true);
+                record.fact("name_from", from);
+            }
             Self::Activate(at_ms) => record.fact("active_from_ms", at_ms),
             Self::Revoke(Revocation { code, compromised_at_ms }, message) => {
                 record.since(1, "revocation_code", code);

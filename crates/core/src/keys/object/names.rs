@@ -4,10 +4,12 @@
 //! instead, because getting a key back must never fail. Only names that an object gains are checked, so the duplicates that an
 //! earlier release has stored block nothing.
 
+use super::ObjectRecord;
 use super::attributes::{Attribute, AttributeValue};
 use crate::feature_levels;
 use crate::ids::KeyId;
 use crate::keys::model::KeyRecord;
+use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 use crate::mutants::Mutant;
@@ -44,9 +46,19 @@ pub fn may_share(name: &str, one: &[Attribute], other: &[Attribute]) -> bool {
 
 /// Returns a visible object that keeps `key` from having `name`.
 pub fn holder(state: &State<'_>, key: &KeyRecord, name: &str) -> Option<KeyId> {
+    holder_except(state, key, name, None)
+}
+
+/// Like [`holder`], as if `leaving` had given up the name.
+pub(super) fn holder_except(
+    state: &State<'_>,
+    key: &KeyRecord,
+    name: &str,
+    leaving: Option<KeyId>,
+) -> Option<KeyId> {
     let object = key.object.as_ref().filter(|_| !DEFAULT_NAMES.contains(&name))?;
     let mut others = state.objects_named(key.ring, name, TOO_MANY_HOLDERS);
-    others.retain(|id| *id != key.id);
+    others.retain(|id| *id != key.id && Some(*id) != leaving);
 
     let conflicts = |id: &&KeyId| {
         let other = state.key(**id).and_then(|other| other.object);
@@ -107,11 +119,25 @@ pub(crate) fn drop_taken(step: &ApplyContext, before: &KeyRecord, after: &mut Ke
         let is_lost = |name: &str| lost.iter().any(|lost_name| lost_name == name);
         object.attributes.retain(|attribute| !attribute.as_name().is_some_and(is_lost));
         object.status.attribute_changes = object.status.attribute_changes.saturating_add(1);
-        object.lost_names = Some(lost);
-    } else if let Some(mut earlier) = object.lost_names.take() {
+        remember_lost(object, lost);
+    }
+    if let Some(mut earlier) = object.lost_names.take() {
         earlier.retain(|lost_name| object.names().all(|name| name != lost_name));
         object.lost_names = Some(earlier).filter(|names| !names.is_empty());
     }
+}
+
+/// Adds to the object's lost names. The oldest are forgotten once the list exceeds the limits for attributes.
+pub(super) fn remember_lost(object: &mut ObjectRecord, mut lost: Vec<String>) {
+    let mut earlier = object.lost_names.take().unwrap_or_default();
+    earlier.retain(|name| !lost.contains(name));
+    lost.extend(earlier);
+
+    lost.truncate(limits::ATTRIBUTES_PER_OBJECT);
+    while lost.iter().map(String::len).sum::<usize>() > limits::ATTRIBUTE_BYTES {
+        lost.pop();
+    }
+    object.lost_names = Some(lost);
 }
 
 /// Returns the names that [`drop_taken`] removes.

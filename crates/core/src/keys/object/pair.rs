@@ -43,7 +43,7 @@ impl PairCompletion {
         }
         names::check(step, Some(&before), &after)?;
 
-        Ok(LinkedObject { before, after, link })
+        Ok(LinkedObject { before, after, change: ObjectChange::AddAttribute(link) })
     }
 
     pub(crate) fn declare(&self, record: &mut Declaration) {

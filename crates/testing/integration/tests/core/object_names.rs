@@ -1,19 +1,22 @@
 //! Tests that names stay unique among the visible objects of a key ring.
 
-use crate::core::approvals::{approve, state, waits};
+use crate::core::approvals::{approve, company, set_policy, state, waits};
+use crate::core::descriptions::RawIdNames;
 use crate::core::dual_control_objects::with_client;
 use crate::core::restore::restored;
 use crate::core::script::*;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::ApprovalState;
-use conclave_core::approvals::policy::ApprovalPreset;
+use conclave_core::approvals::description::describe;
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::ids::KeyId;
 use conclave_core::keys::object::NewObject;
 use conclave_core::keys::object::PairCompletion;
 use conclave_core::keys::object::attributes::Attribute;
 use conclave_core::keys::object::replacement::Replacement;
-use conclave_core::limits::KEYS_PLANNED_PER_TICK;
+use conclave_core::limits::{ATTRIBUTE_BYTES, KEYS_PLANNED_PER_TICK};
 use conclave_core::machine::command::*;
-use conclave_core::machine::outcome::Refusal;
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_core::restore::RestoreReport;
 use conclave_core::restore::affected::RestoreProblem;
 
@@ -46,6 +49,10 @@ fn add_name(alias: &str, name: &str) -> Command {
 
 fn remove_name(alias: &str) -> Command {
     update_object(alias, ObjectChange::DeleteAttribute("Name".into(), 0))
+}
+
+fn move_name(name: &str, from: &str, to: &str) -> Command {
+    update_object(to, ObjectChange::MoveName(name.into(), key_id(from)))
 }
 
 fn taken_by(alias: &str) -> CommandResult {
@@ -211,6 +218,97 @@ fn an_object_comes_back_without_its_taken_name_on_every_path() {
 }
 
 #[test]
+fn a_move_takes_one_approval_under_the_policy_of_either_object_and_is_audited_on_both() {
+    let command = move_name("disk", "from", "to");
+    let text =
+        format!("move the name \"disk\" from key {} to key {}", key_id("from"), key_id("to"));
+    assert_eq!(describe(&command, &RawIdNames), text);
+    assert!(command.check_level(14).is_err());
+
+    let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::UpdateKey].into()));
+    let policy_on = |alias| set_policy(Scope::Key(key_id(alias)), Some(policy.clone()));
+    for guarded in [&["from"][..], &["to"], &["from", "to"]] {
+        let mut script = company();
+        script.admin().send(store("from", object("Symmetric Key", &["disk", "disk"]))).unwrap();
+        script.admin().send(create("to", "spare")).unwrap();
+        for alias in guarded {
+            script.admin().send(policy_on(*alias)).unwrap();
+        }
+
+        let request = waits(script.admin().send(command.clone()));
+        assert_eq!(holders(&script, "disk"), [key_id("from")]);
+        let audited = script.audit().len();
+
+        script.by("mary").send(approve(request)).unwrap();
+        assert_eq!(holders(&script, "disk"), [key_id("to")]);
+        assert_eq!(script.key("from").object.unwrap().lost_names.unwrap(), ["disk"]);
+
+        let records = script.audit().into_iter().skip(audited);
+        let changes = records.filter(|record| record.action == "UpdateObject");
+        let keys: Vec<_> = changes.filter_map(|record| record.key).collect();
+        assert_eq!(keys, [key_id("from"), key_id("to")]);
+    }
+}
+
+#[test]
+fn a_refused_move_leaves_the_name_where_it_is() {
+    let mut script = company();
+    script.add("giver", &[]);
+    script.add("taker", &[]);
+    for command in [
+        store("private", object("Private Key", &["tls", "disk"])),
+        store("public", object("Public Key", &["tls"])),
+        create("to", "to"),
+        create("hidden", "hidden"),
+        create("away", "away"),
+        create_ring("default", "far"),
+        move_to("away", ring_id("far")),
+        bind(grant_in(Scope::Key(key_id("private")), Role::Manager, "giver"), None),
+        bind(grant_in(Scope::Key(key_id("to")), Role::Manager, "taker"), None),
+    ] {
+        script.admin().send(command).unwrap();
+    }
+    script.admin().delete("hidden").unwrap();
+    script.admin().cancel("hidden").unwrap();
+    let before = script.key("private").object;
+
+    let missing = |what| Err(Refusal::NotFound { what });
+    for (command, refusal) in [
+        (move_name("tls", "private", "to"), taken_by("public")),
+        (move_name("other", "private", "to"), missing(ObjectKind::Attribute)),
+        (move_name("disk", "private", "hidden"), missing(ObjectKind::Key)),
+        (move_name("disk", "private", "away"), missing(ObjectKind::Key)),
+        (move_name("disk", "private", "private"), missing(ObjectKind::Key)),
+        (
+            update_object("private", ObjectChange::RemoveName("disk".into(), 0)),
+            missing(ObjectKind::Attribute),
+        ),
+    ] {
+        assert_eq!(script.admin().send(command), refusal);
+    }
+    for caller in ["giver", "taker"] {
+        script.by(caller).send(move_name("disk", "private", "to")).unwrap_err();
+    }
+    assert_eq!(script.key("private").object, before);
+
+    script.admin().send(move_name("disk", "private", "to")).unwrap();
+}
+
+#[test]
+fn an_object_remembers_the_latest_lost_names_that_fit() {
+    let mut script = ScriptedCluster::unsealed();
+    script.admin().send(create("from", "disk")).unwrap();
+    let long = |letter: &str| letter.repeat(ATTRIBUTE_BYTES / 2);
+
+    for alias in ["a", "b", "c"] {
+        script.admin().send(create(alias, alias)).unwrap();
+        script.admin().send(add_name("from", &long(alias))).unwrap();
+        script.admin().send(move_name(&long(alias), "from", alias)).unwrap();
+    }
+    assert_eq!(script.key("from").object.unwrap().lost_names.unwrap(), ["c", "b"].map(long));
+}
+
+#[test]
 fn a_restore_judges_names_by_its_final_state_in_any_order_of_keys() {
     for (old, new) in [("a", "b"), ("b", "a")] {
         let backup = with_reused_name(15, old, new);
@@ -273,7 +371,7 @@ fn stored_duplicates_block_nothing_and_are_listed_until_one_is_left() {
     script.admin().delete("f").unwrap();
     script.admin().send(create_ring("default", "far")).unwrap();
     for (command, left) in
-        [(move_to("d", ring_id("far")), 3), (remove_name("c"), 2), (remove_name("b"), 0)]
+        [(move_to("d", ring_id("far")), 3), (move_name("disk", "c", "a"), 2), (remove_name("b"), 0)]
     {
         script.admin().send(command).unwrap();
         assert_eq!(listed(&script), left);

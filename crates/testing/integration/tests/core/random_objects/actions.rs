@@ -51,6 +51,7 @@ impl Episode<'_> {
             }
             (72..81, _) => self.approve_late(),
             (81..86, _) => self.complete_pair(&any),
+            (86..90, _) => self.move_name(&any),
             _ => self.create(),
         }
     }
@@ -111,11 +112,28 @@ impl Episode<'_> {
             (0..4, Some(index)) => {
                 ObjectChange::ModifyAttribute(Attribute { index, ..self.any_name() })
             }
-            (4..6, Some(index)) => ObjectChange::DeleteAttribute("Name".into(), index),
+            (4, Some(index)) => ObjectChange::RemoveName(
+                self.snapshot.objects[&key.id].names[&index].clone(),
+                index,
+            ),
+            (5, Some(index)) => ObjectChange::DeleteAttribute("Name".into(), index),
             (6, _) => ObjectChange::ModifyAttribute(self.any_type()),
             _ => ObjectChange::AddAttribute(self.any_name()),
         };
         self.request(Command::UpdateObject(UpdateObject { key: key.id, change }));
+    }
+
+    fn move_name(&mut self, from: &KeyRecord) {
+        let names: Vec<String> = self.snapshot.objects[&from.id].names.values().cloned().collect();
+        let name = self.one_of(&names).unwrap_or_else(|| NAMES[0].to_owned());
+        let is_careless = self.rng.chance(25);
+        let is_suitable =
+            |key: &KeyRecord| key.ring == from.ring && key.id != from.id && is_visible(key);
+
+        if let Some(to) = self.key_where(|key| is_careless || is_suitable(key)) {
+            let change = ObjectChange::MoveName(name, from.id);
+            self.request(Command::UpdateObject(UpdateObject { key: to.id, change }));
+        }
     }
 
     fn change_status(&mut self, key: KeyId) {

@@ -43,6 +43,8 @@ const CASES: &[&str] = &[
     "hidden: HideObject",
     "hidden: ReplaceKey",
     "a replacement takes over a name",
+    "a name is moved",
+    "name refused: moved name",
     "a pair shares a name",
     "a default name is shared",
     "a stored duplicate is reported",
