@@ -235,7 +235,7 @@ def test_objects_move_and_keep_their_identifiers(site):
     # Approvers learn that a change separates a client from its objects.
     for change in ("key", "update", native), ("principal", "home", "old"):
         waiting = site.run(*change, "--ring", "default", check=False)
-        assert waiting.returncode == 4 and "After this change" in waiting.stdout
+        assert waiting.returncode == 4 and "After this change" in waiting.stderr
 
 
 def under_dual_control(site, source, uids):
