@@ -225,7 +225,9 @@ fn remainder(
 
     onboarding.principal = Newcomer::Existing(principal.id);
     onboarding.credentials.retain(|new| principal.credentials().all(|held| held != *new));
-    onboarding.pin.take_if(|pin| principal.pin_details(&pin_id(&pin.sha256)).is_some());
+    onboarding
+        .pin
+        .take_if(|pin| !pin.details.replaces(principal.pin_details(&pin_id(&pin.sha256))));
     onboarding.token.take_if(has_token);
     onboarding.groups.retain(|group| !principal.groups.contains(group));
     onboarding.home.take_if(has_home);

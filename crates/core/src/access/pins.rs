@@ -48,6 +48,11 @@ pub struct PinDetails {
 }
 
 impl PinDetails {
+    /// Whether these details replace `recorded`. One person can record details alone, so they may only bring a warning forward.
+    pub fn replaces(&self, recorded: Option<Self>) -> bool {
+        recorded.is_none_or(|recorded| self.warns_at_ms() < recorded.warns_at_ms())
+    }
+
     fn warns_at_ms(&self) -> u64 {
         warning_start_ms(Some(self.validity.since_ms), self.validity.until_ms)
     }
@@ -70,14 +75,13 @@ impl PrincipalRecord {
         self.credentials.iter().flatten().find(|added| added.credential.id() == id)?.pin
     }
 
-    /// Records a pin's details, and returns false if the principal lacks that pin. One person can do this alone, so
-    /// new details replace recorded ones only if they bring the warning forward.
+    /// Records a pin's details, and returns false if the principal lacks that pin. See [`PinDetails::replaces`].
     pub(crate) fn describe_pin(&mut self, pin: &DescribedPin) -> bool {
         let id = pin_id(&pin.sha256);
         let mut all = self.credentials.iter_mut().flatten();
         let Some(added) = all.find(|added| added.credential.id() == id) else { return false };
 
-        if added.pin.is_none_or(|recorded| pin.details.warns_at_ms() < recorded.warns_at_ms()) {
+        if pin.details.replaces(added.pin) {
             added.pin = Some(pin.details);
         }
         true
