@@ -819,6 +819,15 @@ type Answer = crate::v1::LocateObjectsAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/LocateObjects";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Keys/ImportObject`.
+#[derive(Clone, Copy, Debug)]
+pub struct ImportObject;
+impl Rpc for ImportObject {
+type Request = crate::v1::ImportObjectRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/ImportObject";
+const EFFECT: Effect = Effect::Change;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! keys_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -866,6 +875,7 @@ list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
 create_object(CreateObjectRequest) -> KeyAnswer: CreateObject;
 update_object(UpdateObjectRequest) -> KeyAnswer: UpdateObject;
 locate_objects(LocateObjectsRequest) -> LocateObjectsAnswer: LocateObjects;
+import_object(ImportObjectRequest) -> KeyAnswer: ImportObject;
 } }; }
 /// `conclave.v1.Instances/CreateInstance`.
 #[derive(Clone, Copy, Debug)]
@@ -1589,6 +1599,24 @@ type Answer = crate::v1::ListDeadlinesAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/ListDeadlines";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Operator/ListDeletedObjects`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListDeletedObjects;
+impl Rpc for ListDeletedObjects {
+type Request = crate::v1::ListDeletedObjectsRequest;
+type Answer = crate::v1::ListDeletedObjectsAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/ListDeletedObjects";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Operator/AcknowledgeDeletions`.
+#[derive(Clone, Copy, Debug)]
+pub struct AcknowledgeDeletions;
+impl Rpc for AcknowledgeDeletions {
+type Request = crate::v1::AcknowledgeDeletionsRequest;
+type Answer = crate::v1::AcknowledgeDeletionsAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/AcknowledgeDeletions";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Operator/Reload`.
 #[derive(Clone, Copy, Debug)]
 pub struct Reload;
@@ -1690,6 +1718,8 @@ get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackup
 preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
+list_deleted_objects(ListDeletedObjectsRequest) -> ListDeletedObjectsAnswer: ListDeletedObjects;
+acknowledge_deletions(AcknowledgeDeletionsRequest) -> AcknowledgeDeletionsAnswer: AcknowledgeDeletions;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
 set_site(SetSiteRequest) -> SitesAnswer: SetSite;
@@ -1954,6 +1984,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::AccessDocumentRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::AcknowledgeDeletionsRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::AddCredentialRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2039,6 +2072,9 @@ impl Change for crate::v1::GroupRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::ImportKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::ImportObjectRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::ImportPublicKeyRequest {
@@ -2271,6 +2307,7 @@ list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
 create_object(CreateObjectRequest) -> KeyAnswer: CreateObject;
 update_object(UpdateObjectRequest) -> KeyAnswer: UpdateObject;
 locate_objects(LocateObjectsRequest) -> LocateObjectsAnswer: LocateObjects;
+import_object(ImportObjectRequest) -> KeyAnswer: ImportObject;
 create_instance(CreateInstanceRequest) -> InstanceAnswer: CreateInstance;
 get_instance(GetInstanceRequest) -> InstanceAnswer: GetInstance;
 list_instances(ListInstancesRequest) -> ListInstancesAnswer: ListInstances;
@@ -2345,6 +2382,8 @@ get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackup
 preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 list_deadlines(ListDeadlinesRequest) -> ListDeadlinesAnswer: ListDeadlines;
+list_deleted_objects(ListDeletedObjectsRequest) -> ListDeletedObjectsAnswer: ListDeletedObjects;
+acknowledge_deletions(AcknowledgeDeletionsRequest) -> AcknowledgeDeletionsAnswer: AcknowledgeDeletions;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 invite_witness(InviteMemberRequest) -> InviteMemberAnswer: InviteWitness;
 set_site(SetSiteRequest) -> SitesAnswer: SetSite;

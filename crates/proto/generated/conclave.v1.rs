@@ -69,6 +69,9 @@ pub struct HomeRingAnswer {
     /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
+    /// Set if the change leaves KMIP objects behind in the previous home ring. A replayed response may lack it.
+    #[prost(string, tag = "5")]
+    pub warning: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Credential {
@@ -79,7 +82,8 @@ pub struct Credential {
     /// key in hex.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
-    /// When the credential expires. Unset if it does not expire. Certificates and JWTs carry their own expiry times.
+    /// When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other
+    /// certificates and JWTs carry their own expiry times.
     #[prost(message, optional, tag = "3")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
     /// When the credential last authenticated a call; see `Token.last_used_at`. Always unset for a signing key, which
@@ -151,6 +155,30 @@ pub struct OnboardPrincipalRequest {
     /// Whether an existing principal with this name gets the parts that it lacks. No role binding is replaced.
     #[prost(bool, tag = "14")]
     pub allow_existing: bool,
+    /// Optional details of the certificate in `cert_sha256`. They are recorded unless its pin has details already.
+    #[prost(message, optional, tag = "15")]
+    pub cert_details: ::core::option::Option<PinDetails>,
+}
+/// The dates and the kind of a pinned certificate. The calendar announces its expiry and suggests its renewal from them. They
+/// do not decide whether the certificate is accepted.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PinDetails {
+    /// The certificate's `notBefore`.
+    #[prost(message, optional, tag = "1")]
+    pub not_before: ::core::option::Option<::prost_types::Timestamp>,
+    /// The certificate's `notAfter`.
+    #[prost(message, optional, tag = "2")]
+    pub not_after: ::core::option::Option<::prost_types::Timestamp>,
+    /// "client" for the client's own certificate, "csr" for its signed request, and "self-signed" or "ca" for a certificate
+    /// whose key `conclave kmip enroll` has generated.
+    #[prost(string, tag = "3")]
+    pub origin: ::prost::alloc::string::String,
+    /// Whether the certificate has an RSA key.
+    #[prost(bool, tag = "4")]
+    pub rsa: bool,
+    /// The KMIP port in the client's configuration, which a suggested renewal repeats. Zero for the default port.
+    #[prost(uint32, tag = "5")]
+    pub port: u32,
 }
 /// A role binding that `OnboardPrincipal` creates.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -596,6 +624,10 @@ pub struct CallerAnswer {
     /// if no renewal can extend the credential.
     #[prost(uint64, optional, tag = "7")]
     pub renew_after_ms: ::core::option::Option<u64>,
+    /// Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring. Unset from earlier
+    /// releases.
+    #[prost(bool, optional, tag = "8")]
+    pub may_create_keys: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPermissionsRequest {
@@ -896,6 +928,10 @@ pub struct SuggestRolesRequest {
     /// Name or ID of the principal.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
+    /// Whether to remove also the rights that the principal would need at its next start if it holds a key or a data key. A
+    /// KMIP client's bindings stay even then.
+    #[prost(bool, tag = "2")]
+    pub recent_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SuggestRolesAnswer {
@@ -4886,6 +4922,9 @@ pub struct KeyPairAnswer {
     /// Whether the private key can be exported, or may have been exportable before it was locked.
     #[prost(bool, tag = "10")]
     pub may_have_been_exported: bool,
+    /// Whether the key has the label `created-with=pkcs11`. Always false from earlier releases.
+    #[prost(bool, tag = "11")]
+    pub created_with_pkcs11: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -4907,6 +4946,11 @@ pub struct SetCertificateRequest {
     /// Removes the chain of `version`. `chain` must then be empty.
     #[prost(bool, tag = "5")]
     pub remove: bool,
+    /// Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key
+    /// has the label `created-with=pkcs11`. Approval policies for either action apply. It requires feature level 15, and earlier
+    /// releases ignore it.
+    #[prost(bool, tag = "6")]
+    pub as_creator: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimKeyRequest {
@@ -5677,6 +5721,9 @@ pub struct UsageAnswer {
     /// creation. If this is empty, only the uses of the last few seconds may be missing.
     #[prost(message, repeated, tag = "5")]
     pub usage_gaps: ::prost::alloc::vec::Vec<UsageGap>,
+    /// Who may hold the key, however long ago they fetched it. It does not name the object.
+    #[prost(message, optional, tag = "6")]
+    pub holders: ::core::option::Option<KeyHolders>,
 }
 /// A period in which some uses of a key may be missing from its counts. The audit log has them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5768,6 +5815,36 @@ pub struct ImpactAnswer {
     /// have too many.
     #[prost(uint32, repeated, tag = "11")]
     pub cache_holders_incomplete: ::prost::alloc::vec::Vec<u32>,
+    /// Who may hold the key, however long ago they fetched it.
+    #[prost(message, optional, tag = "12")]
+    pub holders: ::core::option::Option<KeyHolders>,
+}
+/// Who may hold a key, or a data key under it. Such a client needs the key when it starts, and may then be silent for years.
+/// Empty lists do not prove that the key is unused.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyHolders {
+    /// For an object, the names of up to 100 principals whose home is its key ring, even if they have never connected.
+    #[prost(string, repeated, tag = "1")]
+    pub clients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The last fetch by each principal and operation, newest first, and at most 100.
+    #[prost(message, repeated, tag = "2")]
+    pub fetches: ::prost::alloc::vec::Vec<LastFetch>,
+    /// What the recent uses do not show, as sentences for people.
+    #[prost(string, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The last time that a principal exported a key, or may have wrapped or unwrapped a data key with it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastFetch {
+    /// Name of the principal. Empty for principals that were too many to list individually.
+    #[prost(string, tag = "1")]
+    pub principal: ::prost::alloc::string::String,
+    /// The name of the call, such as "ExportKey" or "Decrypt".
+    #[prost(string, tag = "2")]
+    pub operation: ::prost::alloc::string::String,
+    /// When the principal last performed the operation.
+    #[prost(message, optional, tag = "3")]
+    pub at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRequest {
@@ -5824,7 +5901,9 @@ pub struct ListKeysRequest {
     /// Return only keys in this key ring. Default: all key rings of the instance.
     #[prost(string, tag = "4")]
     pub ring: ::prost::alloc::string::String,
-    /// Return only the key with this ID and keys with an alias that contains this string.
+    /// Return only the key with this ID and keys with an alias that contains this string. The names, lost names and earlier
+    /// identifier of an object count like aliases, as do a PKCS #11 key's text ID and freed aliases. In a large instance without
+    /// visible objects, set `ring` to search for these.
     #[prost(string, tag = "5")]
     pub search: ::prost::alloc::string::String,
     /// Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier
@@ -5834,6 +5913,9 @@ pub struct ListKeysRequest {
     /// The order in which keys are returned.
     #[prost(enumeration = "KeyOrder", tag = "7")]
     pub order: i32,
+    /// Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it.
+    #[prost(bool, tag = "8")]
+    pub duplicate_names: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUpcomingRequest {
@@ -5876,7 +5958,7 @@ pub struct KeyAnswer {
     /// ID of the key. Set even if the key was purged.
     #[prost(string, tag = "4")]
     pub key_id: ::prost::alloc::string::String,
-    /// How the change can keep applications from reading or finding stored rows, for people. Each warning has a next step.
+    /// How the change can keep applications from starting, or from reading or finding stored rows, for people. Each warning has a next step.
     #[prost(string, repeated, tag = "5")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -6097,6 +6179,7 @@ pub struct CacheHolder {
 }
 /// A secret whose bytes never change, with its attributes and its status.
 #[derive(Clone, PartialEq, ::prost::Message)]
+#[prost(skip_debug)]
 pub struct StoredObject {
     /// The key ID (UUID).
     #[prost(string, tag = "1")]
@@ -6113,7 +6196,7 @@ pub struct StoredObject {
     /// Whether the key was deleted and has not been enabled since.
     #[prost(bool, tag = "5")]
     pub hidden: bool,
-    /// When the object was created.
+    /// When the object was created, here or on its earlier server.
     #[prost(message, optional, tag = "6")]
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
     /// When the object last changed.
@@ -6128,9 +6211,74 @@ pub struct StoredObject {
     /// Why the object was revoked.
     #[prost(message, optional, tag = "10")]
     pub revocation: ::core::option::Option<ObjectRevocation>,
-    /// The first text of the attribute `Name`, for display. It need not be unique.
+    /// The first text of the attribute `Name`, for display.
     #[prost(string, tag = "11")]
     pub name: ::prost::alloc::string::String,
+    /// The identifier that KMIP clients see: the one that the object had on another server, or else the key ID. In a request,
+    /// `object:IDENTIFIER` names the key with that ID, or else the object with that identifier in the caller's home ring.
+    #[prost(string, tag = "12")]
+    pub identifier: ::prost::alloc::string::String,
+    /// The dates that limit the object's use.
+    #[prost(message, optional, tag = "13")]
+    pub dates: ::core::option::Option<ObjectDates>,
+    /// When the key expires.
+    #[prost(message, optional, tag = "14")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether the bytes can be exported.
+    #[prost(bool, tag = "15")]
+    pub exportable: bool,
+    /// Whether the cluster generated the bytes.
+    #[prost(bool, tag = "16")]
+    pub generated: bool,
+    /// The SHA-256 hash of generated bytes. It is computed only for a KMIP request that needs it, and is otherwise empty.
+    #[prost(bytes = "vec", tag = "17")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    /// The names that other objects have taken from this one, by a move or while it was hidden.
+    #[prost(string, repeated, tag = "18")]
+    pub lost_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The names that another visible object of the key ring has too, as release 0.2.0 allowed. Set only within a `Key`.
+    #[prost(string, repeated, tag = "19")]
+    pub duplicate_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// One warning for each name that is lost, would be lost or is a duplicate. Set only within a `Key`.
+    #[prost(string, repeated, tag = "20")]
+    pub name_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the bytes have ever been exported. Like `digest`, it is set only for a KMIP request that needs it.
+    #[prost(bool, optional, tag = "21")]
+    pub fetched: ::core::option::Option<bool>,
+    /// The identifier of the object that this one replaces, from the attribute `Link`.
+    #[prost(string, tag = "22")]
+    pub replaces: ::prost::alloc::string::String,
+    /// The identifier of the object that replaces this one, from the attribute `Link`.
+    #[prost(string, tag = "23")]
+    pub replaced_by: ::prost::alloc::string::String,
+}
+/// The dates that limit the use of an object. None of them stops an export.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectDates {
+    /// When the object starts to decrypt: KMIP's Process Start Date.
+    #[prost(message, optional, tag = "1")]
+    pub process_from: ::core::option::Option<::prost_types::Timestamp>,
+    /// When the object stops encrypting, although it stays active: KMIP's Protect Stop Date.
+    #[prost(message, optional, tag = "2")]
+    pub protect_until: ::core::option::Option<::prost_types::Timestamp>,
+    /// From when the object counts as revoked: KMIP's Deactivation Date.
+    #[prost(message, optional, tag = "3")]
+    pub active_until: ::core::option::Option<::prost_types::Timestamp>,
+}
+/// Replaces an object by a generated one, as KMIP's ReKey does. The new object takes over the attribute `Name`, and the dates
+/// that the request does not set. Both get an attribute `Link` to the other.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectReplacement {
+    /// Key ID (UUID) or alias of an object in the same key ring, on which the caller needs `UpdateKey`. It must not be disabled,
+    /// or have a replacement already.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The size of the new object, from 16 to 128.
+    #[prost(uint32, tag = "2")]
+    pub random_bytes: u32,
+    /// Activates the new object after this many seconds, and moves the other dates along with the activation.
+    #[prost(uint32, optional, tag = "3")]
+    pub offset_s: ::core::option::Option<u32>,
 }
 /// One value of an attribute. Attributes are stored unencrypted. An object has at most 64 values, with 16 KiB in all.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6216,8 +6364,14 @@ pub struct CreateObjectRequest {
     /// When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation.
     #[prost(message, optional, tag = "11")]
     pub active_from: ::core::option::Option<::prost_types::Timestamp>,
+    /// The dates that limit the object's use. A node of release 0.2.0 ignores them, so during an upgrade use `UpdateObject`.
+    #[prost(message, optional, tag = "13")]
+    pub dates: ::core::option::Option<ObjectDates>,
+    /// With `completes`, the values of the private key's attribute `Name`.
+    #[prost(message, repeated, tag = "15")]
+    pub private_key_names: ::prost::alloc::vec::Vec<ObjectAttribute>,
     /// Where the bytes come from.
-    #[prost(oneof = "create_object_request::Source", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "create_object_request::Source", tags = "3, 4, 5, 6, 14, 12")]
     pub source: ::core::option::Option<create_object_request::Source>,
 }
 /// Nested message and enum types in `CreateObjectRequest`.
@@ -6239,7 +6393,46 @@ pub mod create_object_request {
         /// key in PKCS #1.
         #[prost(string, tag = "6")]
         PublicKeyOf(::prost::alloc::string::String),
+        /// Like `public_key_of`, and in the same step gives the private key's object a `Link` to the new one and its
+        /// `private_key_names`. A pair that is never completed therefore takes no name. The caller also needs `UpdateKey`.
+        #[prost(string, tag = "14")]
+        Completes(::prost::alloc::string::String),
+        /// Generates random bytes, for an object that replaces another one.
+        #[prost(message, tag = "12")]
+        Replacement(super::ObjectReplacement),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportObjectRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// The earlier identifier: any text of 1 to 256 bytes that is no key's ID. It is unique in the key ring, and never changes.
+    #[prost(string, tag = "2")]
+    pub identifier: ::prost::alloc::string::String,
+    /// The object and its key ring. Its source must be `material`, or unset if `wrapped` is set. Its `request_id` is unused.
+    #[prost(message, optional, tag = "3")]
+    pub object: ::core::option::Option<CreateObjectRequest>,
+    /// The bytes, wrapped under import parameters.
+    #[prost(message, optional, tag = "4")]
+    pub wrapped: ::core::option::Option<WrappedMaterial>,
+    /// When the earlier server created the object.
+    #[prost(message, optional, tag = "5")]
+    pub created_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Set if the object is revoked.
+    #[prost(message, optional, tag = "6")]
+    pub revocation: ::core::option::Option<ObjectRevocation>,
+    /// When it was revoked. The default is now.
+    #[prost(message, optional, tag = "7")]
+    pub revoked_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Under the preset `dual-control`, asks the approvers to allow the caller this many further imports into the key ring, for
+    /// 24 hours or until a client of the ring connects. The error `APPROVAL_REQUIRED` then has the metadata `starts_migration`.
+    #[prost(uint32, optional, tag = "8")]
+    pub further_imports: ::core::option::Option<u32>,
+    /// Makes all checks, but neither imports the object nor requests an approval.
+    #[prost(bool, tag = "9")]
+    pub dry_run: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateObjectRequest {
@@ -6251,7 +6444,10 @@ pub struct UpdateObjectRequest {
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
     /// The change.
-    #[prost(oneof = "update_object_request::Change", tags = "3, 4, 5, 6, 7, 8, 9")]
+    #[prost(
+        oneof = "update_object_request::Change",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
     pub change: ::core::option::Option<update_object_request::Change>,
 }
 /// Nested message and enum types in `UpdateObjectRequest`.
@@ -6277,10 +6473,35 @@ pub mod update_object_request {
         /// Revokes the object. A second revocation has an effect only if it is the first to report a compromise.
         #[prost(message, tag = "8")]
         Revoke(super::ObjectRevocation),
-        /// Undoes the revocation, if there is one. It must be true.
+        /// Undoes the revocation, if there is one, and removes the end dates that have been reached. It must be true.
         #[prost(bool, tag = "9")]
         Reinstate(bool),
+        /// Like `reinstate`, and removes all `ObjectDates`. It must be true.
+        #[prost(bool, tag = "10")]
+        ReinstateWithoutDates(bool),
+        /// Sets this one of the `ObjectDates`, unless it has been reached or the object is revoked.
+        #[prost(message, tag = "11")]
+        ProcessFrom(::prost_types::Timestamp),
+        /// Sets this date, under the same conditions as `process_from`.
+        #[prost(message, tag = "12")]
+        ProtectUntil(::prost_types::Timestamp),
+        /// Sets this date, under the same conditions as `process_from`.
+        #[prost(message, tag = "13")]
+        ActiveUntil(::prost_types::Timestamp),
+        /// Takes a name from another object in one step. Both objects must be visible and in the same key ring.
+        #[prost(message, tag = "14")]
+        MoveName(super::ObjectNameMove),
     }
+}
+/// A name that an object takes from another one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectNameMove {
+    /// The name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias of the object that has the name. The caller needs `UpdateKey` on it too.
+    #[prost(string, tag = "2")]
+    pub from_key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LocateObjectsRequest {
@@ -6494,7 +6715,7 @@ pub enum ObjectStatus {
     PreActive = 1,
     /// In use.
     Active = 2,
-    /// Revoked.
+    /// Revoked, or past its date `active_until`.
     Revoked = 3,
     /// Revoked because others may know its bytes.
     Compromised = 4,
@@ -7576,8 +7797,8 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "CreateObject"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs
-        /// `EnableKey`, and the other changes need `UpdateKey`.
+        /// Changes an attribute or the status of an object. A revocation or one of the `ObjectDates` needs the action `DisableKey`,
+        /// undoing those needs `EnableKey`, and the other changes need `UpdateKey`.
         pub async fn update_object(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateObjectRequest>,
@@ -7622,6 +7843,30 @@ pub mod keys_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Keys", "LocateObjects"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Imports an object under the identifier that it had on another server. It needs the action `CreateKey`, and never changes an
+        /// existing object. If a visible object has this identifier and these bytes, and the caller has imported it or may export it
+        /// without approval, the response has that object and sets `replayed`.
+        pub async fn import_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/ImportObject",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "ImportObject"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -7891,8 +8136,8 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::CreateObjectRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs
-        /// `EnableKey`, and the other changes need `UpdateKey`.
+        /// Changes an attribute or the status of an object. A revocation or one of the `ObjectDates` needs the action `DisableKey`,
+        /// undoing those needs `EnableKey`, and the other changes need `UpdateKey`.
         async fn update_object(
             &self,
             request: tonic::Request<super::UpdateObjectRequest>,
@@ -7905,6 +8150,13 @@ pub mod keys_server {
             tonic::Response<super::LocateObjectsAnswer>,
             tonic::Status,
         >;
+        /// Imports an object under the identifier that it had on another server. It needs the action `CreateKey`, and never changes an
+        /// existing object. If a visible object has this identifier and these bytes, and the caller has imported it or may export it
+        /// without approval, the response has that object and sets `replayed`.
+        async fn import_object(
+            &self,
+            request: tonic::Request<super::ImportObjectRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
     }
     /// Creates keys and manages their lifecycle.
     ///
@@ -9910,6 +10162,49 @@ pub mod keys_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Keys/ImportObject" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportObjectSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::ImportObjectRequest>
+                    for ImportObjectSvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportObjectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::import_object(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportObjectSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -9986,6 +10281,9 @@ pub struct Instance {
         ::prost::alloc::string::String,
         Annotation,
     >,
+    /// What to know about the KMIP objects of the instance before closing it, if it has any. Only `GetInstance` sets it.
+    #[prost(string, tag = "11")]
+    pub closing_warning: ::prost::alloc::string::String,
 }
 /// The rules of an instance. In a request, unset fields keep their values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12538,6 +12836,10 @@ pub struct DecryptAsymmetricRequest {
     /// The OAEP label, if one was used.
     #[prost(bytes = "vec", tag = "5")]
     pub label: ::prost::alloc::vec::Vec<u8>,
+    /// If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is
+    /// still one use of the key, with one approval and one audit record. The field is ignored below feature level 15.
+    #[prost(bool, tag = "6")]
+    pub any_version: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -12921,6 +13223,9 @@ pub struct ExportObjectAnswer {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The key ID (UUID).
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -16842,7 +17147,7 @@ pub struct Deadline {
     /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
     /// "node_certificate", "ca_certificate", "kmip_certificate",
     /// "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
-    /// "audit_space" and "key_certificate". Later releases may add kinds.
+    /// "audit_space", "key_certificate" and "object_end". Later releases may add kinds.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// What it is, for people, such as "the key orders".
@@ -16866,6 +17171,9 @@ pub struct Deadline {
     /// Whether `at` is a forecast from the present rate.
     #[prost(bool, tag = "9")]
     pub estimated: bool,
+    /// Whether the item is a credential, certificate, role binding or key that has already expired.
+    #[prost(bool, tag = "10")]
+    pub expired: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiagnoseRequest {}
@@ -17370,6 +17678,65 @@ pub struct SitesAnswer {
     #[prost(uint64, tag = "1")]
     pub log_index: u64,
     /// Whether this is the stored result of an earlier request with the same ID.
+    #[prost(bool, tag = "2")]
+    pub replayed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDeletedObjectsRequest {
+    /// The most deletions to return, up to 1000. The value 0 selects the default.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// The `next_cursor` of the previous page, or empty for the first page.
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDeletedObjectsAnswer {
+    /// The deletions, ordered by ID.
+    #[prost(message, repeated, tag = "1")]
+    pub deletions: ::prost::alloc::vec::Vec<DeletedObject>,
+    /// The cursor of the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_cursor: ::prost::alloc::string::String,
+}
+/// A deletion of objects that their clients may still need, which is neither undone nor acknowledged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletedObject {
+    /// ID of the key. Empty if the instance was closed with all its objects.
+    #[prost(string, tag = "1")]
+    pub key_id: ::prost::alloc::string::String,
+    /// ID of the instance.
+    #[prost(string, tag = "2")]
+    pub instance_id: ::prost::alloc::string::String,
+    /// The name of the object or of the closed instance, if it still exists and the caller may read it.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// When the deletion started.
+    #[prost(message, optional, tag = "4")]
+    pub deleted_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// The command line that undoes the deletion. Empty if it is too late.
+    #[prost(string, tag = "5")]
+    pub undo: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcknowledgeDeletionsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// IDs of deleted objects.
+    #[prost(string, repeated, tag = "2")]
+    pub key_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// IDs of closed instances.
+    #[prost(string, repeated, tag = "3")]
+    pub instance_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcknowledgeDeletionsAnswer {
+    /// Log index of the change, or of the state that was read.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "2")]
     pub replayed: bool,
 }
@@ -18220,6 +18587,57 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "ListDeadlines"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the deletions behind the alarm `object_deleted`. Operators, Administrators and Auditors of the cluster see all of
+        /// them, and other callers those of the keys that they may read.
+        pub async fn list_deleted_objects(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDeletedObjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedObjectsAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/ListDeletedObjects",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "ListDeletedObjects"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends the alarm `object_deleted` for up to 256 deletions. It ignores an ID that has no unacknowledged deletion.
+        pub async fn acknowledge_deletions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcknowledgeDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcknowledgeDeletionsAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/AcknowledgeDeletions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "AcknowledgeDeletions"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
         pub async fn reload(
             &mut self,
@@ -18613,6 +19031,23 @@ pub mod operator_server {
             request: tonic::Request<super::ListDeadlinesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListDeadlinesAnswer>,
+            tonic::Status,
+        >;
+        /// Lists the deletions behind the alarm `object_deleted`. Operators, Administrators and Auditors of the cluster see all of
+        /// them, and other callers those of the keys that they may read.
+        async fn list_deleted_objects(
+            &self,
+            request: tonic::Request<super::ListDeletedObjectsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDeletedObjectsAnswer>,
+            tonic::Status,
+        >;
+        /// Ends the alarm `object_deleted` for up to 256 deletions. It ignores an ID that has no unacknowledged deletion.
+        async fn acknowledge_deletions(
+            &self,
+            request: tonic::Request<super::AcknowledgeDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcknowledgeDeletionsAnswer>,
             tonic::Status,
         >;
         /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
@@ -19887,6 +20322,97 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListDeadlinesSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/ListDeletedObjects" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDeletedObjectsSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ListDeletedObjectsRequest>
+                    for ListDeletedObjectsSvc<T> {
+                        type Response = super::ListDeletedObjectsAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDeletedObjectsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::list_deleted_objects(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDeletedObjectsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/AcknowledgeDeletions" => {
+                    #[allow(non_camel_case_types)]
+                    struct AcknowledgeDeletionsSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::AcknowledgeDeletionsRequest>
+                    for AcknowledgeDeletionsSvc<T> {
+                        type Response = super::AcknowledgeDeletionsAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AcknowledgeDeletionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::acknowledge_deletions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AcknowledgeDeletionsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -13,6 +13,7 @@ impl ::core::fmt::Debug for OnboardPrincipalRequest {
             .field("create_home_ring", &self.r#create_home_ring)
             .field("roles", &self.r#roles)
             .field("allow_existing", &self.r#allow_existing)
+            .field("cert_details", &self.r#cert_details)
             .finish_non_exhaustive()
     }
 }
@@ -124,6 +125,7 @@ impl ::core::fmt::Debug for KeyPairAnswer {
             .field("public_only", &self.r#public_only)
             .field("origin", &self.r#origin())
             .field("may_have_been_exported", &self.r#may_have_been_exported)
+            .field("created_with_pkcs11", &self.r#created_with_pkcs11)
             .finish_non_exhaustive()
     }
 }
@@ -134,6 +136,7 @@ impl ::core::fmt::Debug for SetCertificateRequest {
             .field("key", &self.r#key)
             .field("version", &self.r#version)
             .field("remove", &self.r#remove)
+            .field("as_creator", &self.r#as_creator)
             .finish_non_exhaustive()
     }
 }
@@ -218,6 +221,34 @@ impl ::core::fmt::Debug for NodeKey {
             .finish_non_exhaustive()
     }
 }
+impl ::core::fmt::Debug for StoredObject {
+    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+        f.debug_struct("StoredObject")
+            .field("key_id", &self.r#key_id)
+            .field("attributes", &self.r#attributes)
+            .field("status", &self.r#status())
+            .field("state", &self.r#state())
+            .field("hidden", &self.r#hidden)
+            .field("created_at", &self.r#created_at)
+            .field("updated_at", &self.r#updated_at)
+            .field("active_from", &self.r#active_from)
+            .field("revoked_at", &self.r#revoked_at)
+            .field("revocation", &self.r#revocation)
+            .field("name", &self.r#name)
+            .field("identifier", &self.r#identifier)
+            .field("dates", &self.r#dates)
+            .field("expires_at", &self.r#expires_at)
+            .field("exportable", &self.r#exportable)
+            .field("generated", &self.r#generated)
+            .field("lost_names", &self.r#lost_names)
+            .field("duplicate_names", &self.r#duplicate_names)
+            .field("name_warnings", &self.r#name_warnings)
+            .field("fetched", &self.r#fetched)
+            .field("replaces", &self.r#replaces)
+            .field("replaced_by", &self.r#replaced_by)
+            .finish_non_exhaustive()
+    }
+}
 impl ::core::fmt::Debug for object_attribute::Value {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         match self {
@@ -248,6 +279,8 @@ impl ::core::fmt::Debug for create_object_request::Source {
             Self::RandomBytes(value) => f.debug_tuple("RandomBytes").field(value).finish(),
             Self::RsaBits(value) => f.debug_tuple("RsaBits").field(value).finish(),
             Self::PublicKeyOf(value) => f.debug_tuple("PublicKeyOf").field(value).finish(),
+            Self::Completes(value) => f.debug_tuple("Completes").field(value).finish(),
+            Self::Replacement(value) => f.debug_tuple("Replacement").field(value).finish(),
         }
     }
 }
@@ -261,6 +294,8 @@ impl ::core::fmt::Debug for CreateObjectRequest {
             .field("decrypts", &self.r#decrypts)
             .field("not_exportable", &self.r#not_exportable)
             .field("active_from", &self.r#active_from)
+            .field("dates", &self.r#dates)
+            .field("private_key_names", &self.r#private_key_names)
             .field("source", &self.r#source)
             .finish_non_exhaustive()
     }
@@ -446,6 +481,7 @@ impl ::core::fmt::Debug for DecryptAsymmetricRequest {
             .field("key", &self.r#key)
             .field("version", &self.r#version)
             .field("hash", &self.r#hash)
+            .field("any_version", &self.r#any_version)
             .finish_non_exhaustive()
     }
 }
@@ -535,6 +571,7 @@ impl ::core::fmt::Debug for ExportObjectAnswer {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("ExportObjectAnswer")
             .field("fixed_attributes", &self.r#fixed_attributes)
+            .field("key_id", &self.r#key_id)
             .finish_non_exhaustive()
     }
 }

@@ -98,6 +98,7 @@ class Keys:
         self.create_object = threads.wrap(service.create_object)
         self.update_object = threads.wrap(service.update_object)
         self.locate_objects = threads.wrap(service.locate_objects)
+        self.import_object = threads.wrap(service.import_object)
 
 
 class Instances:
@@ -184,6 +185,8 @@ class Operator:
         self.preview_backup_schedule = threads.wrap(service.preview_backup_schedule)
         self.diagnose = threads.wrap(service.diagnose)
         self.list_deadlines = threads.wrap(service.list_deadlines)
+        self.list_deleted_objects = threads.wrap(service.list_deleted_objects)
+        self.acknowledge_deletions = threads.wrap(service.acknowledge_deletions)
         self.reload = threads.wrap(service.reload)
         self.invite_witness = threads.wrap(service.invite_witness)
         self.set_site = threads.wrap(service.set_site)

@@ -16,9 +16,9 @@ class Access(Service):
         """Creates a principal: a person or an application that can hold credentials and roles. It starts with no role."""
         return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
 
-    def onboard_principal(self, *, request_id: str = "", name: str = "", email: str = "", cert_san: str = "", jwt_subject: str = "", signing_key: builtins.bytes = b"", cert_sha256: builtins.bytes = b"", token_sha256: builtins.bytes = b"", token_ttl_s: int = 0, groups: list[str] | None = None, home_ring: str = "", create_home_ring: bool = False, roles: list[v1.OnboardingRole] | None = None, allow_existing: bool = False) -> v1.PrincipalAnswer:
+    def onboard_principal(self, *, request_id: str = "", name: str = "", email: str = "", cert_san: str = "", jwt_subject: str = "", signing_key: builtins.bytes = b"", cert_sha256: builtins.bytes = b"", token_sha256: builtins.bytes = b"", token_ttl_s: int = 0, groups: list[str] | None = None, home_ring: str = "", create_home_ring: bool = False, roles: list[v1.OnboardingRole] | None = None, allow_existing: bool = False, cert_details: v1.PinDetails | None = None) -> v1.PrincipalAnswer:
         """Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does. The caller needs the permission for each part, and one approval request covers them all. If the principal exists and already has everything, the call succeeds and changes nothing. It requires feature level 15."""
-        return self._call("Access/OnboardPrincipal", Effect.CHANGE, v1.OnboardPrincipalRequest(request_id=request_id, name=name, email=email, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, cert_sha256=cert_sha256, token_sha256=token_sha256, token_ttl_s=token_ttl_s, groups=groups or [], home_ring=home_ring, create_home_ring=create_home_ring, roles=roles or [], allow_existing=allow_existing), v1.PrincipalAnswer)
+        return self._call("Access/OnboardPrincipal", Effect.CHANGE, v1.OnboardPrincipalRequest(request_id=request_id, name=name, email=email, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, cert_sha256=cert_sha256, token_sha256=token_sha256, token_ttl_s=token_ttl_s, groups=groups or [], home_ring=home_ring, create_home_ring=create_home_ring, roles=roles or [], allow_existing=allow_existing, cert_details=cert_details), v1.PrincipalAnswer)
 
     def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
         """Returns a principal with its groups and credentials."""
@@ -176,9 +176,9 @@ class Access(Service):
         """Removes a key's access policy and all its bindings."""
         return self._call("Access/RemoveAccessPolicy", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
 
-    def suggest_roles(self, *, principal: str = "") -> v1.SuggestRolesAnswer:
+    def suggest_roles(self, *, principal: str = "", recent_only: bool = False) -> v1.SuggestRolesAnswer:
         """Proposes the narrowest role bindings that still allow everything a principal was recorded doing. It changes nothing. The call first waits up to six seconds for the nodes' latest usage counts, and then reads records until shortly before its deadline. Besides `ListAccess`, the caller needs the action `GetHistory` or `ReadAudit` on the cluster."""
-        return self._call("Access/SuggestRoles", Effect.NONE, v1.SuggestRolesRequest(principal=principal), v1.SuggestRolesAnswer)
+        return self._call("Access/SuggestRoles", Effect.NONE, v1.SuggestRolesRequest(principal=principal, recent_only=recent_only), v1.SuggestRolesAnswer)
 
 
 class Keys(Service):
@@ -212,9 +212,9 @@ class Keys(Service):
         """Returns a key's metadata, without key material."""
         return self._call("Keys/GetKey", Effect.NONE, v1.GetKeyRequest(key=key), v1.KeyAnswer)
 
-    def list_keys(self, *, states: list[v1.KeyState] | None = None, limit: int = 0, cursor: str = "", ring: str = "", search: str = "", text: str = "", order: v1.KeyOrder = v1.KeyOrder.default()) -> v1.ListKeysAnswer:
+    def list_keys(self, *, states: list[v1.KeyState] | None = None, limit: int = 0, cursor: str = "", ring: str = "", search: str = "", text: str = "", order: v1.KeyOrder = v1.KeyOrder.default(), duplicate_names: bool = False) -> v1.ListKeysAnswer:
         """Lists the keys of an instance."""
-        return self._call("Keys/ListKeys", Effect.NONE, v1.ListKeysRequest(states=states or [], limit=limit, cursor=cursor, ring=ring, search=search, text=text, order=order), v1.ListKeysAnswer)
+        return self._call("Keys/ListKeys", Effect.NONE, v1.ListKeysRequest(states=states or [], limit=limit, cursor=cursor, ring=ring, search=search, text=text, order=order, duplicate_names=duplicate_names), v1.ListKeysAnswer)
 
     def list_upcoming(self, *, limit: int = 0) -> v1.ListUpcomingAnswer:
         """Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first. It returns only keys on which the caller has the action `ListKeys`. Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see."""
@@ -308,9 +308,9 @@ class Keys(Service):
         """Returns the public key and the certificate chain of one usable version of a key pair. Unlike `Crypto.GetPublicKey`, the call does not count as a use of the key. The actions `Sign` and `Decrypt` also permit the call. It is refused while an approval policy covers `Verify`."""
         return self._call("Keys/DescribeKeyPair", Effect.NONE, v1.DescribeKeyPairRequest(key=key, version=version), v1.KeyPairAnswer)
 
-    def set_certificate(self, *, request_id: str = "", key: str = "", version: int = 0, chain: builtins.bytes = b"", remove: bool = False) -> v1.KeyAnswer:
+    def set_certificate(self, *, request_id: str = "", key: str = "", version: int = 0, chain: builtins.bytes = b"", remove: bool = False, as_creator: bool = False) -> v1.KeyAnswer:
         """Stores, replaces or removes the certificate chain of one version of a key pair."""
-        return self._call("Keys/SetCertificate", Effect.CHANGE, v1.SetCertificateRequest(request_id=request_id, key=key, version=version, chain=chain, remove=remove), v1.KeyAnswer)
+        return self._call("Keys/SetCertificate", Effect.CHANGE, v1.SetCertificateRequest(request_id=request_id, key=key, version=version, chain=chain, remove=remove, as_creator=as_creator), v1.KeyAnswer)
 
     def trim_key(self, *, request_id: str = "", key: str = "", min_available_version: int = 0) -> v1.KeyAnswer:
         """Deletes a key's oldest versions. They must be below both `min_encryption_version` and `min_decryption_version` of the key's `TransitSettings`. The versions are erased after the key's grace period and restore window. Until then, another call with a lower `min_available_version` restores them."""
@@ -348,17 +348,21 @@ class Keys(Service):
         """Lists those of the cluster's latest 10000 erasures that the caller may see, newest first."""
         return self._call("Keys/ListErasures", Effect.NONE, v1.ListErasuresRequest(limit=limit, cursor=cursor), v1.ListErasuresAnswer)
 
-    def create_object(self, *, request_id: str = "", ring: str = "", material: builtins.bytes | None = None, random_bytes: int | None = None, rsa_bits: int | None = None, public_key_of: str | None = None, attributes: list[v1.ObjectAttribute] | None = None, encrypts: bool = False, decrypts: bool = False, not_exportable: bool = False, active_from: datetime.datetime | None = None) -> v1.KeyAnswer:
+    def create_object(self, *, request_id: str = "", ring: str = "", material: builtins.bytes | None = None, random_bytes: int | None = None, rsa_bits: int | None = None, public_key_of: str | None = None, completes: str | None = None, replacement: v1.ObjectReplacement | None = None, attributes: list[v1.ObjectAttribute] | None = None, encrypts: bool = False, decrypts: bool = False, not_exportable: bool = False, active_from: datetime.datetime | None = None, dates: v1.ObjectDates | None = None, private_key_names: list[v1.ObjectAttribute] | None = None) -> v1.KeyAnswer:
         """Creates an object: a secret whose bytes never change, and which has attributes and a status. KMIP clients store their keys as objects."""
-        return self._call("Keys/CreateObject", Effect.CHANGE, v1.CreateObjectRequest(request_id=request_id, ring=ring, material=material, random_bytes=random_bytes, rsa_bits=rsa_bits, public_key_of=public_key_of, attributes=attributes or [], encrypts=encrypts, decrypts=decrypts, not_exportable=not_exportable, active_from=active_from), v1.KeyAnswer)
+        return self._call("Keys/CreateObject", Effect.CHANGE, v1.CreateObjectRequest(request_id=request_id, ring=ring, material=material, random_bytes=random_bytes, rsa_bits=rsa_bits, public_key_of=public_key_of, completes=completes, replacement=replacement, attributes=attributes or [], encrypts=encrypts, decrypts=decrypts, not_exportable=not_exportable, active_from=active_from, dates=dates, private_key_names=private_key_names or []), v1.KeyAnswer)
 
-    def update_object(self, *, request_id: str = "", key: str = "", add_attribute: v1.ObjectAttribute | None = None, modify_attribute: v1.ObjectAttribute | None = None, delete_attribute: v1.ObjectAttribute | None = None, activate: bool | None = None, activate_at: datetime.datetime | None = None, revoke: v1.ObjectRevocation | None = None, reinstate: bool | None = None) -> v1.KeyAnswer:
-        """Changes an attribute or the status of an object. A revocation needs the action `DisableKey`, undoing it needs `EnableKey`, and the other changes need `UpdateKey`."""
-        return self._call("Keys/UpdateObject", Effect.CHANGE, v1.UpdateObjectRequest(request_id=request_id, key=key, add_attribute=add_attribute, modify_attribute=modify_attribute, delete_attribute=delete_attribute, activate=activate, activate_at=activate_at, revoke=revoke, reinstate=reinstate), v1.KeyAnswer)
+    def update_object(self, *, request_id: str = "", key: str = "", add_attribute: v1.ObjectAttribute | None = None, modify_attribute: v1.ObjectAttribute | None = None, delete_attribute: v1.ObjectAttribute | None = None, activate: bool | None = None, activate_at: datetime.datetime | None = None, revoke: v1.ObjectRevocation | None = None, reinstate: bool | None = None, reinstate_without_dates: bool | None = None, process_from: datetime.datetime | None = None, protect_until: datetime.datetime | None = None, active_until: datetime.datetime | None = None, move_name: v1.ObjectNameMove | None = None) -> v1.KeyAnswer:
+        """Changes an attribute or the status of an object. A revocation or one of the `ObjectDates` needs the action `DisableKey`, undoing those needs `EnableKey`, and the other changes need `UpdateKey`."""
+        return self._call("Keys/UpdateObject", Effect.CHANGE, v1.UpdateObjectRequest(request_id=request_id, key=key, add_attribute=add_attribute, modify_attribute=modify_attribute, delete_attribute=delete_attribute, activate=activate, activate_at=activate_at, revoke=revoke, reinstate=reinstate, reinstate_without_dates=reinstate_without_dates, process_from=process_from, protect_until=protect_until, active_until=active_until, move_name=move_name), v1.KeyAnswer)
 
     def locate_objects(self, *, ring: str = "", attributes: list[v1.ObjectAttribute] | None = None, limit: int = 0, cursor: str = "") -> v1.LocateObjectsAnswer:
         """Finds the objects of one key ring by their attributes, newest first. Hidden objects are left out."""
         return self._call("Keys/LocateObjects", Effect.NONE, v1.LocateObjectsRequest(ring=ring, attributes=attributes or [], limit=limit, cursor=cursor), v1.LocateObjectsAnswer)
+
+    def import_object(self, *, request_id: str = "", identifier: str = "", object: v1.CreateObjectRequest | None = None, wrapped: v1.WrappedMaterial | None = None, created_at: datetime.datetime | None = None, revocation: v1.ObjectRevocation | None = None, revoked_at: datetime.datetime | None = None, further_imports: int | None = None, dry_run: bool = False) -> v1.KeyAnswer:
+        """Imports an object under the identifier that it had on another server. It needs the action `CreateKey`, and never changes an existing object. If a visible object has this identifier and these bytes, and the caller has imported it or may export it without approval, the response has that object and sets `replayed`."""
+        return self._call("Keys/ImportObject", Effect.CHANGE, v1.ImportObjectRequest(request_id=request_id, identifier=identifier, object=object, wrapped=wrapped, created_at=created_at, revocation=revocation, revoked_at=revoked_at, further_imports=further_imports, dry_run=dry_run), v1.KeyAnswer)
 
 
 class Instances(Service):
@@ -476,9 +480,9 @@ class Crypto(Service):
         """Returns the public key of a key pair."""
         return self._call("Crypto/GetPublicKey", Effect.NONE, v1.GetPublicKeyRequest(key=key, version=version), v1.PublicKeyAnswer)
 
-    def decrypt_asymmetric(self, *, key: str = "", ciphertext: builtins.bytes = b"", version: int = 0, hash: str = "", label: builtins.bytes = b"") -> v1.SecretAnswer:
+    def decrypt_asymmetric(self, *, key: str = "", ciphertext: builtins.bytes = b"", version: int = 0, hash: str = "", label: builtins.bytes = b"", any_version: bool = False) -> v1.SecretAnswer:
         """Decrypts what was encrypted with RSA-OAEP and a public key. Every failure to decrypt gives the same error."""
-        return self._call("Crypto/DecryptAsymmetric", Effect.NONE, v1.DecryptAsymmetricRequest(key=key, ciphertext=ciphertext, version=version, hash=hash, label=label), v1.SecretAnswer)
+        return self._call("Crypto/DecryptAsymmetric", Effect.NONE, v1.DecryptAsymmetricRequest(key=key, ciphertext=ciphertext, version=version, hash=hash, label=label, any_version=any_version), v1.SecretAnswer)
 
     def derive_shared_secret(self, *, key: str = "", peer_public_key: builtins.bytes = b"", version: int = 0) -> v1.SecretAnswer:
         """Returns the raw ECDH or X25519 secret that a key shares with a peer. Pass it through a key derivation function before you use it. Always set `version`: after a rotation, the default version yields an unrelated secret without an error."""
@@ -667,6 +671,14 @@ class Operator(Service):
     def list_deadlines(self, *, within_s: int = 0, limit: int = 0) -> v1.ListDeadlinesAnswer:
         """Lists what will expire or run out, soonest first, each with the command that prevents it. Any role permits this call, which also works on a sealed node and without a quorum. Operators, Administrators and Auditors see everything. Other callers see their own credentials, the nodes, and the keys and role bindings that they may read."""
         return self._call("Operator/ListDeadlines", Effect.NONE, v1.ListDeadlinesRequest(within_s=within_s, limit=limit), v1.ListDeadlinesAnswer)
+
+    def list_deleted_objects(self, *, limit: int = 0, cursor: str = "") -> v1.ListDeletedObjectsAnswer:
+        """Lists the deletions behind the alarm `object_deleted`. Operators, Administrators and Auditors of the cluster see all of them, and other callers those of the keys that they may read."""
+        return self._call("Operator/ListDeletedObjects", Effect.NONE, v1.ListDeletedObjectsRequest(limit=limit, cursor=cursor), v1.ListDeletedObjectsAnswer)
+
+    def acknowledge_deletions(self, *, request_id: str = "", key_ids: list[str] | None = None, instance_ids: list[str] | None = None) -> v1.AcknowledgeDeletionsAnswer:
+        """Ends the alarm `object_deleted` for up to 256 deletions. It ignores an ID that has no unacknowledged deletion."""
+        return self._call("Operator/AcknowledgeDeletions", Effect.CHANGE, v1.AcknowledgeDeletionsRequest(request_id=request_id, key_ids=key_ids or [], instance_ids=instance_ids or []), v1.AcknowledgeDeletionsAnswer)
 
     def reload(self) -> v1.ReloadAnswer:
         """Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device."""

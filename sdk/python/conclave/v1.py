@@ -76,7 +76,7 @@ class ObjectStatus(OpenEnum):
     ACTIVE = "OBJECT_STATUS_ACTIVE"
     """In use."""
     REVOKED = "OBJECT_STATUS_REVOKED"
-    """Revoked."""
+    """Revoked, or past its date `active_until`."""
     COMPROMISED = "OBJECT_STATUS_COMPROMISED"
     """Revoked because others may know its bytes."""
 
@@ -255,6 +255,8 @@ class HomeRingAnswer:
     """Log index of the change, or of the state that was read."""
     replayed: bool = False
     """True if this is the stored response to an earlier request with the same request ID."""
+    warning: str = ""
+    """Set if the change leaves KMIP objects behind in the previous home ring. A replayed response may lack it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -264,7 +266,7 @@ class Credential:
     id: str = ""
     """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `ed25519:KEY` with the key in hex."""
     expires_at: datetime.datetime | None = None
-    """When the credential expires. Unset if it does not expire. Certificates and JWTs carry their own expiry times."""
+    """When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other certificates and JWTs carry their own expiry times."""
     last_used_at: datetime.datetime | None = None
     """When the credential last authenticated a call; see `Token.last_used_at`. Always unset for a signing key, which authenticates no call."""
 
@@ -311,6 +313,24 @@ class OnboardPrincipalRequest:
     """The principal's roles, at most 32."""
     allow_existing: bool = False
     """Whether an existing principal with this name gets the parts that it lacks. No role binding is replaced."""
+    cert_details: PinDetails | None = None
+    """Optional details of the certificate in `cert_sha256`. They are recorded unless its pin has details already."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PinDetails:
+    """The dates and the kind of a pinned certificate. The calendar announces its expiry and suggests its renewal from them. They do not decide whether the certificate is accepted."""
+
+    not_before: datetime.datetime | None = None
+    """The certificate's `notBefore`."""
+    not_after: datetime.datetime | None = None
+    """The certificate's `notAfter`."""
+    origin: str = ""
+    """\"client\" for the client's own certificate, \"csr\" for its signed request, and \"self-signed\" or \"ca\" for a certificate whose key `conclave kmip enroll` has generated."""
+    rsa: bool = False
+    """Whether the certificate has an RSA key."""
+    port: int = 0
+    """The KMIP port in the client's configuration, which a suggested renewal repeats. Zero for the default port."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -639,6 +659,8 @@ class CallerAnswer:
     """The ID of the instance that `Principal.home_instance` names."""
     renew_after_ms: int | None = None
     """The time until the token should be renewed, which is when half of its lifetime remains. Zero if that is now. Unset if no renewal can extend the credential."""
+    may_create_keys: bool | None = None
+    """Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring. Unset from earlier releases."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -855,6 +877,8 @@ class CheckRoleAnswer:
 class SuggestRolesRequest:
     principal: str = ""
     """Name or ID of the principal."""
+    recent_only: bool = False
+    """Whether to remove also the rights that the principal would need at its next start if it holds a key or a data key. A KMIP client's bindings stay even then."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1291,6 +1315,8 @@ class KeyPairAnswer:
     """Whether the key was generated or imported."""
     may_have_been_exported: bool = False
     """Whether the private key can be exported, or may have been exportable before it was locked."""
+    created_with_pkcs11: bool = False
+    """Whether the key has the label `created-with=pkcs11`. Always false from earlier releases."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1305,6 +1331,8 @@ class SetCertificateRequest:
     """The version's certificate and those of its issuers as PEM, in any order, or one certificate as DER. There may be ten certificates, with 32 KiB of DER together."""
     remove: bool = False
     """Removes the chain of `version`. `chain` must then be empty."""
+    as_creator: bool = False
+    """Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key has the label `created-with=pkcs11`. Approval policies for either action apply. It requires feature level 15, and earlier releases ignore it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1850,6 +1878,8 @@ class UsageAnswer:
     """Log index of the change, or of the state that was read."""
     usage_gaps: list[UsageGap] = dataclasses.field(default_factory=list)
     """The periods in which uses may be missing: within the last 90 days or, if no use was counted, since the key's creation. If this is empty, only the uses of the last few seconds may be missing."""
+    holders: KeyHolders | None = None
+    """Who may hold the key, however long ago they fetched it. It does not name the object."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1920,6 +1950,32 @@ class ImpactAnswer:
     """The clients that may hold a cached branch key, most recently confirmed first, and at most 1000. Only `GetImpact` sets it."""
     cache_holders_incomplete: list[int] = dataclasses.field(default_factory=list)
     """The nodes whose clients may be missing from `cache_holders`: those that did not respond, have started recently, or have too many."""
+    holders: KeyHolders | None = None
+    """Who may hold the key, however long ago they fetched it."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class KeyHolders:
+    """Who may hold a key, or a data key under it. Such a client needs the key when it starts, and may then be silent for years. Empty lists do not prove that the key is unused."""
+
+    clients: list[str] = dataclasses.field(default_factory=list)
+    """For an object, the names of up to 100 principals whose home is its key ring, even if they have never connected."""
+    fetches: list[LastFetch] = dataclasses.field(default_factory=list)
+    """The last fetch by each principal and operation, newest first, and at most 100."""
+    notes: list[str] = dataclasses.field(default_factory=list)
+    """What the recent uses do not show, as sentences for people."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class LastFetch:
+    """The last time that a principal exported a key, or may have wrapped or unwrapped a data key with it."""
+
+    principal: str = ""
+    """Name of the principal. Empty for principals that were too many to list individually."""
+    operation: str = ""
+    """The name of the call, such as \"ExportKey\" or \"Decrypt\"."""
+    at: datetime.datetime | None = None
+    """When the principal last performed the operation."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1963,11 +2019,13 @@ class ListKeysRequest:
     ring: str = ""
     """Return only keys in this key ring. Default: all key rings of the instance."""
     search: str = ""
-    """Return only the key with this ID and keys with an alias that contains this string."""
+    """Return only the key with this ID and keys with an alias that contains this string. The names, lost names and earlier identifier of an object count like aliases, as do a PKCS #11 key's text ID and freed aliases. In a large instance without visible objects, set `ring` to search for these."""
     text: str = ""
     """Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier releases ignore this field and `order`."""
     order: KeyOrder = KeyOrder.default()
     """The order in which keys are returned."""
+    duplicate_names: bool = False
+    """Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2005,7 +2063,7 @@ class KeyAnswer:
     key_id: str = ""
     """ID of the key. Set even if the key was purged."""
     warnings: list[str] = dataclasses.field(default_factory=list)
-    """How the change can keep applications from reading or finding stored rows, for people. Each warning has a next step."""
+    """How the change can keep applications from starting, or from reading or finding stored rows, for people. Each warning has a next step."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2191,7 +2249,7 @@ class StoredObject:
     hidden: bool = False
     """Whether the key was deleted and has not been enabled since."""
     created_at: datetime.datetime | None = None
-    """When the object was created."""
+    """When the object was created, here or on its earlier server."""
     updated_at: datetime.datetime | None = None
     """When the object last changed."""
     active_from: datetime.datetime | None = None
@@ -2201,7 +2259,55 @@ class StoredObject:
     revocation: ObjectRevocation | None = None
     """Why the object was revoked."""
     name: str = ""
-    """The first text of the attribute `Name`, for display. It need not be unique."""
+    """The first text of the attribute `Name`, for display."""
+    identifier: str = ""
+    """The identifier that KMIP clients see: the one that the object had on another server, or else the key ID. In a request, `object:IDENTIFIER` names the key with that ID, or else the object with that identifier in the caller's home ring."""
+    dates: ObjectDates | None = None
+    """The dates that limit the object's use."""
+    expires_at: datetime.datetime | None = None
+    """When the key expires."""
+    exportable: bool = False
+    """Whether the bytes can be exported."""
+    generated: bool = False
+    """Whether the cluster generated the bytes."""
+    digest: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """The SHA-256 hash of generated bytes. It is computed only for a KMIP request that needs it, and is otherwise empty."""
+    lost_names: list[str] = dataclasses.field(default_factory=list)
+    """The names that other objects have taken from this one, by a move or while it was hidden."""
+    duplicate_names: list[str] = dataclasses.field(default_factory=list)
+    """The names that another visible object of the key ring has too, as release 0.2.0 allowed. Set only within a `Key`."""
+    name_warnings: list[str] = dataclasses.field(default_factory=list)
+    """One warning for each name that is lost, would be lost or is a duplicate. Set only within a `Key`."""
+    fetched: bool | None = None
+    """Whether the bytes have ever been exported. Like `digest`, it is set only for a KMIP request that needs it."""
+    replaces: str = ""
+    """The identifier of the object that this one replaces, from the attribute `Link`."""
+    replaced_by: str = ""
+    """The identifier of the object that replaces this one, from the attribute `Link`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectDates:
+    """The dates that limit the use of an object. None of them stops an export."""
+
+    process_from: datetime.datetime | None = None
+    """When the object starts to decrypt: KMIP's Process Start Date."""
+    protect_until: datetime.datetime | None = None
+    """When the object stops encrypting, although it stays active: KMIP's Protect Stop Date."""
+    active_until: datetime.datetime | None = None
+    """From when the object counts as revoked: KMIP's Deactivation Date."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectReplacement:
+    """Replaces an object by a generated one, as KMIP's ReKey does. The new object takes over the attribute `Name`, and the dates that the request does not set. Both get an attribute `Link` to the other."""
+
+    key: str = ""
+    """Key ID (UUID) or alias of an object in the same key ring, on which the caller needs `UpdateKey`. It must not be disabled, or have a replacement already."""
+    random_bytes: int = 0
+    """The size of the new object, from 16 to 128."""
+    offset_s: int | None = None
+    """Activates the new object after this many seconds, and moves the other dates along with the activation."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2256,6 +2362,10 @@ class CreateObjectRequest:
     """Generates an RSA private key in PKCS #8, with 2048, 3072 or 4096 bits."""
     public_key_of: str | None = None
     """The ID of an enabled object with a generated RSA private key, in the same key ring. The new object gets its public key in PKCS #1."""
+    completes: str | None = None
+    """Like `public_key_of`, and in the same step gives the private key's object a `Link` to the new one and its `private_key_names`. A pair that is never completed therefore takes no name. The caller also needs `UpdateKey`."""
+    replacement: ObjectReplacement | None = None
+    """Generates random bytes, for an object that replaces another one."""
     attributes: list[ObjectAttribute] = dataclasses.field(default_factory=list)
     """The attributes."""
     encrypts: bool = False
@@ -2266,6 +2376,32 @@ class CreateObjectRequest:
     """Forbids every export, permanently. It requires `decrypts`."""
     active_from: datetime.datetime | None = None
     """When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation."""
+    dates: ObjectDates | None = None
+    """The dates that limit the object's use. A node of release 0.2.0 ignores them, so during an upgrade use `UpdateObject`."""
+    private_key_names: list[ObjectAttribute] = dataclasses.field(default_factory=list)
+    """With `completes`, the values of the private key's attribute `Name`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ImportObjectRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    identifier: str = ""
+    """The earlier identifier: any text of 1 to 256 bytes that is no key's ID. It is unique in the key ring, and never changes."""
+    object: CreateObjectRequest | None = None
+    """The object and its key ring. Its source must be `material`, or unset if `wrapped` is set. Its `request_id` is unused."""
+    wrapped: WrappedMaterial | None = None
+    """The bytes, wrapped under import parameters."""
+    created_at: datetime.datetime | None = None
+    """When the earlier server created the object."""
+    revocation: ObjectRevocation | None = None
+    """Set if the object is revoked."""
+    revoked_at: datetime.datetime | None = None
+    """When it was revoked. The default is now."""
+    further_imports: int | None = None
+    """Under the preset `dual-control`, asks the approvers to allow the caller this many further imports into the key ring, for 24 hours or until a client of the ring connects. The error `APPROVAL_REQUIRED` then has the metadata `starts_migration`."""
+    dry_run: bool = False
+    """Makes all checks, but neither imports the object nor requests an approval."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2287,7 +2423,27 @@ class UpdateObjectRequest:
     revoke: ObjectRevocation | None = None
     """Revokes the object. A second revocation has an effect only if it is the first to report a compromise."""
     reinstate: bool | None = None
-    """Undoes the revocation, if there is one. It must be true."""
+    """Undoes the revocation, if there is one, and removes the end dates that have been reached. It must be true."""
+    reinstate_without_dates: bool | None = None
+    """Like `reinstate`, and removes all `ObjectDates`. It must be true."""
+    process_from: datetime.datetime | None = None
+    """Sets this one of the `ObjectDates`, unless it has been reached or the object is revoked."""
+    protect_until: datetime.datetime | None = None
+    """Sets this date, under the same conditions as `process_from`."""
+    active_until: datetime.datetime | None = None
+    """Sets this date, under the same conditions as `process_from`."""
+    move_name: ObjectNameMove | None = None
+    """Takes a name from another object in one step. Both objects must be visible and in the same key ring."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ObjectNameMove:
+    """A name that an object takes from another one."""
+
+    name: str = ""
+    """The name."""
+    from_key: str = ""
+    """Key ID (UUID) or alias of the object that has the name. The caller needs `UpdateKey` on it too."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2332,6 +2488,8 @@ class Instance:
     """The instance's rules for new keys and for client addresses. Unset if no rule was ever set."""
     annotations: dict[str, Annotation] = dataclasses.field(default_factory=dict)
     """Short texts that clients have stored on the instance, by name."""
+    closing_warning: str = ""
+    """What to know about the KMIP objects of the instance before closing it, if it has any. Only `GetInstance` sets it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2993,6 +3151,8 @@ class DecryptAsymmetricRequest:
     """The hash of OAEP and MGF1: \"sha256\" (the default), \"sha384\", \"sha512\" or \"sha1\"."""
     label: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The OAEP label, if one was used."""
+    any_version: bool = False
+    """If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is still one use of the key, with one approval and one audit record. The field is ignored below feature level 15."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3269,6 +3429,8 @@ class ExportObjectAnswer:
     """The object's bytes."""
     fixed_attributes: dict[str, str] = dataclasses.field(default_factory=dict)
     """The fixed attributes, which describe the bytes. Numbers are in decimal."""
+    key_id: str = ""
+    """The key ID (UUID)."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4099,7 +4261,7 @@ class Deadline:
     at: datetime.datetime | None = None
     """When the item expires or runs out."""
     kind: str = ""
-    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\" and \"key_certificate\". Later releases may add kinds."""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\", \"key_certificate\" and \"object_end\". Later releases may add kinds."""
     subject: str = ""
     """What it is, for people, such as \"the key orders\"."""
     next: str = ""
@@ -4114,6 +4276,8 @@ class Deadline:
     """The start of the warning period. Absent for a key that expires but is no longer used."""
     estimated: bool = False
     """Whether `at` is a forecast from the present rate."""
+    expired: bool = False
+    """Whether the item is a credential, certificate, role binding or key that has already expired."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4509,6 +4673,56 @@ class SitesAnswer:
     """Log index of the change."""
     replayed: bool = False
     """Whether this is the stored result of an earlier request with the same ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListDeletedObjectsRequest:
+    limit: int = 0
+    """The most deletions to return, up to 1000. The value 0 selects the default."""
+    cursor: str = ""
+    """The `next_cursor` of the previous page, or empty for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListDeletedObjectsAnswer:
+    deletions: list[DeletedObject] = dataclasses.field(default_factory=list)
+    """The deletions, ordered by ID."""
+    next_cursor: str = ""
+    """The cursor of the next page. Empty on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class DeletedObject:
+    """A deletion of objects that their clients may still need, which is neither undone nor acknowledged."""
+
+    key_id: str = ""
+    """ID of the key. Empty if the instance was closed with all its objects."""
+    instance_id: str = ""
+    """ID of the instance."""
+    name: str = ""
+    """The name of the object or of the closed instance, if it still exists and the caller may read it."""
+    deleted_at: datetime.datetime | None = None
+    """When the deletion started."""
+    undo: str = ""
+    """The command line that undoes the deletion. Empty if it is too late."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AcknowledgeDeletionsRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key_ids: list[str] = dataclasses.field(default_factory=list)
+    """IDs of deleted objects."""
+    instance_ids: list[str] = dataclasses.field(default_factory=list)
+    """IDs of closed instances."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AcknowledgeDeletionsAnswer:
+    log_index: int = 0
+    """Log index of the change, or of the state that was read."""
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
 
 
 @dataclasses.dataclass(kw_only=True)

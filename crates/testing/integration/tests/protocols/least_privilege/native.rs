@@ -144,7 +144,13 @@ fn keys() -> Vec<Row> {
         row("ListKeys", "ListKeys", Cipher, &json!({})).on(VisiblePart),
         row("ListUpcoming", "", Cipher, &json!({})).revealing("ListKeys", DESCRIPTION),
         row("CreateObject", "CreateKey", Cipher, &json!({"randomBytes": 32})).on(Instance),
-        row("ImportObject", "CreateKey", Cipher, &json!({"identifier": "$MATERIAL", "object": {"material": "$MATERIAL"}})).on(Instance),
+        row(
+            "ImportObject",
+            "CreateKey",
+            Cipher,
+            &json!({"identifier": "$MATERIAL", "object": {"material": "$MATERIAL"}}),
+        )
+        .on(Instance),
         row("LocateObjects", "ListKeys", Object, &json!({})).on(Instance),
         on_key(
             "UpdateObject",
