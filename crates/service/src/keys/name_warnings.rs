@@ -78,7 +78,7 @@ fn lost(state: &State<'_>, key: &KeyRecord, name: &str) -> String {
 }
 
 /// Returns the command that moves a name between the keys with these IDs.
-pub fn move_command(name: &str, from: impl Display, to: impl Display) -> String {
+fn move_command(name: &str, from: impl Display, to: impl Display) -> String {
     format!("conclave kmip name move --from {from} --to {to} {}", last_argument(name))
 }
 

@@ -317,7 +317,7 @@ impl ObjectChange {
                 record.fact("attribute_index", index);
             }
             Self::RemoveName(_, index) => {
-                record.fact("change", &"remove");
+                record.fact("change", &"remove_name");
                 record.erasable("attribute", true);
                 record.fact("attribute_index", index);
             }
