@@ -69,11 +69,11 @@ pub async fn subscription(client: &mut CallClient) -> Step {
 }
 
 pub async fn deleted_objects(client: &mut CallClient) -> Step {
-    let listed = client.send(Operator, ListDeletedObjects, json!({})).await?;
+    client.send(Operator, ListDeletedObjects, json!({})).await?;
 
-    // The cluster ignores an ID without an unacknowledged deletion.
-    let first = listed["deletions"][0]["keyId"].as_str().filter(|id| !id.is_empty());
-    let key = first.unwrap_or("00000000-0000-4000-8000-000000000001");
+    // The cluster ignores an ID without an unacknowledged deletion. The listed ones belong to the objects client, which
+    // acknowledges them itself and checks their alarms.
+    let key = "00000000-0000-4000-8000-000000000001";
     client.send(Admin, AcknowledgeDeletions, json!({"keyIds": [key]})).await?;
     Ok(())
 }
