@@ -66,6 +66,9 @@ def principals(s: Session) -> None:
         s.ok("kmip acknowledge {key}", key=retired)
     if s.offers("role suggest"):
         s.ok("role suggest app")
+    if s.offers("role suggest --recent-only"):
+        # Without the option, `app` counts as a standby and the suggestion has no changes to compare.
+        s.ok("role suggest app --recent-only")
     if s.offers("role revoke"):
         s.fails("NOT_FOUND", "role revoke aws-grant:5f0c2a9e-7b1d-8c3f-9a64-2e8d1b7c4a50 --key orders")
     s.fails("SAME_PRINCIPAL", "role bind Operator --principal admin")
