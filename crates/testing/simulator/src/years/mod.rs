@@ -52,17 +52,15 @@ fn following_the_warnings_keeps_everything_running() {
     assert_no_findings(&follow_the_warnings(ClusterPolicy::SignedDualControl, days));
     if scale::is_full() {
         assert_no_findings(&follow_the_warnings(ClusterPolicy::None, days));
+
+        #[cfg(debug_assertions)]
+        assert_that_wrong_advice_stops_the_silent_clients();
     }
 }
 
 #[cfg(debug_assertions)]
-#[test]
-fn advice_that_takes_silence_for_disuse_stops_the_silent_clients() {
+fn assert_that_wrong_advice_stops_the_silent_clients() {
     use conclave_core::mutants::{self, Mutant};
-
-    if !scale::is_full() {
-        return;
-    }
 
     for mutant in [Mutant::SuggestOnlyRecent, Mutant::IgnoreUnusedCredentials] {
         let findings =
