@@ -197,7 +197,7 @@ impl KeysService {
                 return Err(ApiError::field("from_key", "must be another object than key"));
             }
 
-            let change = ObjectChange::MoveName(name.clone(), source.id);
+            let change = ObjectChange::MoveName { name: name.clone(), from: source.id };
             Ok(Command::UpdateObject(UpdateObject { key, change }))
         })
         .await

@@ -692,9 +692,16 @@ pub enum ObjectChange {
     /// Like `Reinstate`, and removes all dates except that of the activation.
     #[n(8)]
     ReinstateWithoutDates,
-    /// Takes this name from that object of the same key ring. Both objects must be visible.
+    /// Takes a name from another object of the same key ring. Both objects must be visible.
     #[n(9)]
-    MoveName(#[n(0)] String, #[n(1)] KeyId),
+    MoveName {
+        /// The name.
+        #[n(0)]
+        name: String,
+        /// The object that has it.
+        #[n(1)]
+        from: KeyId,
+    },
     /// Removes this name, which must be at this index. Unlike `DeleteAttribute`, it shows an approver which name goes.
     #[n(10)]
     RemoveName(#[n(0)] String, #[n(1)] u32),

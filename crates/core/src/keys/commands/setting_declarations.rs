@@ -321,7 +321,7 @@ impl ObjectChange {
                 record.erasable("attribute", true);
                 record.fact("attribute_index", index);
             }
-            Self::MoveName(_, from) => {
+            Self::MoveName { name: _, from } => {
                 record.fact("change", &"move");
                 record.erasable("attribute", true);
                 record.fact("name_from", from);

@@ -31,7 +31,7 @@ impl ObjectChange {
         match self {
             Self::AddAttribute(it) | Self::ModifyAttribute(it) => Some(&it.name),
             Self::DeleteAttribute(name, _) => Some(name),
-            Self::MoveName(..) | Self::RemoveName(..) => Some(NAME),
+            Self::MoveName { .. } | Self::RemoveName(..) => Some(NAME),
             Self::Activate(_)
             | Self::Revoke(..)
             | Self::SetDate(..)
@@ -66,7 +66,7 @@ impl ObjectChange {
                 all.remove(at);
             }
             // `name_move` splits it into a change of each object.
-            Self::MoveName(..) => {}
+            Self::MoveName { .. } => {}
             Self::Activate(_) if status.is_deactivated(now_ms) || status.is_active(now_ms) => {
                 return Err(Refusal::KeyKind { problem: KeyKindProblem::ObjectActivated });
             }
@@ -119,7 +119,7 @@ impl CommandRules for UpdateObject {
             ObjectChange::SetDate(..) | ObjectChange::ReinstateWithoutDates => {
                 feature_levels::OBJECT_DATES
             }
-            ObjectChange::MoveName(..) | ObjectChange::RemoveName(..) => {
+            ObjectChange::MoveName { .. } | ObjectChange::RemoveName(..) => {
                 feature_levels::UNIQUE_NAMES
             }
             _ => 1,
@@ -128,7 +128,7 @@ impl CommandRules for UpdateObject {
 
     fn implied_actions(&self, _: &ApplyContext) -> Vec<ImpliedAction> {
         match self.change {
-            ObjectChange::MoveName(_, key) => {
+            ObjectChange::MoveName { from: key, .. } => {
                 vec![ImpliedAction { key, action: Action::UpdateKey }]
             }
             _ => Vec::new(),
@@ -142,7 +142,7 @@ impl CommandRules for UpdateObject {
 
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Update, step.now_ms)?;
-            if let ObjectChange::MoveName(name, from) = &self.change {
+            if let ObjectChange::MoveName { name, from } = &self.change {
                 let source = name_move::prepare(step, who, name, *from, key)?;
                 source.write(step, CommandName::UpdateObject);
                 return Ok(next);
@@ -174,7 +174,7 @@ impl CommandRules for UpdateObject {
                 ObjectChange::RemoveName(name, index) => {
                     format!("remove the name {} (index {index}) from {key}", quoted(name))
                 }
-                ObjectChange::MoveName(name, from) => {
+                ObjectChange::MoveName { name, from } => {
                     format!("move the name {} from {} to {key}", quoted(name), words.key(from))
                 }
                 ObjectChange::Activate(None) => format!("activate {key}"),

@@ -52,7 +52,7 @@ fn remove_name(alias: &str) -> Command {
 }
 
 fn move_name(name: &str, from: &str, to: &str) -> Command {
-    update_object(to, ObjectChange::MoveName(name.into(), key_id(from)))
+    update_object(to, ObjectChange::MoveName { name: name.into(), from: key_id(from) })
 }
 
 fn taken_by(alias: &str) -> CommandResult {

@@ -131,7 +131,7 @@ impl Episode<'_> {
             |key: &KeyRecord| key.ring == from.ring && key.id != from.id && is_visible(key);
 
         if let Some(to) = self.key_where(|key| is_careless || is_suitable(key)) {
-            let change = ObjectChange::MoveName(name, from.id);
+            let change = ObjectChange::MoveName { name, from: from.id };
             self.request(Command::UpdateObject(UpdateObject { key: to.id, change }));
         }
     }

@@ -61,7 +61,7 @@ impl Findings {
         }
 
         if let Some(Command::UpdateObject(UpdateObject { key, change })) = executed
-            && let ObjectChange::MoveName(name, from) = change
+            && let ObjectChange::MoveName { name, from } = change
         {
             let source = &after.objects[from];
             let is_found = after.holders(source.ring, name).contains(key);
@@ -261,7 +261,7 @@ fn as_requested(before: &Snapshot, command: Option<&Command>) -> Snapshot {
                 ObjectChange::DeleteAttribute(_, index) | ObjectChange::RemoveName(_, index) => {
                     drop(names.remove(index))
                 }
-                ObjectChange::MoveName(name, from) => {
+                ObjectChange::MoveName { name, from } => {
                     names.insert(u32::MAX, name.clone());
                     objects.get_mut(from).unwrap().names.retain(|_, kept| kept != name);
                 }
@@ -315,7 +315,7 @@ fn describe(command: &Command) -> &'static str {
         (Command::UpdateObject(update), _) => match update.change {
             ObjectChange::AddAttribute(_) => "added name",
             ObjectChange::ModifyAttribute(_) => "modified name",
-            ObjectChange::MoveName(..) => "moved name",
+            ObjectChange::MoveName { .. } => "moved name",
             _ => command.name(),
         },
         _ => command.name(),
