@@ -21,7 +21,7 @@ pub async fn run(migration: &KmipMigration, client: &Client, instance: &str) -> 
     let mut report = Report::default();
     let objects = inventory::read(&mut source, &migration.only, &mut report).await?;
 
-    // Locate returns the newest key first. Copying one at a time, from the end, keeps the order that clients are used to.
+    // Locate returns the newest key first. Copying one at a time, from the end, keeps the order of the source.
     let progress = spinner();
     for (remaining, mut object) in objects.into_iter().enumerate().rev() {
         let result = match source.fetch(&object.identifier).await {

@@ -212,7 +212,7 @@ impl Episode<'_> {
         }
     }
 
-    /// Gets a hidden object back, which must succeed whoever has its names.
+    /// Gets a hidden object back, which must succeed even if its names are taken.
     fn bring_back(&mut self, key: KeyId) {
         let hidden = self.current(key);
         let has_expired = hidden.situation(self.cluster.now_ms).expired;
