@@ -19,7 +19,7 @@ use tonic::body::Body;
 use uuid::Uuid;
 
 const PREFIX: &str = "/jwks/";
-const NOT_FOUND: &str = "No public JWK set is here. Its path is /jwks/KEY_ID.json, after: conclave key policy KEY --public-jwks yes";
+const NOT_FOUND: &str = "No public JWK set is here. Its path is /jwks/KEY_ID.json, after: conclave key update KEY --public-jwks yes";
 
 /// The front end for public JWK sets.
 pub struct PublicJwksEndpoint(pub Services);

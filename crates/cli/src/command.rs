@@ -56,7 +56,7 @@ pub enum CliCommand {
     /// An approval policy makes an action, such as deleting a key, wait until enough people have approved it with
     /// `conclave approval approve`.
     ///
-    /// Two other commands have a similar name. `conclave key policy` sets the rotation, limits, expiry and deletion
+    /// Two other commands have a similar name. `conclave key update` sets the rotation, limits, expiry and deletion
     /// periods of one key. `conclave instance policy` sets the deletion periods that the new keys of an instance get.
     #[command(subcommand)]
     Policy(policy::PolicySubcommand),

@@ -112,7 +112,7 @@ class Client:
     ) -> LocalCipher:
         """Returns a cipher that encrypts in this process, under cached keys that the cluster can withdraw.
 
-        The key must allow that: `conclave key policy KEY --max-cache-age 5m`. All ciphers of a client share its cache.
+        The key must allow that: `conclave key update KEY --max-cache-age 5m`. All ciphers of a client share its cache.
         The cipher also reads, finds and re-encrypts the rows of `previous_keys`. With `accept_unbound`, it reads remote
         ciphertexts and streams even if you pass a record ID, to which those are not bound, and even if they hold
         32 bytes, as a wrapped branch key does. Set it only while a column moves to local encryption.

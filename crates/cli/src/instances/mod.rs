@@ -32,7 +32,7 @@ pub enum InstanceSubcommand {
     Show(NameArg),
     /// Change the deletion policy that an instance's new keys get
     ///
-    /// Give at least one option. Existing keys keep their policy; use `conclave key policy` to change one of them. To
+    /// Give at least one option. Existing keys keep their policy; use `conclave key update` to change one of them. To
     /// require several people for an action, use `conclave policy` instead.
     Policy(SetDeletionPolicyArgs),
     /// Limit an instance's number of keys and its request rate; requires the Administrator role

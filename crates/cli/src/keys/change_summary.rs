@@ -202,7 +202,7 @@ fn message_format(format: MessageFormat, key: &v1::Key) -> String {
 
     match key.max_cache_age_s {
         0 => format!(
-            "{effect} {without_cache} until you run: conclave key policy {} --max-cache-age 5m",
+            "{effect} {without_cache} until you run: conclave key update {} --max-cache-age 5m",
             argument(key)
         ),
         _ => effect.to_owned(),

@@ -65,7 +65,7 @@ impl CreateArgs {
                 format!(
                     "key {id} was created, but the node runs an earlier release and ignored --max-versions"
                 ),
-                format!("upgrade all nodes, then run: conclave key policy {id} --max-versions N"),
+                format!("upgrade all nodes, then run: conclave key update {id} --max-versions N"),
             ));
         }
         Ok(answer)

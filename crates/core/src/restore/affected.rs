@@ -21,7 +21,7 @@ super::described_enum::described_enum! {
     Disabled = "disabled": "Keys that are Disabled; enable those that any client or stored data needs, however rarely, with `conclave key enable`",
     LeftKeyRing = "left_key_ring": "Keys that are Disabled because they were moved out of a key ring with role bindings; move them again, then enable them",
     Expired = "expired": "Keys that have expired, or will expire earlier than in the backup",
-    ExpiryPostponed = "expiry_postponed": "Keys that will expire later than was last set; set the date again with `conclave key policy --expires`",
+    ExpiryPostponed = "expiry_postponed": "Keys that will expire later than was last set; set the date again with `conclave key update --expires`",
     InstanceClosed = "instance_closed": "Keys that cannot be used because their instance was closed",
     InstanceRenamed = "instance_renamed": "Instances that have their earlier name again; move their mounts again with `vault secrets move` before a client uses either name",
     PrivateKeyLost = "private_key_lost": "Keys with a version that is a public key again; import its private key with `conclave key import --into KEY --version N`",

@@ -16,7 +16,7 @@ In a usage line, `<NAME>` is required, `[NAME]` is optional, and `<--a|--b>` is 
 examples stand for your own. [Accepted input](../input.md) describes how to write durations, times and files.
 
 Three commands are called `policy`. [`conclave policy`](policy.md) sets which actions need the approval of several people.
-[`conclave key policy`](key.md#conclave-key-policy) sets the rotation, limits, expiry and deletion periods of one key.
+[`conclave key update`](key.md#conclave-key-policy) sets the rotation, limits, expiry and deletion periods of one key.
 [`conclave instance policy`](instance.md#conclave-instance-policy) sets the deletion periods that the new keys of an
 instance get. Backups are under [`conclave operator snapshot`](operator.md#conclave-operator-snapshot).
 ";

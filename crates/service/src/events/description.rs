@@ -244,7 +244,7 @@ fn of_key(
                 ),
                 _ => (
                     "At the limit, the key can no longer be rotated. Raise the limit, or trim old versions that no stored data key or backup needs.",
-                    format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}"),
+                    format!("conclave key update {short} --max-versions {MAX_VERSIONS_PER_KEY}"),
                 ),
             };
             said(format!("{full} has {versions} of {limit} versions"))
@@ -255,7 +255,7 @@ fn of_key(
         }
         EventKind::RotationStopped => said(format!("scheduled rotation of {full} has stopped"))
             .meaning("The key has reached its version limit. Rotation resumes when you raise the limit, or when trimmed versions are erased.")
-            .command(format!("conclave key policy {short} --max-versions {MAX_VERSIONS_PER_KEY}")),
+            .command(format!("conclave key update {short} --max-versions {MAX_VERSIONS_PER_KEY}")),
         EventKind::ExpiresSoon { at_ms } if name.has_expiring_material() => {
             said(format!("the imported material of {full} will expire on {}", day(*at_ms)))
                 .meaning("After that, the key cannot be used, not even to decrypt. Import the material again with a later date.")

@@ -228,7 +228,7 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_parts: &[[String; 2]]) ->
     if key.rotation.is_some_and(|it| !it.on || is_full(key)) {
         data["auto_rotate_stopped"] = format!(
             "the key has reached its limit of {} versions; rotation every {} s resumes when trimmed versions are erased, or \
-             when the limit is raised with conclave key policy --max-versions",
+             when the limit is raised with conclave key update --max-versions",
             key.max_versions, shown.rotate_every_s
         )
         .into();

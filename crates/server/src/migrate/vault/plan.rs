@@ -190,7 +190,7 @@ fn check_version_limit(
     let advice = if !is_upgraded {
         "upgrade all nodes, which raises the limit"
     } else if limit < MAX_VERSIONS_PER_KEY {
-        "raise the limit with conclave key policy --max-versions"
+        "raise the limit with conclave key update --max-versions"
     } else {
         "trim old versions of the copy"
     };

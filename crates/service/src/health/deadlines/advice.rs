@@ -326,7 +326,7 @@ impl<'a> Advisor<'a> {
         let place = place.map(|it| format!(" in instance {}", it.name)).unwrap_or_default();
         let subject = format!("the key {}{place}", name.unwrap_or_else(|| id.to_string()));
         // Commands name the key by its ID, because an alias can move to another key before they are run.
-        let policy = format!("conclave key policy {id}");
+        let policy = format!("conclave key update {id}");
         let limit = key.as_ref().map_or(0, KeyRecord::version_limit);
         let more_versions = if limit < MAX_VERSIONS_PER_KEY {
             format!(

@@ -132,7 +132,7 @@ impl Site {
                 let request = v1::KeyRequest { request_id, key: key.to_owned() };
                 answer(self.client(MANAGERS[0]).rotate_key(node, request).await)?;
             }
-            ["key", "policy", key] => self.set_key_policy(key, &mut line).await?,
+            ["key", "update", key] => self.set_key_policy(key, &mut line).await?,
             _ => return Err("the command is unknown".to_owned()),
         }
         line.finish()

@@ -31,7 +31,7 @@ async fn the_forecast_names_the_day_on_which_a_schedule_stops() {
         pass_ms(&cluster, DAY_MS).await;
     }
     let next = carol.upcoming("version_limit").await.remove(0).next;
-    assert_eq!(next, format!("conclave key policy {key} --max-versions 120"));
+    assert_eq!(next, format!("conclave key update {key} --max-versions 120"));
     limit_versions(&carol, &key, 120).await;
     assert!(!carol.has_alarm("versions_run_out").await);
 }
