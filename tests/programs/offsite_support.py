@@ -78,7 +78,8 @@ recipient = "{recipient}"
     def set_secret(self, secret):
         path = self.site.directory / "credentials"
         path.touch(0o600)
-        path.write_text(f"\ufeff[default]\r\naws_access_key_id = dummy\r\naws_secret_access_key = {secret}\r\n")
+        lines = ["\ufeff[default]", "aws_access_key_id = “dummy”", f'export AWS_SECRET_ACCESS_KEY="{secret}" # backups']
+        path.write_text("\r\n".join(lines), encoding="utf-8")
 
     def names(self, part=""):
         pages = self.s3.get_paginator("list_objects_v2").paginate(Bucket="backups")

@@ -4,6 +4,7 @@ import os
 import ssl
 from datetime import datetime
 
+import conclave
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -33,6 +34,9 @@ def test_openssl_accepts_a_request_of_each_algorithm_and_its_certificate_is_stor
         site.run("key", "certificate", "set", key, certificate)
         assert site.run("key", "certificate", "show", key).stdout == read(certificate)
 
+    mixed = site.run("key", "csr", "ed25519", "--subject", "CN=a/O=Example", check=False)
+    assert not mixed.stdout and "write either CN=shop,O=Example or" in mixed.stderr
+
 
 def test_a_chain_is_read_as_people_save_it_or_its_format_is_named(site):
     site.cluster()
@@ -50,6 +54,14 @@ def test_a_chain_is_read_as_people_save_it_or_its_format_is_named(site):
     for form in "pem", "der":
         site.execute("openssl", "crl2pkcs7", "-nocrl", "-certfile", "web.crt", "-outform", form, "-out", saved)
         assert "openssl pkcs7 -print_certs" in site.run("key", "certificate", "set", "web", saved, check=False).stderr
+
+    # Windows gives a bundle the label CERTIFICATE.
+    saved.write_text(ssl.DER_cert_to_PEM_cert(saved.read_bytes()))
+    for command in ["key", "certificate", "set", "web"], ["status", "--ca-cert"]:
+        assert "openssl pkcs7 -print_certs" in site.run(*command, saved, check=False).stderr
+    assert site.execute("openssl", "pkcs7", "-print_certs", "-in", saved).stdout.count(leaf) == 1
+    with pytest.raises(conclave.ConfigurationError, match="PKCS #7"):
+        conclave.Client(site.environment["CONCLAVE_ADDR"], ca_cert=saved)
 
 
 @pytest.mark.parametrize("start", [start_openbao, start_conclave])

@@ -80,6 +80,14 @@ def test_tokens_of_each_algorithm_verify(site, client):
         public.verify(base64url_decode(signature), signed.encode())
 
 
+def test_an_expiry_in_milliseconds_gets_a_warning(site, client, caplog):
+    client.keys.create_key(alias="tokens", algorithm="ed25519")
+
+    assert "milliseconds" in site.run("jwt", "sign", "tokens", input='{"exp": 1900000000000}').stderr
+    client.sign_jwt("tokens", {"exp": 1900000000000})
+    assert "milliseconds" in caplog.text
+
+
 def test_no_token_fails_across_twenty_rotations_if_versions_are_published_ahead(site, client):
     client.keys.create_key(alias="tokens", algorithm="ecdsa-p256")
     url, verifiers, versions = publish(site, "tokens", "--publish-ahead", "3s"), Verifiers(site, 1), set()

@@ -105,14 +105,16 @@ def test_a_file_replaces_the_variables_and_a_mistake_in_it_is_explained(site):
         CONCLAVE_TOKEN_FILE=app.token
         CONCLAVE_PKCS11_KEYS=ecdsa-p256@1, missing
         CONCLAVE_PKCS11_LOG=module.log
+        export CONCLAVE_PKCS11_KEY=web
         """
     token.environment |= {"CONCLAVE_PKCS11_CONFIG": site.directory / "module.conf", "CONCLAVE_INSTANCE": "other"}
     token.write("module.conf", text.replace("\n", "\r\n").encode("utf-16"))
     listing = token.tool("--list-objects", "--type", "privkey", cwd="/").stdout
     assert re.findall(r"(?:label|ID): +(\S+)", listing) == ["ecdsa-p256@1", token.object_id("ecdsa-p256")]
     assert "key missing: NOT_FOUND" in read(site.directory / "module.log")
+    assert "line 6: CONCLAVE_PKCS11_KEY is not a setting" in read(site.directory / "module.log")
     secret = token.read("app.token").decode().strip()
-    for mistake, problem in [("CONCLAVE_TOKEN", "line 6"), ("CONCLAVE_TOKEN_FILE", "cannot")]:
+    for mistake, problem in [("CONCLAVE_TOKEN", "line 7"), ("CONCLAVE_TOKEN_FILE", "cannot")]:
         token.write("module.conf", f"{text}{mistake}={secret}".encode())
         errors = token.tool("--list-objects", check=False).stderr
         assert problem in errors and secret[-12:] not in errors, errors

@@ -1,15 +1,18 @@
 //! The module's settings, from a file or from the variables of the command line.
 
+use crate::failure::log;
 use conclave_client::environment::{ADDR, CA_CERT, CLIENT_CERT, CLIENT_KEY, INSTANCE, TOKEN_FILE};
 use conclave_client::{Client, ClientBuilder};
-use conclave_formats::text::{InputError, InputText};
+use conclave_formats::text::{InputError, InputText, variables};
 use conclave_formats::values::duration;
+use conclave_formats::values::name::nearest;
 use rustix::process::{getegid, geteuid, getgid, getuid};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const DEFAULT_FILE: &str = "/etc/conclave/pkcs11.conf";
+const PREFIX: &str = "CONCLAVE_";
 const FILE_VARIABLE: &str = "CONCLAVE_PKCS11_CONFIG";
 const TIMEOUT: &str = "CONCLAVE_TIMEOUT";
 const KEYS: &str = "CONCLAVE_PKCS11_KEYS";
@@ -38,23 +41,37 @@ impl Settings {
         // The variables of a setuid program belong to a less privileged user.
         let is_trusted = getuid() == geteuid() && getgid() == getegid();
         let variable = |name| std::env::var(name).ok().filter(|it| is_trusted && !it.is_empty());
-        match variable(FILE_VARIABLE) {
-            Some(file) => Self::from_file(Path::new(&file)),
+        let names = std::env::vars_os().map(|(name, _)| name).filter(|_| is_trusted);
+        let mut warnings: Vec<_> = names.filter_map(|name| misspelling(name.to_str()?)).collect();
+
+        let settings = match variable(FILE_VARIABLE) {
+            Some(file) => Self::from_file(Path::new(&file), &mut warnings),
             None if variable(ADDR).is_some() => {
                 let values = NAMES.into_iter().filter_map(|name| Some((name, variable(name)?)));
                 Self::from_values(&values.collect(), Path::new("."))
             }
-            None => Self::from_file(Path::new(DEFAULT_FILE)).map_err(|problem| {
+            None => Self::from_file(Path::new(DEFAULT_FILE), &mut warnings).map_err(|problem| {
                 format!("neither {ADDR} nor {FILE_VARIABLE} is set, and {problem}")
             }),
+        };
+
+        // They are no errors, so that a server that runs with such a mistake still starts.
+        let log_file = settings.as_ref().ok().and_then(|it| it.log_file.as_deref());
+        for warning in warnings {
+            log(log_file, &warning);
         }
+
+        settings
     }
 
-    fn from_file(file: &Path) -> Result<Self, String> {
+    fn from_file(file: &Path, warnings: &mut Vec<String>) -> Result<Self, String> {
         let name = file.display();
         let text =
             InputText::read(file).map_err(|error| format!("{name} cannot be read: {error}"))?;
-        let values = text.parse_exact(parse).map_err(|error| format!("{name}: {error}"))?;
+        let (values, mistakes) =
+            text.parse_exact(parse).map_err(|error| format!("{name}: {error}"))?;
+        warnings.extend(mistakes.iter().map(|mistake| format!("{name}: {mistake}")));
+
         Self::from_values(&values, file.parent().unwrap_or(file))
             .map_err(|problem| format!("{name}: {problem}"))
     }
@@ -93,38 +110,41 @@ impl Settings {
     }
 }
 
-/// Parses lines of `NAME=VALUE`. A line with `export` is from a shell script, which may also set other variables.
-fn parse(text: &str) -> Result<Values, InputError> {
-    let mut values = Values::new();
-    for (line, text) in (1..).zip(text.lines().map(str::trim)) {
-        if text.is_empty() || text.starts_with('#') || text.starts_with("unset ") {
-            continue;
+/// Returns the settings of a file, and warnings. A line with `export` is from a script, which may also set other variables.
+fn parse(text: &str) -> Result<(Values, Vec<String>), InputError> {
+    let (mut values, mut warnings) = (Values::new(), Vec::new());
+    for variable in variables(text) {
+        let variable = variable?;
+        if let Some(name) = NAMES.into_iter().find(|known| *known == variable.name) {
+            values.insert(name, variable.value()?.to_string());
+        } else if !variable.is_exported {
+            return Err(variable.error("the module has no setting of this name"));
+        } else if let Some(warning) = misspelling(variable.name) {
+            warnings.push(format!("line {}: {warning}", variable.line));
         }
-        let (exported, invalid) =
-            (text.strip_prefix("export "), |problem| InputError::Line { line, problem });
-        let (name, value) =
-            exported.unwrap_or(text).split_once('=').ok_or(invalid("expected NAME=VALUE"))?;
-        match NAMES.into_iter().find(|known| *known == name.trim()) {
-            Some(name) => values
-                .insert(name, unquoted(value).ok_or(invalid("a quote is not closed"))?.to_owned()),
-            None if exported.is_some() => None,
-            None => return Err(invalid("the module has no setting of this name")),
-        };
     }
+
     values.retain(|_, value| !value.is_empty());
-    Ok(values)
+    Ok((values, warnings))
 }
 
-/// Returns a value without its quotes, and without the comment after it.
-fn unquoted(value: &str) -> Option<&str> {
-    let quotes = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
-    match quotes
-        .into_iter()
-        .find_map(|(open, close)| Some((value.trim().strip_prefix(open)?, close)))
-    {
-        Some((rest, close)) => Some(rest.split_once(close)?.0),
-        None => value.split(" #").next().map(str::trim),
+/// Returns a warning if `name` is meant for the module, but is none of its settings.
+fn misspelling(name: &str) -> Option<String> {
+    if name == FILE_VARIABLE || NAMES.contains(&name) {
+        return None;
     }
+
+    // The common prefix would make all names look similar.
+    let endings = NAMES.map(|known| known.trim_start_matches(PREFIX));
+    let in_capitals = name.to_ascii_uppercase();
+    let ending = in_capitals.strip_prefix(PREFIX)?;
+    let advice = match nearest(ending, &endings) {
+        Some(meant) => format!("did you mean {PREFIX}{meant}?"),
+        None if ending.starts_with("PKCS11_") => "see `conclave manual clients/pkcs11`".to_owned(),
+        None => return None,
+    };
+
+    Some(format!("{name} is not a setting, and is ignored; {advice}"))
 }
 
 #[cfg(test)]
@@ -138,8 +158,25 @@ mod tests {
         let expected = [(ADDR, "a:1,b:2"), (CA_CERT, "my #1.pem"), (INSTANCE, "shop")];
         assert_eq!(
             InputText::from(text).parse_exact(parse),
-            Ok(expected.map(|(name, it)| (name, it.to_owned())).into())
+            Ok((expected.map(|(name, it)| (name, it.to_owned())).into(), Vec::new()))
         );
+    }
+
+    #[test]
+    fn a_misspelled_name_is_reported_and_that_of_another_program_is_not() {
+        for (name, advice) in [
+            ("CONCLAVE_PKCS11_KEY", KEYS),
+            ("conclave_pkcs11_keys", KEYS),
+            ("CONCLAVE_INSTANSE", INSTANCE),
+            ("CONCLAVE_PKCS11_VERBOSITY", "manual"),
+        ] {
+            let (_, warnings) = parse(&format!("export {name}=a")).unwrap();
+            assert!(warnings.concat().contains(advice), "{name}: {warnings:?}");
+        }
+
+        for name in ["CONCLAVE_OUTPUT", "CONCLAVE_KMIP_CONFIG", "VAULT_ADDR", FILE_VARIABLE] {
+            assert_eq!(misspelling(name), None);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ import copy
 import dataclasses
 import datetime
 import json
+import logging
 import os
 import re
 import time
@@ -187,7 +188,11 @@ class Client:
     def sign_jwt(self, key: str, claims: Mapping[str, Any], *, version: int = 0, typ: str = "") -> str:
         """Returns a JSON Web Token with these claims. No claim is added, so set `exp` yourself, in seconds."""
         text = json.dumps(dict(claims), allow_nan=False)
-        return self.crypto.sign_jwt(key=key, claims=text, version=version, typ=typ).jwt
+        signed = self.crypto.sign_jwt(key=key, claims=text, version=version, typ=typ)
+        for warning in signed.warnings:
+            logging.getLogger("conclave").warning("%s", warning)
+
+        return signed.jwt
 
     def jwks(self, key: str) -> dict[str, Any]:
         """Returns the JSON Web Key set that verifies the tokens of `sign_jwt`."""

@@ -19,6 +19,8 @@ from ._error import ConfigurationError
 
 StrPath = str | os.PathLike[str]
 DEFAULT_PORT = 7400
+# A SEQUENCE that begins with the identifier of signed data. Windows labels such a bundle CERTIFICATE.
+PKCS7_START = re.compile(rb"\x30.{1,5}\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02", re.DOTALL)
 SCHEMES = ("https", "grpcs", "tls", "tcp")
 MAX_FILE_BYTES = 1 << 20
 
@@ -122,7 +124,12 @@ def _load_identity(
 
 
 def _certificates(text: str) -> list[bytes]:
-    return [der for _, der in _text.pem(text, ["CERTIFICATE"], "PEM certificate")]
+    sections = _text.pem(text, ["CERTIFICATE", "PKCS7"], "PEM certificate")
+    certificates = [der for _, der in sections if not PKCS7_START.match(der)]
+    if not certificates:
+        raise _text.TextError("the input is a PKCS #7 bundle; convert it with `openssl pkcs7 -print_certs`")
+
+    return certificates
 
 
 def token_in(path: StrPath) -> str:

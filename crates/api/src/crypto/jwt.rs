@@ -21,6 +21,9 @@ use std::collections::BTreeSet;
 
 /// The longest `typ`, which is a media type (RFC 6838, section 4.2).
 const MAX_TYP: usize = 255;
+/// The starts of these years, in seconds since 1970.
+const YEAR_2000: f64 = 946_684_800.0;
+const YEAR_10000: f64 = 253_402_300_800.0;
 
 impl CryptoService {
     pub(super) async fn sign_jwt(
@@ -30,7 +33,9 @@ impl CryptoService {
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::SignJwtAnswer>, ApiError> {
         let selector = validate::key(&request.key)?;
-        check_claims(&request.claims)?;
+        let claims = checked_claims(&request.claims)?;
+        let warnings =
+            claims.iter().filter_map(|(name, value)| time_warning(name, value)).collect();
         within("typ", request.typ.len(), MAX_TYP)?;
         let (key, point) =
             self.key_use.authorized_key(call, Action::Sign, &selector, draft).await?;
@@ -55,12 +60,13 @@ impl CryptoService {
             key_id: signed.key_id,
             version,
             algorithm,
+            warnings,
         }))
     }
 }
 
 /// Refuses claims that verifiers would refuse, or would read in different ways (RFC 7519, section 4).
-fn check_claims(claims: &str) -> Result<(), ApiError> {
+fn checked_claims(claims: &str) -> Result<Vec<(String, Value)>, ApiError> {
     within("claims", claims.len(), MAX_JWT_CLAIMS)?;
     let mut json = serde_json::Deserializer::from_str(claims);
     let members = json.deserialize_map(Members).ok().filter(|_| json.end().is_ok());
@@ -81,7 +87,20 @@ fn check_claims(claims: &str) -> Result<(), ApiError> {
         };
         return Err(ApiError::field("claims", format!("\"{name}\" must be {expected}")));
     }
-    Ok(())
+    Ok(members)
+}
+
+/// Returns a warning if the claim is a time that is probably not in seconds since 1970.
+fn time_warning(name: &str, value: &Value) -> Option<String> {
+    let is_late = value.as_f64()? >= YEAR_10000;
+    let is_early = value.as_f64()? < YEAR_2000;
+    let problem = match name {
+        "exp" | "nbf" | "iat" if is_late => "is after the year 9999, so it may be in milliseconds",
+        "exp" if is_early => "is before the year 2000, so it may be a duration",
+        _ => return None,
+    };
+
+    Some(format!("the claim \"{name}\" {problem}; verifiers read it as seconds since 1970"))
 }
 
 /// Reads the members of a JSON object, including those that repeat a name.

@@ -71,6 +71,10 @@ pub(super) async fn sign(args: SignJwtArgs, globals: &GlobalArgs) -> CliResult {
             output::warn("an approval covers exactly these claims, and --ttl changes them; put `exp` into the file instead");
         }
     })?;
+    for warning in &signed.warnings {
+        output::warn(warning);
+    }
+
     let json = json!({"jwt": signed.jwt, "key_id": signed.key_id, "version": signed.version, "algorithm": signed.algorithm});
     target.put_or_report(
         format!("{}\n", signed.jwt).as_bytes(),

@@ -1,19 +1,16 @@
 //! Reads the certificates that a CA has returned, and orders them into the chain of one public key.
 
 use super::{X509Error, read_objects, request};
-use crate::key_pair::der::{fields, oid};
 use crate::key_pair::public_key::labelled_pem;
 use conclave_core::keys::certificates::{CertificateChain, Validity};
 use conclave_formats::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
-use conclave_formats::text::InputText;
+use conclave_formats::text::{InputError, InputText, is_pkcs7_bundle};
 use der::asn1::{BmpString, ObjectIdentifier, OctetString};
 use der::{Decode, Encode};
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::ext::pkix::{AuthorityKeyIdentifier, SubjectKeyIdentifier};
 use x509_cert::time::Time;
-
-const PKCS7_SIGNED_DATA: &str = "1.2.840.113549.1.7.2";
 
 /// The distinct certificates of a file, in its order.
 pub struct Certificates(Vec<Certificate>);
@@ -134,13 +131,9 @@ fn comparable(attribute: &AttributeTypeAndValue) -> (ObjectIdentifier, Vec<Strin
 
 /// Names the files that people mistake for a certificate.
 fn explain(error: X509Error, saved: &[u8]) -> X509Error {
-    let is_pkcs7 = || {
-        fields(saved)
-            .is_some_and(|all| all.first().is_some_and(|it| **it == oid(PKCS7_SIGNED_DATA)))
-            || InputText::decode(saved).pem(&["PKCS7"], "bundle").is_ok()
-    };
+    let is_pkcs7 = || is_pkcs7_bundle(saved) || InputText::decode(saved).has_pkcs7_bundle();
     match error {
-        X509Error::Input(_) if is_pkcs7() => X509Error::Pkcs7,
+        X509Error::Input(_) if is_pkcs7() => InputError::Pkcs7.into(),
         X509Error::Input(_) if request::find(saved).is_ok() => X509Error::Request,
         error => error,
     }

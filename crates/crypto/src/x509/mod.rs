@@ -20,10 +20,6 @@ pub enum X509Error {
     )]
     ChainTooLarge,
     #[error(
-        "the input is a PKCS #7 bundle; convert it with `openssl pkcs7 -print_certs`, adding `-inform der` if it is binary"
-    )]
-    Pkcs7,
-    #[error(
         "the input is a certificate request; send it to your CA, and store the certificate that the CA returns"
     )]
     Request,
@@ -39,6 +35,10 @@ pub enum X509Error {
         "part {0} is not NAME=VALUE with a known name and a valid value, such as CN=shop or C=DE; write a comma in a value as \\,"
     )]
     Subject(usize),
+    #[error(
+        "part {0} has a second NAME=VALUE within its value; write either CN=shop,O=Example or /O=Example/CN=shop, and write an equals sign in a value as \\="
+    )]
+    MixedNotations(usize),
     #[error(
         "name {0} is not a host name, an IP address, an email address or a URI in ASCII; an international host name needs its xn-- form"
     )]

@@ -9,6 +9,8 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::{Name, RdnSequence};
 
 const COUNTRY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.6");
+/// What people and other tools put between two attributes.
+const SEPARATORS: [char; 5] = [',', '/', ';', '+', ' '];
 
 /// Parses `CN=shop, O=Example` (RFC 4514) or `/O=Example/CN=shop` (OpenSSL), which are the same name. A plus sign is part
 /// of its value, so each relative distinguished name has one attribute.
@@ -20,6 +22,10 @@ pub(super) fn subject(text: &str) -> Result<Name, X509Error> {
     };
     let mut names = Vec::new();
     for (number, part) in (1..).zip(parts) {
+        if has_second_attribute(part) {
+            return Err(X509Error::MixedNotations(number));
+        }
+
         let name = attribute(part).and_then(|it| vec![it].try_into().ok());
         names.push(name.ok_or(X509Error::Subject(number))?);
     }
@@ -27,6 +33,19 @@ pub(super) fn subject(text: &str) -> Result<Name, X509Error> {
         names.reverse();
     }
     Ok(Name::hazmat_from_rdn_sequence(RdnSequence::from(names)))
+}
+
+/// Whether the value of `part` continues with a known attribute after the wrong separator, as in `CN=a/O=Example`.
+fn has_second_attribute(part: &str) -> bool {
+    let pieces = split(part, '=');
+    let [_, between_equals_signs @ .., _] = &pieces[..] else { return false };
+
+    between_equals_signs.iter().any(|piece| {
+        let Some((value, name)) = piece.trim().rsplit_once(SEPARATORS) else { return false };
+        let is_escaped = value.trim_end().trim_end_matches(SEPARATORS).ends_with('\\');
+        // Every attribute accepts a value of two letters.
+        !is_escaped && attribute(&format!("{name}=AA")).is_some()
+    })
 }
 
 /// Splits at each separator that no backslash escapes.
@@ -141,6 +160,18 @@ mod tests {
             r"/C=DE/O=Müller, Inc./CN=a+b\/c",
         ] {
             assert_eq!(subject(text).unwrap().to_string(), r"CN=a\+b/c,O=Müller\, Inc.,C=DE");
+        }
+    }
+
+    #[test]
+    fn an_attribute_after_the_wrong_separator_is_refused_unless_it_is_escaped() {
+        for text in ["CN=a/O=b", "/CN=a,O=b", "/CN=a, C = DE", "CN=a;OU=b", "CN=a+O=b", "CN=a O=b"]
+        {
+            assert_eq!(subject(text), Err(X509Error::MixedNotations(1)), "{text}");
+        }
+
+        for text in [r"CN=a/O\=b", r"CN=a\, O=b", r"/CN=a\/O=b", "CN=a/colour=b", "CN=YQ=="] {
+            assert_eq!(subject(text).unwrap().iter().count(), 1, "{text}");
         }
     }
 

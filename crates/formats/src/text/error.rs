@@ -19,6 +19,10 @@ pub enum InputError {
     Binary { what: &'static str },
     #[error("the input looks like DER or PKCS #12; convert it to PEM with openssl")]
     Der,
+    #[error(
+        "the input is a PKCS #7 bundle; convert it with `openssl pkcs7 -print_certs`, adding `-inform der` if it is binary"
+    )]
+    Pkcs7,
     #[error("the input is a word processor document; save it as plain text")]
     Document,
     #[error("the input is encoded in base64 a second time; decode it with `base64 -d`")]

@@ -1,6 +1,7 @@
 //! Recognizes the key file formats that Conclave does not read, so that an error can name them.
 
 use super::InputText;
+use super::pkcs7::{PKCS7_OID, after_sequence_header, is_pkcs7_bundle};
 
 /// A format that Conclave does not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,8 +147,6 @@ const MARKERS: [(&str, ForeignKeyFormat); 20] = [
     ),
 ];
 
-/// The encoded object identifier of PKCS #7, without the last number, which is the content type.
-const PKCS7_OID: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07";
 /// The version field with which PKCS #12 begins.
 const PKCS12_VERSION: &[u8] = b"\x02\x01\x03";
 
@@ -166,6 +165,7 @@ impl ForeignKeyFormat {
             .or_else(|| of_sequence(bytes))
             .or_else(|| of_pgp_packets(bytes))
             .or_else(of_text)
+            .or_else(|| InputText::decode(bytes).has_pkcs7_bundle().then_some(PKCS7_PEM))
     }
 }
 
@@ -174,15 +174,7 @@ fn of_sequence(bytes: &[u8]) -> Option<ForeignKeyFormat> {
     let content = after_sequence_header(bytes)?;
     match content.strip_prefix(PKCS12_VERSION) {
         Some(rest) => after_sequence_header(rest)?.starts_with(PKCS7_OID).then_some(PKCS12),
-        None => content.strip_prefix(PKCS7_OID)?.starts_with(&[2]).then_some(PKCS7_DER),
-    }
-}
-
-fn after_sequence_header(bytes: &[u8]) -> Option<&[u8]> {
-    match bytes {
-        [0x30, length @ 0x80..=0xff, rest @ ..] => rest.get(usize::from(length - 0x80)..),
-        [0x30, _, rest @ ..] => Some(rest),
-        _ => None,
+        None => is_pkcs7_bundle(bytes).then_some(PKCS7_DER),
     }
 }
 

@@ -16,8 +16,10 @@ mod pasted;
 mod pem;
 #[cfg(feature = "permissions")]
 mod permissions;
+mod pkcs7;
 mod redact;
 mod structured;
+mod variables;
 mod wrapped;
 
 use std::fmt;
@@ -33,8 +35,10 @@ pub use pasted::typed;
 pub use pem::Section as PemSection;
 #[cfg(feature = "permissions")]
 pub use permissions::is_open_to_others;
+pub use pkcs7::is_pkcs7_bundle;
 pub use redact::redact;
 pub use structured::{LINE_BREAK, Syntax};
+pub use variables::{Variable, variables};
 pub(crate) use wrapped::{ends_at_a_byte, unwrap_base64};
 pub use wrapped::{find_marker, unwrap_fixed};
 

@@ -6,6 +6,7 @@ use zeroize::Zeroizing;
 use super::InputText;
 use super::error::InputError;
 use super::pasted::{clean, plain_characters};
+use super::pkcs7::is_pkcs7_bundle;
 use super::wrapped::find_marker;
 
 /// The labels of unencrypted private keys: PKCS #8, SEC 1 and PKCS #1.
@@ -69,8 +70,19 @@ impl InputText {
 
     /// Returns the DER of all certificates, in order.
     pub fn certificates(&self) -> Result<Vec<Vec<u8>>, InputError> {
-        let sections = self.pem(&["CERTIFICATE"], "PEM certificate")?;
-        Ok(sections.iter().map(|der| der.to_vec()).collect())
+        let sections = self.pem(&["CERTIFICATE"], "PEM certificate");
+        let has_certificate = sections.iter().flatten().any(|der| !is_pkcs7_bundle(der));
+        if !has_certificate && self.has_pkcs7_bundle() {
+            return Err(InputError::Pkcs7);
+        }
+
+        Ok(sections?.iter().map(|der| der.to_vec()).collect())
+    }
+
+    /// Whether a section with any label is a PKCS #7 bundle.
+    pub fn has_pkcs7_bundle(&self) -> bool {
+        let mut contents = self.pem_sections().into_iter().filter_map(|section| section.content);
+        contents.any(|content| is_pkcs7_bundle(&content))
     }
 
     /// Returns the DER of the first private key.

@@ -2,7 +2,7 @@
 
 use super::refusal::{Refusal, RefusalKind};
 use crate::outbound::OutboundError;
-use conclave_formats::text::FileError;
+use conclave_formats::text::{FileError, InputError};
 use conclave_service::offsite::bucket::StoreError;
 use std::path::PathBuf;
 use tokio::task::JoinError;
@@ -40,8 +40,8 @@ pub enum CredentialsError {
     Unreadable(#[from] FileError),
     #[error("other users can access it; run chmod 600 on it")]
     OpenToOthers,
-    #[error("it has several profiles; keep only the one for the bucket")]
-    SeveralProfiles,
+    #[error(transparent)]
+    Invalid(#[from] InputError),
     #[error("expected the lines `aws_access_key_id = …` and `aws_secret_access_key = …`")]
     Incomplete,
 }

@@ -43,6 +43,22 @@ async fn claims_are_signed_as_given_and_the_type_stays_text() {
 }
 
 #[tokio::test]
+async fn a_time_that_is_probably_not_in_seconds_gets_a_warning() {
+    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
+    admin.key_of(KEY).await.unwrap();
+
+    for (claims, expected) in [
+        (r#"{"exp":1900000000000}"#, 1),
+        (r#"{"iat":1.8e12,"nbf":1800000000000000}"#, 2),
+        (r#"{"exp":3600}"#, 1),
+        (r#"{"exp":1900000000,"nbf":0,"other":1900000000000}"#, 0),
+    ] {
+        let signed = admin.sign_jwt(jwt(claims)).await.unwrap();
+        assert_eq!(signed.warnings.len(), expected, "{claims}");
+    }
+}
+
+#[tokio::test]
 async fn a_token_and_a_request_each_need_one_approval_and_are_audited_as_one_signature() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let (ann, max) =
