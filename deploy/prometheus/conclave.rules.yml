@@ -110,7 +110,7 @@ groups:
 
       # Once the date has passed, only a recovery by the custodians helps, and that takes a day.
       - alert: ConclaveLockout
-        expr: max by (cluster, kind) (conclave_deadline_warnings{kind=~"last_.+"}) > 0
+        expr: max by (cluster, kind) (conclave_deadline_warnings{kind=~"last_administrator|last_approvers"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -122,7 +122,7 @@ groups:
       - alert: ConclaveDeadline
         expr: |
           max by (cluster, kind) (
-            conclave_deadline_warnings{kind!~"last_.+|node_certificate|ca_certificate|share|role_binding"}
+            conclave_deadline_warnings{kind!~"last_administrator|last_approvers|node_certificate|ca_certificate|share|role_binding"}
           ) > 0
         for: 15m
         labels: {severity: warning}

@@ -116,7 +116,9 @@ def test_the_drill_and_the_alarms_cover_every_uploader(site):
     refused(bucket.drill(check=False), "no node uploads")
     assert Purges(site).next_receipt()["kept"] == [{"name": URL, "expires_at": None}]
 
-    operator(site, "snapshot", "end-offsite")
+    raised = site.json("status", check=False)["cluster"]["alarms"]
+    [advice] = [alarm["next"] for alarm in raised if alarm["kind"] == "offsite_uploader_missing"]
+    operator(site, *advice.split("conclave operator ")[1].split())
     wait("the alarm clears", lambda: "offsite_uploader_missing" not in alarms(site))
 
 

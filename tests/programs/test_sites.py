@@ -76,13 +76,22 @@ def serve_from(cluster, node):
     cluster.unseal_all()
 
 
+def site_drill_item(cluster):
+    calendar = json.loads(cluster.operator("upcoming", "--within=100d", "-o", "json").stdout)
+    [item] = [item for item in calendar["items"] if item["kind"] == "site_drill"]
+    return item
+
+
 def check_drill(cluster):
     wait("the uses are reported", lambda: all(key["last_used_at"] for key in cluster.json("key", "list")["keys"]))
     cluster.bucket.wait_current()
     before = cluster.json("key", "list")["keys"]
-    assert "unwrap its 3 key versions" in cluster.bucket.drill("--without-site=a", *SHARES).stdout
+    due = site_drill_item(cluster)
+    suggested = due["next"].split(" --identity FILE")[0].split()[2:]
+    assert suggested[:2] == ["drill", "--without-site"]
+    assert "unwrap its 3 key versions" in cluster.operator(*suggested, *cluster.bucket.reading, *SHARES).stdout
     assert cluster.json("key", "list")["keys"] == before and cluster.status()["cluster"]["site_drill_at"]
-    assert "site_drill" in cluster.operator("upcoming", "--within=100d", "-o", "json", check=False).stdout
+    wait("the next drill is due later", lambda: site_drill_item(cluster)["at"] > due["at"])
 
 
 def check_restore_from_bucket(cluster, changes):

@@ -225,4 +225,16 @@ pub const OBJECT_DATES: u32 = 15;
 /// From this level on, names are unique among the visible objects of a key ring.
 pub const UNIQUE_NAMES: u32 = 15;
 
+/// From this level on, every member can search its audit records by outcome.
+pub const OUTCOME_SEARCH: u32 = 15;
+
+/// From this level on, every member can list a caller's own role bindings.
+pub const OWN_BINDINGS: u32 = 15;
+
+/// From this level on, every node can hold a change back until its caller has confirmed the consequences.
+pub const CONFIRMATIONS: u32 = 15;
+
+/// From this level on, notifications announce the end of the last Manager's and the last Operator's access.
+pub const LAST_ROLE_HOLDERS: u32 = 15;
+
 pub use conclave_formats::feature_levels::COMPLETE_RECORDS;

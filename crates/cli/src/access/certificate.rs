@@ -4,6 +4,7 @@ use crate::io::text_file;
 use std::path::Path;
 
 use aws_lc_rs::digest;
+use conclave_formats::names::ip_address_text;
 use conclave_formats::text::InputError;
 use x509_parser::extensions::GeneralName;
 
@@ -21,6 +22,8 @@ pub(crate) struct Certificate {
     pub(crate) ends_s: i64,
     /// The URI subject alternative names, such as `conclave://prod/node/3`.
     pub(crate) names: Vec<String>,
+    /// The DNS names and IP addresses among the subject alternative names.
+    pub(crate) hosts: Vec<String>,
     /// The length of the modulus, if the key is an RSA key.
     pub(crate) rsa_bytes: Option<usize>,
     pub(crate) is_self_issued: bool,
@@ -39,11 +42,18 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
         GeneralName::URI(uri) => Some((*uri).to_owned()),
         _ => None,
     };
+    let host = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(host) => Some((*host).to_owned()),
+        GeneralName::IPAddress(octets) => ip_address_text(octets),
+        _ => None,
+    };
+
     Ok(Certificate {
         sha256: sha256(&der),
         key_sha256: sha256(parsed.public_key().raw),
         starts_s: parsed.validity().not_before.timestamp(),
         ends_s: parsed.validity().not_after.timestamp(),
+        hosts: names.clone().filter_map(host).collect(),
         names: names.filter_map(uri).collect(),
         rsa_bytes: match parsed.public_key().parsed() {
             Ok(x509_parser::public_key::PublicKey::RSA(key)) => Some(key.modulus.len()),

@@ -20,7 +20,9 @@ use crate::io::key_file::KeyFile;
 
 /// Validity of a certificate authority, in days.
 const CA_DAYS: u32 = 3650;
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+pub(super) const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// A certificate's validity starts this long before its creation, so that machines with slow clocks accept it.
+pub(super) const BACKDATING: Duration = DAY;
 
 /// Creates the CA of the cluster named `cluster` as `ca.pem` and `ca.key` in `dir`. Creates `dir` with mode 0700 if
 /// necessary.
@@ -32,7 +34,7 @@ pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
     names::cluster_name(cluster).map_err(|error| {
         Error::new(Reason::InvalidArgument, error.to_string(), "choose another name")
     })?;
-    let mut params = params(cluster, &format!("Conclave CA of {cluster}"), CA_DAYS)?;
+    let mut params = params(cluster, &format!("{}{cluster}", names::CA_NAME_PREFIX), CA_DAYS)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params.subject_alt_names = vec![uri(&ca_uri(cluster))?];
@@ -46,7 +48,7 @@ pub(super) struct ClusterCa {
     pub(super) cluster: String,
     pub(super) issuer: Issuer<'static, KeyPair>,
     /// Expiry time of the CA certificate, in seconds since the Unix epoch.
-    pub(super) ends_s: i64,
+    ends_s: i64,
 }
 
 impl ClusterCa {
@@ -82,6 +84,11 @@ impl ClusterCa {
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
         Ok(Self { cluster, issuer, ends_s })
     }
+
+    /// Returns the whole days until the CA expires.
+    pub(super) fn left_days(&self) -> u64 {
+        (self.ends_s - Timestamp::now().as_second()).max(0).unsigned_abs() / DAY.as_secs()
+    }
 }
 
 /// Decrypts `ca.key` in `dir`, if it has a passphrase. [`ClusterCa::read`] reports any other problem with the file.
@@ -99,8 +106,7 @@ pub(super) async fn unlock_key(
     }
 }
 
-/// Returns the parameters common to all certificates. Validity starts one day in the past, so that machines with slow
-/// clocks accept them.
+/// Returns the parameters common to all certificates.
 pub(super) fn params(cluster: &str, name: &str, days: u32) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -114,7 +120,7 @@ pub(super) fn params(cluster: &str, name: &str, days: u32) -> Result<Certificate
             "correct the clock",
         )
     })?;
-    params.not_before = epoch + now.saturating_sub(DAY);
+    params.not_before = epoch + now.saturating_sub(BACKDATING);
     params.not_after = epoch + now + DAY * days;
     Ok(params)
 }

@@ -2,6 +2,7 @@
 
 use super::{CertificateSubject, DEFAULT_DAYS, init, issue};
 use crate::error::CliError;
+use crate::io::expiry::parse_days;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use clap::Args;
@@ -38,8 +39,8 @@ pub struct ClusterArgs {
     /// Make this one of the hosts a witness, which votes but never holds keys
     #[arg(long, value_name = "HOST")]
     witness: Option<String>,
-    /// Validity of the certificates in days
-    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    /// Validity of the certificates: a duration such as 90d, a number of days, or the time by which it ends
+    #[arg(long = "expires", alias = "days", value_name = "WHEN", default_value_t = DEFAULT_DAYS, value_parser = parse_days)]
     days: u32,
     /// DNS name or IP address of each node; the first becomes node 1
     #[arg(value_name = "HOST", required = true, value_delimiter = ',')]

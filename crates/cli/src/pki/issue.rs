@@ -5,7 +5,6 @@ use std::path::Path;
 
 use conclave_client::{Error, Reason};
 use conclave_formats::names::{self, CertName};
-use jiff::Timestamp;
 use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 
 use super::authority::{self, ClusterCa};
@@ -57,6 +56,14 @@ pub(super) fn issue_or_renew(
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     if let CertificateSubject::Node { hosts, .. } = subject {
+        if hosts.is_empty() {
+            let next = "pass every name at which clients and peers reach the node with --host";
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                "a node needs at least one host",
+                next,
+            ));
+        }
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         for host in hosts {
             params.subject_alt_names.push(host_san(host)?);
@@ -92,13 +99,10 @@ fn move_aside(dir: &Path, stem: &str) -> Result<(), CliError> {
 
 impl CertificateSubject {
     /// Returns the file name stem, which is also the certificate's common name, and the identity for its URI SAN.
-    fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
+    pub(super) fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
         let cluster = cluster.to_owned();
         match self {
             Self::Node { id: 0, .. } => Err(wrong("node IDs start from 1")),
-            Self::Node { hosts, .. } if hosts.is_empty() => {
-                Err(wrong("a node needs at least one host"))
-            }
             Self::Node { id, .. } => {
                 Ok((format!("node-{id}"), CertName::Node { cluster, id: *id }))
             }
@@ -115,12 +119,11 @@ impl CertificateSubject {
 }
 
 pub(super) fn check_end(authority: &ClusterCa, days: u32) -> Result<(), Error> {
-    let left_s = authority.ends_s - Timestamp::now().as_second();
-    let left_days = left_s / (24 * 60 * 60);
-    if i64::from(days) <= left_days {
+    let left_days = authority.left_days();
+    if u64::from(days) <= left_days {
         return Ok(());
     }
-    let left = counted(left_days.max(0).unsigned_abs(), "more day");
+    let left = counted(left_days, "more day");
     Err(wrong(&format!("the certificate would outlive the CA, which is valid for only {left}")))
 }
 
@@ -146,7 +149,7 @@ fn host_san(host: &str) -> Result<SanType, Error> {
             && !label.ends_with('-')
             && label.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-')
     };
-    if host.len() > 253 || !host.split('.').all(label) {
+    if host.len() > 253 || !host.strip_prefix("*.").unwrap_or(host).split('.').all(label) {
         return Err(wrong(&format!("`{host}` is neither a DNS name nor an IP address")));
     }
     Ok(SanType::DnsName(host.try_into().map_err(|error| internal(&error))?))

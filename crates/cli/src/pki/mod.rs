@@ -7,9 +7,11 @@ mod authority;
 mod cluster;
 pub mod issue;
 pub(crate) mod pinned;
+mod renewal;
 
 use crate::access::certificate;
 use crate::error::CliError;
+use crate::io::expiry::parse_days;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::table;
@@ -54,13 +56,16 @@ pub struct IssueArgs {
     dir: PathBuf,
     #[command(flatten)]
     subject: SubjectArgs,
-    /// DNS names and IP addresses at which the node is reached
-    #[arg(long = "host", value_name = "HOST[,…]", value_delimiter = ',', conflicts_with_all = ["operator", "principal"])]
+    /// DNS names and IP addresses at which the node is reached; with --renew, in addition to its present ones
+    #[arg(long = "host", value_name = "HOST[,…]", value_delimiter = ',', required_unless_present_any = ["renew", "operator", "principal"], conflicts_with_all = ["operator", "principal"])]
     hosts: Vec<String>,
-    /// Validity of the certificate in days
-    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
-    days: u32,
-    /// Move the existing certificate and key to DIR/old, instead of refusing to overwrite them
+    /// Names of the present certificate that the renewed one must not have
+    #[arg(long = "drop-host", value_name = "HOST[,…]", value_delimiter = ',', requires = "renew", conflicts_with_all = ["operator", "principal"])]
+    dropped_hosts: Vec<String>,
+    /// Validity of the certificate: a duration such as 90d, a number of days, or the time by which it ends [default: 365; with --renew, that of the present certificate]
+    #[arg(long = "expires", alias = "days", value_name = "WHEN", value_parser = parse_days)]
+    days: Option<u32>,
+    /// Replace the certificate in DIR, keeping its names and lifetime, and move it and its key to DIR/old
     #[arg(long)]
     renew: bool,
     /// File with the passphrase of ca.key, if it has one [default: ask on the terminal]
@@ -72,7 +77,7 @@ pub struct IssueArgs {
 #[group(required = true, multiple = false)]
 struct SubjectArgs {
     /// Issue the certificate for the node with this ID
-    #[arg(long, value_name = "N", requires = "hosts", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     node: Option<u64>,
     /// Issue the certificate for an operator, who can initialize the cluster
     #[arg(long, value_name = "NAME")]
@@ -101,26 +106,37 @@ pub(crate) async fn run(verb: PkiSubcommand) -> CliResult {
                 "ca_cert": files.cert.display().to_string(),
                 "ca_key": files.key.display().to_string(),
             });
-            Ok(CommandOutput::new(json, text(&files, None)))
+            Ok(CommandOutput::new(json, text(&files, Vec::new())))
         }
-        PkiSubcommand::Issue(args) => {
-            let subject = subject(args.subject, args.hosts)?;
-            let key = authority::unlock_key(&args.dir, args.passphrase_file.as_deref()).await?;
-            let issued = authority::ClusterCa::read(&args.dir, key).and_then(|ca| {
-                issue::issue_or_renew(&ca, &args.dir, &subject, args.days, args.renew)
-            });
-            let files = issued.map_err(CliError::of_local_work)?;
-            let ends_s = certificate::read(&files.cert)?.ends_s;
-            let ends = Timestamp { seconds: ends_s, nanos: 0 };
-            let json = json!({
-                "cert": files.cert.display().to_string(),
-                "key": files.key.display().to_string(),
-                "expires_at": time_json(Some(ends)),
-            });
-            let expires = ("expires", time_or_empty(Some(ends)));
-            Ok(CommandOutput::new(json, text(&files, Some(expires))))
-        }
+        PkiSubcommand::Issue(args) => run_issue(args).await,
     }
+}
+
+async fn run_issue(args: IssueArgs) -> CliResult {
+    let mut subject = subject(args.subject, args.hosts)?;
+    let key = authority::unlock_key(&args.dir, args.passphrase_file.as_deref()).await?;
+    let ca = authority::ClusterCa::read(&args.dir, key).map_err(CliError::of_local_work)?;
+    let days = match args.renew {
+        true => renewal::inherit(&ca, &args.dir, &mut subject, &args.dropped_hosts, args.days)?,
+        false => args.days.unwrap_or(DEFAULT_DAYS),
+    };
+
+    let files = issue::issue_or_renew(&ca, &args.dir, &subject, days, args.renew)
+        .map_err(CliError::of_local_work)?;
+
+    let issued = certificate::read(&files.cert)?;
+    let ends = Timestamp { seconds: issued.ends_s, nanos: 0 };
+    let json = json!({
+        "cert": files.cert.display().to_string(),
+        "key": files.key.display().to_string(),
+        "expires_at": time_json(Some(ends)),
+        "hosts": issued.hosts,
+    });
+    let mut facts = vec![("expires", time_or_empty(Some(ends)))];
+    if !issued.hosts.is_empty() {
+        facts.push(("hosts", issued.hosts.join(",")));
+    }
+    Ok(CommandOutput::new(json, text(&files, facts)))
 }
 
 fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, CliError> {
@@ -136,7 +152,7 @@ fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, 
     }
 }
 
-fn text(files: &CertFiles, more: Option<(&'static str, String)>) -> String {
+fn text(files: &CertFiles, more: Vec<(&'static str, String)>) -> String {
     let paths = [("certificate", &files.cert), ("key", &files.key)];
     let paths = paths.map(|(name, path)| (name, path.display().to_string()));
     table::fields(&paths.into_iter().chain(more).collect::<Vec<_>>())

@@ -17,8 +17,8 @@ use super::authority::{self, ClusterCa};
 use super::{DEFAULT_DAYS, internal, issue};
 use crate::access::certificate;
 use crate::error::CliError;
+use crate::io::expiry::{MAX_CERTIFICATE_DAYS, parse_days};
 
-const MAX_DAYS: u32 = 3_650;
 /// Nodes refuse the handshake signature of a smaller key.
 pub(crate) const MIN_RSA_BYTES: usize = 256;
 
@@ -37,8 +37,8 @@ pub(crate) struct CertificateArgs {
     /// Generate an RSA-2048 key instead of a P-256 key
     #[arg(long)]
     rsa: bool,
-    /// Validity of the certificate in days
-    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_DAYS)))]
+    /// Validity of the certificate: a duration such as 90d, a number of days, or the time by which it ends
+    #[arg(long = "expires", alias = "days", value_name = "WHEN", default_value_t = DEFAULT_DAYS, value_parser = parse_days)]
     days: u32,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct ClientCertificate {
 impl CertificateArgs {
     /// A self-signed certificate with the longest validity.
     pub(crate) fn lasting() -> Self {
-        Self { days: MAX_DAYS, ..Self::default() }
+        Self { days: MAX_CERTIFICATE_DAYS, ..Self::default() }
     }
 
     pub(crate) async fn issue(&self, name: &str) -> Result<ClientCertificate, CliError> {

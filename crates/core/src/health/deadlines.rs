@@ -8,6 +8,7 @@ use super::alarms::AlarmKind;
 use crate::access::grant::{Grant, Scope, Subject};
 use crate::access::roles::Action;
 use crate::codec::canonical_hash::CanonicalHasher;
+use crate::feature_levels;
 use crate::ids::{KeyId, PrincipalId, TokenId};
 use conclave_formats::values::warning_period::warning_start_ms;
 use minicbor::{Decode, Encode};
@@ -71,6 +72,12 @@ crate::named_enum::named_enum! {
     /// A KMIP object reaches its Protect Stop Date or its Deactivation Date.
     #[n(16)]
     ObjectEnd => "object_end",
+    /// The last cluster-wide Manager loses its role or its last credential.
+    #[n(17)]
+    LastManager => "last_manager",
+    /// The last Operator loses its role or its last credential.
+    #[n(18)]
+    LastOperator => "last_operator",
 }
 
 /// One row of the table of deadlines.
@@ -87,6 +94,15 @@ pub struct DeadlineRules {
 }
 
 impl DeadlineKind {
+    /// Returns the feature level from which every member can decode this kind in the log.
+    pub const fn since(self) -> u32 {
+        match self {
+            Self::ObjectEnd => feature_levels::OBJECT_DATES,
+            Self::LastManager | Self::LastOperator => feature_levels::LAST_ROLE_HOLDERS,
+            _ => 1,
+        }
+    }
+
     /// Returns this kind's row of the table.
     pub const fn rules(self) -> DeadlineRules {
         use Action::{GetKey, ListAccess, Status};
@@ -101,6 +117,9 @@ impl DeadlineKind {
             Self::ClientCertificate => (Some(A::CredentialExpires), ListAccess, PRINCIPALS, false),
             Self::LastAdministrator => {
                 (Some(A::AdministratorExpires), ListAccess, PRINCIPALS, false)
+            }
+            Self::LastManager | Self::LastOperator => {
+                (Some(A::CredentialExpires), ListAccess, PRINCIPALS, false)
             }
             Self::LastApprovers => (Some(A::ApproversExpire), ListAccess, POLICIES, false),
             // An end date is meant to end the binding, so it is no problem for operators.
@@ -203,7 +222,7 @@ pub struct NodeDeadline {
     /// When the warning starts, on the same clock.
     #[n(2)]
     pub warns_at_ms: u64,
-    /// The name in a CA's or a client's certificate; otherwise empty.
+    /// The name in a CA's or a client's certificate, or the hosts in the node's own, separated by commas; otherwise empty.
     #[n(3)]
     pub name: String,
 }

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 pub mod escaped;
 pub mod pkcs11;
+pub mod qualified;
 
 use crate::limits::{
     MAX_ALIAS, MAX_CLUSTER_NAME, MAX_CUSTODIAN_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS,
@@ -272,6 +273,18 @@ pub fn is_hidden(c: char) -> bool {
             | '\u{1bca0}'..='\u{1bca3}' | '\u{1d173}'..='\u{1d17a}'
             // Tag characters, which can hide an entire string.
             | '\u{e0000}'..='\u{e0fff}')
+}
+
+/// The common name of a CA from `conclave pki` is this text, followed by the name of the cluster.
+pub const CA_NAME_PREFIX: &str = "Conclave CA of ";
+
+/// Returns the text form of the IP address in a subject alternative name.
+pub fn ip_address_text(octets: &[u8]) -> Option<String> {
+    let address = match <[u8; 4]>::try_from(octets) {
+        Ok(v4) => std::net::IpAddr::from(v4),
+        Err(_) => <[u8; 16]>::try_from(octets).ok()?.into(),
+    };
+    Some(address.to_string())
 }
 
 /// The identity in a certificate's single URI subject alternative name (SAN).

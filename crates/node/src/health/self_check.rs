@@ -10,6 +10,7 @@ use conclave_core::health::deadlines::{DeadlineKind, NodeDeadline};
 use conclave_core::ports::platform::Clock;
 use conclave_formats::values::warning_period::warning_start_ms;
 use conclave_raft::RaftNode;
+use conclave_service::health::deadlines::node_advice::node_renewal;
 use conclave_service::health::deadlines::space::{SpaceForecast, SpaceReading};
 use conclave_storage::AuditJournals;
 use conclave_storage::limits::disk_headroom;
@@ -24,6 +25,8 @@ use crate::tls::expiry::{CertificateExpiry, ChainLink};
 
 /// Periodic checks of the node's certificate and disk, which raise and clear alarms.
 pub struct CertAndDiskMonitor<'a> {
+    /// The ID of the node.
+    pub node_id: u32,
     /// The alarms of the node.
     pub alarms: Arc<Alarms>,
     /// The TLS certificate whose expiry is checked.
@@ -73,21 +76,23 @@ impl CertAndDiskMonitor<'_> {
         for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
             let finding = expiries.iter().find(|it| kind_of(it) == Some(kind)).map(|it| {
                 let verb = if now_s > it.ends_s { "expired" } else { "will expire" };
-                let next = match it.link {
-                    ChainLink::Kmip => "replace kmip.cert and kmip.key",
-                    ChainLink::Own => {
-                        "issue a new certificate (conclave pki issue), replace the old files"
-                    }
-                    _ => {
-                        "renew the CA (see `conclave manual operations/certificates`), replace the old files"
-                    }
-                };
-                let next =
-                    format!("{next}, and reload the node (systemctl reload conclave, or SIGHUP)");
-                (format!("{} {verb} at {}", it.link, it.ends), next)
+                (format!("{} {verb} at {}", it.link, it.ends), self.renewal_advice(it))
             });
             self.found(kind, finding);
         }
+    }
+
+    fn renewal_advice(&self, expiry: &CertificateExpiry) -> String {
+        let renewal = match expiry.link {
+            ChainLink::Kmip => "replace kmip.cert and kmip.key".to_owned(),
+            ChainLink::Own => {
+                let command = node_renewal(self.node_id, &expiry.hosts.join(","));
+                format!("renew the certificate: {command}; then replace the old files")
+            }
+            _ => "renew the CA (see `conclave manual operations/certificates`), replace the old files"
+                .to_owned(),
+        };
+        format!("{renewal}, and reload the node (systemctl reload conclave, or SIGHUP)")
     }
 
     fn commits(&self) {
@@ -167,7 +172,7 @@ fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
 /// lifetime, because the node cannot serve or be reached without it.
 fn deadline(expiry: &CertificateExpiry) -> NodeDeadline {
     let (kind, name) = match &expiry.link {
-        ChainLink::Own => (DeadlineKind::NodeCertificate, String::new()),
+        ChainLink::Own => (DeadlineKind::NodeCertificate, expiry.hosts.join(",")),
         ChainLink::Kmip => (DeadlineKind::KmipCertificate, String::new()),
         ChainLink::Intermediate(name) | ChainLink::Trusted(name) => {
             (DeadlineKind::CaCertificate, name.clone())

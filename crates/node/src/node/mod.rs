@@ -176,6 +176,7 @@ async fn live(
         ledger: &ledger,
     };
     let check = CertAndDiskMonitor {
+        node_id: config.node.id,
         alarms: alarms.clone(),
         tls,
         data_dir,

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use conclave_formats::names::ip_address_text;
 use rustls::pki_types::CertificateDer;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The most certificates in a chain. It ends a search among CAs that have signed each other.
@@ -18,6 +19,8 @@ pub struct CertificateExpiry {
     pub ends: String,
     /// Which certificate it is.
     pub link: ChainLink,
+    /// The DNS names and IP addresses that a renewed certificate must keep.
+    pub hosts: Vec<String>,
 }
 
 /// The place of a certificate in the chain. A CA comes with its subject.
@@ -97,9 +100,18 @@ fn has_issued(issuer: &X509Certificate<'_>, issued: &X509Certificate<'_>) -> boo
 
 fn expiry(certificate: &X509Certificate<'_>, link: ChainLink) -> CertificateExpiry {
     let end = certificate.validity().not_after;
+    let extension = certificate.subject_alternative_name().ok().flatten();
+    let names = extension.iter().flat_map(|extension| &extension.value.general_names);
+    let host = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(host) => Some((*host).to_owned()),
+        GeneralName::IPAddress(octets) => ip_address_text(octets),
+        _ => None,
+    };
+
     CertificateExpiry {
         ends_s: u64::try_from(end.timestamp()).unwrap_or(0),
         ends: end.to_string(),
         link,
+        hosts: names.filter_map(host).collect(),
     }
 }

@@ -117,7 +117,7 @@ impl NodeTls {
     /// Fails if a trusted CA has expired. A node starts nevertheless, so that it can be unsealed and serve its own clients.
     pub fn check_chain(&self, clock: &dyn Clock) -> Result<(), ConfigErrors> {
         let now_s = clock.wall_ms() / 1_000;
-        for CertificateExpiry { ends_s, ends, link } in self.expiries().iter() {
+        for CertificateExpiry { ends_s, ends, link, .. } in self.expiries().iter() {
             if *ends_s < now_s && *link != expiry::ChainLink::Kmip {
                 let problem =
                     format!("{link} expired at {ends}, so most clients will reject the node");

@@ -20,7 +20,9 @@ impl Notifier {
             return;
         }
         let mut announced = State(&*self.ctx.replica().state()).announced_deadlines(point.now);
-        let new = warnings.map(|it| &it.deadline).filter(|it| announced.add(it, point.now));
+        // During an upgrade, one deadline of a newer kind would get the whole command refused.
+        let known = warnings.filter(|entry| point.check_level(entry.deadline.kind.since()).is_ok());
+        let new = known.map(|it| &it.deadline).filter(|it| announced.add(it, point.now));
         let deadlines: Vec<Deadline> = new.take(DEADLINES_PER_ENTRY).cloned().collect();
         if !deadlines.is_empty() {
             self.give(Command::AnnounceDeadlines(AnnounceDeadlines { deadlines })).await;

@@ -1,10 +1,10 @@
 //! Turning deadlines into notification events.
 
 use super::AnnounceDeadlines;
-use crate::health::deadlines::{DeadlineKind, DeadlineSubject};
+use crate::health::deadlines::DeadlineSubject;
 use crate::keys::history::EventKind;
+use crate::limits;
 use crate::machine::prelude::*;
-use crate::{feature_levels, limits};
 
 impl CommandRules for AnnounceDeadlines {
     fn about(&self) -> CommandSpec {
@@ -17,9 +17,7 @@ impl CommandRules for AnnounceDeadlines {
     }
 
     fn since(&self) -> u32 {
-        let has_object =
-            self.deadlines.iter().any(|deadline| deadline.kind == DeadlineKind::ObjectEnd);
-        if has_object { feature_levels::OBJECT_DATES } else { 1 }
+        self.deadlines.iter().map(|deadline| deadline.kind.since()).max().unwrap_or(1)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

@@ -1,4 +1,4 @@
-//! The deadlines of access: credentials, role bindings, the last Administrator and the last approvers of each policy.
+//! The deadlines of access: credentials, role bindings, the last holders of the cluster's roles, and each policy's last approvers.
 
 use super::credentials::{self, End};
 use super::{CalendarEntry, undated};
@@ -28,6 +28,16 @@ impl From<Option<End>> for Lasts {
     fn from(end: Option<End>) -> Self {
         end.map_or(Self::Forever, Self::Until)
     }
+}
+
+/// What is known about the holders of one cluster-wide role.
+#[derive(Default)]
+struct RoleAccess {
+    /// The longest access; `None` if no holder has a known way to log in.
+    longest: Option<Lasts>,
+    /// Whether a holder has a certificate that no node has seen.
+    has_unseen: bool,
+    first_holder: Option<PrincipalId>,
 }
 
 /// The enabled principals, and their tokens and access keys that are not revoked.
@@ -81,7 +91,7 @@ pub(super) fn find(
     };
     let current = bindings.iter().filter(|it| it.is_current(now_ms)).filter(is_held);
     found.extend(current.filter_map(of_binding).map(|end| end.entry(DeadlineKind::RoleBinding)));
-    found.extend(principals.last_administrator(&bindings));
+    found.extend(principals.last_holders(&bindings));
     let mut policies = BTreeMap::<Scope, End>::new();
     roster::visit_voters(state, now_ms, &mut |need, voters| {
         records += voters.len();
@@ -122,15 +132,36 @@ impl Principals<'_> {
         Some(credentials::of_certificate(who, latest).into())
     }
 
-    /// Returns the entry for the day from which nobody can manage principals and roles. It stays after that day.
-    fn last_administrator(&self, bindings: &[BindingRecord]) -> Option<CalendarEntry> {
-        let is_full = |it: &&BindingRecord| {
-            (it.grant.role, it.grant.scope) == (Role::Administrator, Scope::Cluster)
-                && it.restriction.is_none()
+    /// Returns the entries for the days from which nobody is an Administrator, a cluster-wide Manager or an Operator.
+    fn last_holders(&self, bindings: &[BindingRecord]) -> Vec<CalendarEntry> {
+        let administrators = self.access_of(Role::Administrator, bindings);
+        let mut found = Vec::new();
+
+        for (role, kind) in [
+            (Role::Manager, DeadlineKind::LastManager),
+            (Role::Operator, DeadlineKind::LastOperator),
+        ] {
+            let access = self.access_of(role, bindings);
+            // One item is enough for a credential that is also the last Administrator's.
+            if access.longest != administrators.longest {
+                found.extend(self.last_holder(kind, access));
+            }
+        }
+
+        found.extend(self.last_administrator(administrators));
+        found
+    }
+
+    /// Finds how long the holders of a whole, cluster-wide role can use it, whether or not they ever have.
+    fn access_of(&self, role: Role, bindings: &[BindingRecord]) -> RoleAccess {
+        let is_full = |binding: &&BindingRecord| {
+            (binding.grant.role, binding.grant.scope) == (role, Scope::Cluster)
+                && binding.restriction.is_none()
         };
-        let (mut last, mut has_unseen) = (None, false);
+        let mut access = RoleAccess::default();
+
         for binding in bindings.iter().filter(is_full) {
-            let role = Lasts::from(of_binding(binding));
+            let bound = Lasts::from(of_binding(binding));
             let holds = |who: &PrincipalRecord| match &binding.grant.subject {
                 Subject::Principal(id) => *id == who.id,
                 Subject::Group(name) => who.groups.contains(name),
@@ -139,18 +170,41 @@ impl Principals<'_> {
                 .all
                 .values()
                 .filter(|(who, _)| who.until_ms.is_none() && !who.is_suspended() && holds(who));
-            for login in holders.flat_map(|(who, tokens)| self.logins(who, tokens)) {
-                has_unseen |= login.is_none();
-                last = last.max(login.map(|login| login.min(role.clone())));
+
+            for (who, tokens) in holders {
+                access.first_holder.get_or_insert(who.id);
+                for login in self.logins(who, tokens) {
+                    access.has_unseen |= login.is_none();
+                    access.longest =
+                        access.longest.max(login.map(|login| login.min(bound.clone())));
+                }
             }
             if self.is_group_of_issuer(&binding.grant.subject) {
-                last = last.max(Some(role));
+                access.longest = access.longest.max(Some(bound));
             }
         }
-        match last {
+        access
+    }
+
+    /// An Administrator can appoint another Manager or Operator, so access that is given for one task raises no warning.
+    fn last_holder(&self, kind: DeadlineKind, access: RoleAccess) -> Option<CalendarEntry> {
+        match access.longest {
+            Some(Lasts::Forever) => None,
+            Some(Lasts::Until(end)) if end.is_short_lived() => {
+                Some(CalendarEntry { warns_at_ms: None, ..end.entry(kind) })
+            }
+            Some(Lasts::Until(end)) => Some(end.entry(kind)),
+            None if access.has_unseen => None,
+            None => Some(undated::without_token(kind, access.first_holder?, self.now_ms)),
+        }
+    }
+
+    /// Returns the entry for the day from which nobody can manage principals and roles. It stays after that day.
+    fn last_administrator(&self, access: RoleAccess) -> Option<CalendarEntry> {
+        match access.longest {
             Some(Lasts::Forever) => None,
             Some(Lasts::Until(end)) => Some(end.entry(DeadlineKind::LastAdministrator)),
-            None if has_unseen || self.all.is_empty() => None,
+            None if access.has_unseen || self.all.is_empty() => None,
             // The last token was revoked or deleted. A date that moves only weekly is announced only weekly.
             None => {
                 let at_ms = self.now_ms - self.now_ms % DEADLINE_REMINDER_MS;

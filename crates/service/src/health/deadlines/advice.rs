@@ -1,7 +1,7 @@
 //! Describes a deadline for people, with the command that prevents it.
 
 use super::credentials::{final_ms, lifetime_ms};
-use super::{certificate_advice, undated};
+use super::{certificate_advice, key_advice, node_advice, undated};
 use crate::access::render::{self, name_of, scope_text};
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::model::TokenRecord;
@@ -11,7 +11,7 @@ use conclave_core::health::deadlines::{Deadline, DeadlineKind, DeadlineSubject};
 use conclave_core::ids::{KeyId, PrincipalId, TokenId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
-use conclave_core::limits::{DAY_MS, MAX_VERSIONS_PER_KEY, TOKEN_LIFE_MS};
+use conclave_core::limits::{DAY_MS, TOKEN_LIFE_MS};
 use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
 use conclave_formats::values::duration;
@@ -40,6 +40,8 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         DeadlineKind::Credential
         | DeadlineKind::ClientCertificate
         | DeadlineKind::LastAdministrator
+        | DeadlineKind::LastManager
+        | DeadlineKind::LastOperator
         | DeadlineKind::LastApprovers
         | DeadlineKind::RoleBinding
         | DeadlineKind::NodeCertificate
@@ -82,7 +84,7 @@ impl<'a> Advisor<'a> {
             DeadlineSubject::Cluster if deadline.kind == DeadlineKind::SiteDrill => advice(
                 "the recovery from a lost site",
                 "",
-                "conclave operator drill --without-site NAME",
+                node_advice::site_drill(self.state).as_deref().unwrap_or(UPCOMING),
             ),
             DeadlineSubject::Cluster => advice("the Administrators' access", "", RECOVER),
             DeadlineSubject::Token(_, owner) if detail == undated::NO_CREDENTIAL => {
@@ -94,14 +96,17 @@ impl<'a> Advisor<'a> {
                 Some(token) => self.of_token(&token),
                 None => {
                     let name = name_of(self.state, *owner);
-                    advice(format!("the token {id} of {name}"), id, "conclave operator upcoming")
+                    advice(format!("the token {id} of {name}"), id, UPCOMING)
                 }
             },
             DeadlineSubject::Certificate(owner) => {
                 self.of_certificate(*owner, deadline.at_ms, detail)
             }
             DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline.at_ms),
-            DeadlineSubject::Node(id) => of_node(deadline.kind, *id, detail),
+            DeadlineSubject::Node(id) => {
+                let (subject, next) = node_advice::of_node(deadline.kind, *id, detail);
+                advice(subject, id, next)
+            }
             DeadlineSubject::Share(index) => advice(
                 if detail.is_empty() { format!("share {index}") } else { detail.to_owned() },
                 index,
@@ -111,6 +116,8 @@ impl<'a> Advisor<'a> {
         };
         match deadline.kind {
             DeadlineKind::LastAdministrator => self.of_administrator(deadline, advice),
+            DeadlineKind::LastManager => of_last_holder("Manager", advice),
+            DeadlineKind::LastOperator => of_last_holder("Operator", advice),
             DeadlineKind::LastApprovers => self.of_approver(deadline, advice),
             _ => advice,
         }
@@ -200,14 +207,14 @@ impl<'a> Advisor<'a> {
         let ttl = rounded(lifetime_ms(token).min(TOKEN_LIFE_MS));
         if token.access_key.is_some() {
             let id = &shown.access_key_id;
-            let instance = Some(shown.instance.clone()).filter(|it| it != DEFAULT);
+            // Even the default instance is named, because CONCLAVE_INSTANCE may select another.
             let with = options([
-                ("instance", instance.unwrap_or_default()),
-                ("ttl", ttl),
+                ("instance", shown.instance.clone()),
+                ("expires", ttl),
                 ("out", format!("{name}-new.credentials")),
             ]);
             let next = format!(
-                "conclave access-key create {who}{with}  # switch to it, then: conclave access-key revoke {id}"
+                "conclave access-key create {who}{with}  # switch to it, then: conclave token revoke {id}"
             );
             return advice(format!("the access key {id} of {name}"), id, next);
         }
@@ -225,7 +232,7 @@ impl<'a> Advisor<'a> {
         let next = if can_renew {
             let file = format!("{name}.token");
             let with = options([
-                ("ttl", ttl),
+                ("expires", ttl),
                 ("token-file", file.clone()),
                 ("token-out", file),
                 ("client-cert", bound("pem")),
@@ -235,7 +242,7 @@ impl<'a> Advisor<'a> {
         } else {
             let longest = token.max_expires_at_ms.map(|it| it.saturating_sub(token.created_at_ms));
             let with = options([
-                ("ttl", ttl),
+                ("expires", ttl),
                 ("max-ttl", longest.map(rounded).unwrap_or_default()),
                 ("bind-cert", bound("pem")),
                 ("token-out", format!("{name}-new.token")),
@@ -265,7 +272,7 @@ impl<'a> Advisor<'a> {
                 let next = client.and_then(|client| {
                     certificate_advice::renewal(self.state, &client, at_ms, now_ms)
                 });
-                advice(subject, name, next.as_deref().unwrap_or("conclave operator upcoming"))
+                advice(subject, name, next.as_deref().unwrap_or(UPCOMING))
             }
         }
     }
@@ -289,20 +296,14 @@ impl<'a> Advisor<'a> {
             Subject::Group(name) => ("group", name.clone()),
         };
         let shown = scope_text(state, view, grant.scope);
-        let (instance, scope) = match shown.strip_prefix("ring:").and_then(|it| it.split_once('/'))
-        {
-            Some((instance, ring)) => (instance.to_owned(), format!("ring:{ring}")),
-            None => (String::new(), shown.clone()),
-        };
         let until = UtcTime::from_unix_ms(at_ms.saturating_add(BINDING_EXTENSION_MS));
         let restriction = state.binding(grant).and_then(|it| it.restriction);
         let restriction = restriction.as_deref().map(render::restriction).unwrap_or_default();
         let pairs = restriction.context.iter();
         let with = [
             (holder, name.clone()),
-            ("instance", instance),
-            ("scope", scope),
-            ("until", until.map(|it| it.format("%Y-%m-%d")).unwrap_or_default()),
+            ("scope", shown.clone()),
+            ("expires", until.map(|it| it.format("%Y-%m-%d")).unwrap_or_default()),
             ("only", restriction.actions.join(",")),
         ];
         let with = with
@@ -325,109 +326,28 @@ impl<'a> Advisor<'a> {
         let place = instance.filter(|it| it.name != DEFAULT);
         let place = place.map(|it| format!(" in instance {}", it.name)).unwrap_or_default();
         let subject = format!("the key {}{place}", name.unwrap_or_else(|| id.to_string()));
-        // Commands name the key by its ID, because an alias can move to another key before they are run.
-        let policy = format!("conclave key update {id}");
-        let limit = key.as_ref().map_or(0, KeyRecord::version_limit);
-        let more_versions = if limit < MAX_VERSIONS_PER_KEY {
-            format!(
-                "{policy} --max-versions {}",
-                limit.saturating_mul(10).min(MAX_VERSIONS_PER_KEY)
-            )
-        } else {
-            "conclave key create  # a new key for new data; keep the old one for the data keys under it"
-                .to_owned()
-        };
-        let next = match (kind, &key) {
-            (DeadlineKind::VersionLimit, _) => more_versions,
-            (DeadlineKind::ObjectEnd, _) => {
-                format!("conclave kmip reinstate {id} --remove-dates  # unless its client replaces the key")
+
+        let next = match &key {
+            Some(key) => {
+                key_advice::next(self.state, kind, key, readable.is_some(), self.point.now.at_ms)
             }
-            (DeadlineKind::KeyCertificate, _) => {
-                format!(
-                    "conclave key certificate set {id} FILE  # with a renewed certificate from your CA"
-                )
-            }
-            (DeadlineKind::UsageLimit, Some(key)) if key.publication().ahead_ms > 0 => {
-                format!(
-                    "{policy} --max-uses N  # a higher limit; a new version signs only after its publication time"
-                )
-            }
-            (DeadlineKind::UsageLimit, Some(key)) if !key.generates_versions() => {
-                format!("conclave key import --into {id} --key-file FILE  # with new material")
-            }
-            (DeadlineKind::UsageLimit, Some(key))
-                if key.is_near_version_limit() && limit < MAX_VERSIONS_PER_KEY =>
-            {
-                more_versions
-            }
-            (DeadlineKind::UsageLimit, _) => format!("conclave key rotate {id}"),
-            (_, Some(key)) if key.has_expired_material(self.point.now.at_ms) => {
-                format!("aws kms import-key-material --key-id {id} ...  # with the same material")
-            }
-            (_, Some(key)) if key.object.is_some() && key.expires_at_ms.is_some_and(|at_ms| at_ms <= self.point.now.at_ms) => {
-                "have the KMIP client rotate to a new object and revoke this one, which it can still fetch".to_owned()
-            }
-            (_, Some(key)) if key.expires_at_ms.is_some_and(|it| it <= self.point.now.at_ms) => {
-                "conclave key create  # a new key for new data; the expired one still decrypts"
-                    .to_owned()
-            }
-            _ => format!("{policy} --expires never  # or a later date, or switch to a new key"),
+            None => UPCOMING.to_owned(),
         };
         advice(subject, id, next)
     }
 }
 
-const RECOVER: &str = "conclave operator recover start --admin  # by the custodians";
+/// The advice for a deadline whose subject is gone.
+const UPCOMING: &str = "conclave operator upcoming";
+const RECOVER: &str =
+    "conclave operator recover start --admin --token-out recovery.token  # by the custodians";
 
 fn advice(subject: impl Into<String>, id: impl ToString, next: impl Into<String>) -> Advice {
     Advice { subject: subject.into(), subject_id: id.to_string(), next: next.into() }
 }
 
-fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> Advice {
-    let (subject, next) = match kind {
-        DeadlineKind::CaCertificate => (
-            match detail {
-                "" => format!("a CA certificate of node {id}"),
-                name => format!("the CA certificate {name:?}"),
-            },
-            "conclave pki init --dir pki-2 --cluster NAME  # then replace the CA as in \
-             `conclave manual operations/certificates`"
-                .to_owned(),
-        ),
-        DeadlineKind::ClientCertificate => (
-            match detail {
-                "" => format!("a certificate that reads the metrics of node {id}"),
-                name => format!("the certificate {name:?}, which reads the metrics"),
-            },
-            "conclave pki issue --dir pki --principal prometheus --renew  # then give the files to Prometheus"
-                .to_owned(),
-        ),
-        DeadlineKind::KmipCertificate => (
-            format!("the certificate in kmip.cert of node {id}"),
-            "conclave operator reload  # after replacing the files of kmip.cert and kmip.key".to_owned(),
-        ),
-        DeadlineKind::DiskSpace => (
-            format!("the disk of node {id}"),
-            "enlarge the file system of the node's data directory, or lower audit.keep_mib or \
-             audit.keep_days and restart the node"
-                .to_owned(),
-        ),
-        DeadlineKind::AuditSpace => (
-            format!("the space for use records on node {id}"),
-            "add an audit sink or raise audit.keep_mib, and restart the node; otherwise it deletes \
-             its oldest use records"
-                .to_owned(),
-        ),
-        _ => {
-            let hosts = if detail.is_empty() { "HOST" } else { detail };
-            let with = options([("node", id.to_string()), ("host", hosts.to_owned())]);
-            let next = format!(
-                "conclave pki issue --dir pki{with} --renew  # install the files on the node, then: conclave operator reload"
-            );
-            (format!("the certificate of node {id}"), next)
-        }
-    };
-    advice(subject, id, next)
+fn of_last_holder(role: &str, advice: Advice) -> Advice {
+    Advice { subject: format!("the last {role}'s access ({})", advice.subject), ..advice }
 }
 
 /// Formats a lifetime as an argument. One of several days is rounded to days, and any other one to minutes.

@@ -7,14 +7,22 @@ use conclave_core::health::alarms::AlarmKind;
 use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
 use conclave_core::machine::entry::EntryTime;
 use conclave_formats::values::counted;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Calendar {
     /// Returns one alarm for each kind of alarm that has a deadline in its warning period.
     pub(crate) fn alarms(&self, now: EntryTime) -> AlarmConditions {
         let mut by_alarm = BTreeMap::<AlarmKind, Vec<&CalendarEntry>>::new();
+        let mut credentials = BTreeSet::new();
         for entry in self.warnings(now) {
-            if let Some(alarm) = entry.deadline.kind.rules().alarm {
+            let deadline = &entry.deadline;
+            let Some(alarm) = deadline.kind.rules().alarm else { continue };
+
+            // The entry for a role's last holder may repeat that of a credential, or be about a binding.
+            let is_counted = alarm != AlarmKind::CredentialExpires
+                || !matches!(deadline.subject, DeadlineSubject::Binding(_))
+                    && credentials.insert((&deadline.subject, deadline.at_ms));
+            if is_counted {
                 by_alarm.entry(alarm).or_default().push(entry);
             }
         }
@@ -41,16 +49,16 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
         }
         DeadlineKind::LastAdministrator if is_past => {
             let text = "no Administrator has a valid role and credential any more".to_owned();
-            let next =
-                "have the custodians recover access: conclave operator recover start --admin";
+            let next = "have the custodians recover access: conclave operator recover start --admin --token-out recovery.token";
             return Some((text, next));
         }
         DeadlineKind::LastAdministrator => {
             return Some((format!("the last Administrator will lose access at {at}"), NEXT));
         }
-        DeadlineKind::Credential | DeadlineKind::ClientCertificate => {
-            ("credential", "will expire", "expired")
-        }
+        DeadlineKind::Credential
+        | DeadlineKind::ClientCertificate
+        | DeadlineKind::LastManager
+        | DeadlineKind::LastOperator => ("credential", "will expire", "expired"),
         DeadlineKind::RoleBinding => ("role binding", "will expire", "expired"),
         DeadlineKind::LastApprovers => {
             ("scope", "will have too few approvers for a policy", "had too few approvers")

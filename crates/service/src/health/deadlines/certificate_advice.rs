@@ -1,5 +1,6 @@
 //! Says how to renew a client's certificate, so that the client keeps its key ring and its kind of certificate.
 
+use super::node_advice;
 use crate::access::client_certificates::{self, KnownCertificate};
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::last_use::Validity;
@@ -25,10 +26,8 @@ pub(super) fn renewal(
 
     if !expiring.credential.is_pin() {
         // The name in a certificate need not be that of its principal.
-        let with = options([("principal", id.rsplit('/').next()?.to_owned())]);
-        return Some(format!(
-            "conclave pki issue --dir pki{with} --renew  # then give the files to the client, and let it connect"
-        ));
+        let command = node_advice::client_renewal(&id)?;
+        return Some(format!("{command}  # then give the files to the client, and let it connect"));
     }
 
     let pins = all.iter().filter(|known| known.credential.is_pin());
@@ -90,7 +89,7 @@ fn of_pin(state: &State<'_>, owner: &PrincipalRecord, latest: &KnownCertificate)
     let date = UtcTime::from_unix_ms(until_ms).map(|time| time.format(format)).unwrap_or_default();
     let port = pin.port.map(|port| port.to_string()).unwrap_or_default();
     let with = options([
-        ("days", days.to_string()),
+        ("expires", format!("{days}d")),
         ("dir", format!("{}-{date}", owner.name)),
         ("port", port),
     ]);

@@ -35,6 +35,11 @@ impl End {
         CalendarEntry::new(kind, self.subject, self.at_ms, Some(self.warns_at_ms))
     }
 
+    /// Whether the credential lasts at most a day, as one does that is issued for a single task.
+    pub(super) fn is_short_lived(&self) -> bool {
+        self.notice_ms() <= AUTOMATED_MS - warning_start_ms(Some(0), AUTOMATED_MS)
+    }
+
     fn notice_ms(&self) -> u64 {
         self.at_ms.saturating_sub(self.warns_at_ms)
     }

@@ -7,9 +7,11 @@ pub(crate) mod advice;
 mod alarms;
 mod certificate_advice;
 mod credentials;
+mod key_advice;
 mod key_scan;
 mod keys;
 mod list;
+pub mod node_advice;
 pub mod space;
 mod undated;
 
@@ -82,6 +84,8 @@ impl CalendarEntry {
                 | Kind::CaCertificate
                 | Kind::KmipCertificate
                 | Kind::KeyCertificate
+                | Kind::LastManager
+                | Kind::LastOperator
                 | Kind::RoleBinding
                 | Kind::KeyExpiry
         );
@@ -199,7 +203,7 @@ fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
             AuditSpace,
         ];
         let kind = kinds.into_iter().find(|kind| kind.as_str() == it.kind)?;
-        let detail = if kind == NodeCertificate { hosts_of(member) } else { it.name };
+        let detail = if kind == NodeCertificate { hosts_of(member, &it.name) } else { it.name };
         let subject = DeadlineSubject::Node(member.node_id);
         Some(CalendarEntry {
             detail,
@@ -209,8 +213,12 @@ fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
     reported.into_iter().take(MAX_PER_NODE).filter_map(entry).collect()
 }
 
-/// The host names that a member's certificate needs, separated by commas.
-fn hosts_of(member: &Member) -> String {
+/// The host names that a member's certificate needs, separated by commas. An older release reports none.
+fn hosts_of(member: &Member, reported: &str) -> String {
+    if !reported.is_empty() {
+        return reported.to_owned();
+    }
+
     let addresses =
         [&member.api, &member.peer].into_iter().filter_map(|it| Address::parse(it).ok());
     let mut hosts: Vec<String> = addresses.map(|it| it.host).collect();

@@ -6,7 +6,7 @@ use crate::access::{client_certificates, silent_clients};
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::model::{PrincipalRecord, TokenRecord};
 use conclave_core::health::deadlines::{DeadlineKind, DeadlineSubject};
-use conclave_core::ids::TokenId;
+use conclave_core::ids::{PrincipalId, TokenId};
 use conclave_core::limits::DAY_MS;
 use conclave_core::state::State;
 
@@ -31,14 +31,27 @@ pub(super) fn entry(
         return None;
     };
 
-    let (kind, subject) = match is_kmip_client {
-        true => (DeadlineKind::ClientCertificate, DeadlineSubject::Certificate(owner.id)),
-        false => {
-            (DeadlineKind::Credential, DeadlineSubject::Token(TokenId(uuid::Uuid::nil()), owner.id))
-        }
-    };
+    let certificate = DeadlineSubject::Certificate(owner.id);
+    Some(match is_kmip_client {
+        true => of_today(DeadlineKind::ClientCertificate, certificate, detail, now_ms),
+        false => without_token(DeadlineKind::Credential, owner.id, now_ms),
+    })
+}
+
+/// Returns the entry for a principal that needs a token, and has none.
+pub(super) fn without_token(kind: DeadlineKind, owner: PrincipalId, now_ms: u64) -> CalendarEntry {
+    let subject = DeadlineSubject::Token(TokenId(uuid::Uuid::nil()), owner);
+    of_today(kind, subject, NO_CREDENTIAL, now_ms)
+}
+
+fn of_today(
+    kind: DeadlineKind,
+    subject: DeadlineSubject,
+    detail: &str,
+    now_ms: u64,
+) -> CalendarEntry {
     let today = CalendarEntry::new(kind, subject, now_ms - now_ms % DAY_MS, None);
-    Some(CalendarEntry { detail: detail.to_owned(), ..today })
+    CalendarEntry { detail: detail.to_owned(), ..today }
 }
 
 /// Whether the principal can authenticate only with tokens and access keys.

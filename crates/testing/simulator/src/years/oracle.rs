@@ -14,10 +14,12 @@ use super::site::{ADMINISTRATORS, MANAGERS, Site};
 const NOTICE_MS: u64 = 30 * DAY_MS;
 
 /// The alarm that a warning of each kind raises. A real node raises the one for its certificate itself.
-const ALARMS: [(&str, &str); 8] = [
+const ALARMS: [(&str, &str); 10] = [
     ("credential", "credential_expires"),
     ("client_certificate", "credential_expires"),
     ("last_administrator", "administrator_expires"),
+    ("last_manager", "credential_expires"),
+    ("last_operator", "credential_expires"),
     ("last_approvers", "approvers_expire"),
     ("share", "share_unproven"),
     ("key_expiry", "key_expires"),
@@ -98,7 +100,7 @@ impl Observation {
 /// Returns everything that has a known end date.
 pub(super) fn dated_endings(site: &Site) -> Vec<Ending> {
     let mut all: Vec<_> = site.credentials.keys().map(|name| of_credential(site, name)).collect();
-    all.extend([of_administrators(site), of_approvers(site)]);
+    all.extend([of_administrators(site), of_approvers(site), of_managers(site)]);
     all.extend(of_contract(site));
     all.extend(site.keys.iter().filter_map(|key| of_key_expiry(site, key.alias)));
     for (name, client) in &site.silent.installed {
@@ -149,6 +151,12 @@ fn of_credential(site: &Site, name: &str) -> Ending {
 fn of_administrators(site: &Site) -> Ending {
     let terms = ADMINISTRATORS.iter().map(|name| site.credentials[*name].term);
     Ending::of(&["last_administrator"], None, terms.max_by_key(|it| it.until_ms).unwrap())
+}
+
+/// One Manager is enough for a restore.
+fn of_managers(site: &Site) -> Ending {
+    let terms = MANAGERS.iter().map(|name| site.credentials[*name].term);
+    Ending::of(&["last_manager"], None, terms.max_by_key(|term| term.until_ms).unwrap())
 }
 
 /// The policy needs both Managers.

@@ -41,7 +41,7 @@ async fn a_used_token_is_announced_a_month_or_a_third_of_its_lifetime_ahead() {
         assert!(carol.has_alarm("credential_expires").await);
         let ttl = conclave_formats::values::duration::format(ttl_s);
         let files = "--token-file app.token --token-out app.token";
-        assert_eq!(item.next, format!("conclave token renew --ttl {ttl} {files}"));
+        assert_eq!(item.next, format!("conclave token renew --expires {ttl} {files}"));
         renew(&app, ttl_s, false).await;
         assert!(!carol.has_alarm("credential_expires").await, "{ttl_s}");
     }
@@ -68,7 +68,7 @@ async fn a_token_that_renews_itself_is_announced_only_before_its_last_day() {
             if item.warning {
                 assert_eq!(day(item.at), 9);
                 assert!(
-                    item.next.starts_with("conclave token create agent --ttl 12h --max-ttl 9d")
+                    item.next.starts_with("conclave token create agent --expires 12h --max-ttl 9d")
                 );
             }
             agent = renew(&agent, 12 * 3_600, keep_secret).await;
@@ -160,6 +160,34 @@ async fn the_last_administrator_is_announced_before_and_after_the_expiry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_last_operator_is_announced_although_the_token_was_never_used() {
+    let (cluster, carol) = cluster().await;
+    assert_eq!(carol.days("last_operator").await, [], "the cluster has no Operator");
+    let request = v1::CreatePrincipalRequest {
+        request_id: request_id(),
+        name: "olga".into(),
+        ..Default::default()
+    };
+    carol.create_principal(request).await.unwrap();
+    carol.bind("Operator", "olga").await.unwrap();
+    let [item] = &carol.upcoming("last_operator").await[..] else { panic!() };
+    assert!(!item.warning && item.next.starts_with("conclave token create olga"), "{item:?}");
+
+    token_for(&carol, "olga", DAY_S).await;
+    pass_ms(&cluster, 23 * HOUR_MS).await;
+    assert_eq!(carol.days("last_operator").await, [(1, false)], "the token is for one task");
+
+    let (_, olga) = token_for(&carol, "olga", 90 * DAY_S).await;
+    pass_ms(&cluster, 60 * DAY_MS).await;
+    assert_eq!(carol.days("credential").await, []);
+    assert_eq!(carol.days("last_operator").await, [(90, true)]);
+    assert!(carol.has_alarm("credential_expires").await);
+
+    renew(&olga, 90 * DAY_S, false).await;
+    assert!(!carol.has_alarm("credential_expires").await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_approver_whose_end_breaks_the_quorum_is_announced_until_a_successor_is_accepted() {
     let (cluster, carol) = cluster().await;
     let mut approvers = Vec::new();
@@ -222,10 +250,10 @@ async fn a_binding_is_listed_with_the_command_that_extends_it() {
     };
     carol.bind_role(request).await.unwrap();
     let [item] = &app.upcoming("role_binding").await[..] else { panic!() };
-    let place = "--instance default --scope ring:billing";
+    let place = "--scope ring:default/billing";
     assert_eq!(
         item.next,
-        format!("conclave role bind Encrypter --principal app {place} --until 2028-01-11")
+        format!("conclave role bind Encrypter --principal app {place} --expires 2028-01-11")
     );
     assert!(item.warning);
     assert_eq!(carol.alarms().await, [""; 0]);

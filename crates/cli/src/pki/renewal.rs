@@ -1,0 +1,115 @@
+//! What a renewed certificate keeps from the present one: its host names and its lifetime.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use conclave_formats::values::warning_period::warning_start_ms;
+
+use super::authority::{BACKDATING, ClusterCa, DAY};
+use super::{CertificateSubject, DEFAULT_DAYS};
+use crate::access::certificate::{self, Certificate};
+use crate::error::CliError;
+use crate::io::output::{note, warn};
+use crate::io::value_formats::counted;
+
+/// Adds the present certificate's hosts to `subject`, except those in `dropped`. Returns the validity in days, which is
+/// `chosen_days` if the user has given that.
+pub(super) fn inherit(
+    authority: &ClusterCa,
+    dir: &Path,
+    subject: &mut CertificateSubject,
+    dropped: &[String],
+    chosen_days: Option<u32>,
+) -> Result<u32, CliError> {
+    let present = present_certificate(authority, dir, subject)?;
+
+    if let CertificateSubject::Node { hosts, .. } = subject {
+        let kept = present.as_ref().map_or(&[][..], |present| &present.hosts[..]);
+        *hosts = merged_hosts(kept, hosts, dropped)?;
+
+        // A suggested command has the names that a node reports, so the holder of the CA must see any new one.
+        for host in hosts.iter().filter(|host| present.is_some() && !contains(kept, host)) {
+            note(&format!("adding {host}, which the present certificate does not have"));
+        }
+    }
+
+    let kept_days = || Some(kept_days(authority, present.as_ref()?, subject));
+    Ok(chosen_days.or_else(kept_days).unwrap_or(DEFAULT_DAYS))
+}
+
+/// Reads the certificate that is being renewed. A lost or damaged file does not prevent its own replacement.
+fn present_certificate(
+    authority: &ClusterCa,
+    dir: &Path,
+    subject: &CertificateSubject,
+) -> Result<Option<Certificate>, CliError> {
+    let (stem, name) = subject.names(&authority.cluster).map_err(CliError::of_local_work)?;
+    let path = dir.join(format!("{stem}.pem"));
+
+    let problem = match certificate::read(&path) {
+        Ok(present) if present.names.contains(&name.to_string()) => return Ok(Some(present)),
+        Ok(_) => format!("is not a certificate for {name}"),
+        Err(_) if path.exists() => "cannot be read as a certificate".to_owned(),
+        Err(_) => "does not exist".to_owned(),
+    };
+    warn(&format!("{} {problem}, so no name or lifetime is kept from it", path.display()));
+    Ok(None)
+}
+
+fn merged_hosts(
+    kept: &[String],
+    added: &[String],
+    dropped: &[String],
+) -> Result<Vec<String>, CliError> {
+    if let Some(host) = dropped.iter().find(|host| contains(added, host)) {
+        return Err(CliError::usage(
+            format!("{host:?} is in both --host and --drop-host"),
+            "remove it from one of them",
+        ));
+    }
+    if let Some(host) = dropped.iter().find(|host| !contains(kept, host)) {
+        return Err(CliError::usage(
+            format!("the present certificate does not have the name {host:?}, but {kept:?}"),
+            "correct or remove --drop-host",
+        ));
+    }
+
+    let mut hosts = Vec::new();
+    for host in kept.iter().chain(added) {
+        if !contains(&hosts, host) && !contains(dropped, host) {
+            hosts.push(host.clone());
+        }
+    }
+    Ok(hosts)
+}
+
+/// Compares as a TLS client does: DNS names without case, and IP addresses by value.
+fn contains(hosts: &[String], wanted: &str) -> bool {
+    hosts.iter().any(|host| match (host.parse::<IpAddr>(), wanted.parse::<IpAddr>()) {
+        (Ok(address), Ok(wanted)) => address == wanted,
+        _ => host.eq_ignore_ascii_case(wanted),
+    })
+}
+
+fn kept_days(authority: &ClusterCa, present: &Certificate, subject: &CertificateSubject) -> u32 {
+    let lifetime_s = present.ends_s.abs_diff(present.starts_s).saturating_sub(BACKDATING.as_secs());
+    let mut days = lifetime_s.div_ceil(DAY.as_secs()).max(1);
+
+    let is_node = matches!(subject, CertificateSubject::Node { .. });
+    let warns_at_once = warning_start_ms(None, lifetime_s.saturating_mul(1_000)) == 0;
+    if is_node && warns_at_once {
+        note(&format!(
+            "the present lifetime of {} would not end the alarm certificate_expires; to keep it, pass --expires {days}d",
+            counted(days, "day")
+        ));
+        days = DEFAULT_DAYS.into();
+    }
+
+    let left_days = authority.left_days();
+    if (1..days).contains(&left_days) {
+        let left = counted(left_days, "day");
+        warn(&format!("the CA expires in {left}, so the certificate does too"));
+        days = left_days;
+    }
+    u32::try_from(days).unwrap_or(u32::MAX)
+}

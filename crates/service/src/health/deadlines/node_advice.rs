@@ -1,0 +1,109 @@
+//! Says how to prevent the deadlines of nodes and sites.
+
+use conclave_core::health::deadlines::DeadlineKind;
+use conclave_core::state::State;
+use conclave_formats::names::{CA_NAME_PREFIX, CertName, cluster_name};
+use conclave_formats::values::shell::options;
+
+/// The advice of a notification, whose event does not carry the names that the command needs.
+const SEE_CALENDAR: &str = "follow the advice in the calendar";
+
+/// Returns the command that renews a node's certificate. `hosts` are separated by commas, and may be unknown.
+pub fn node_renewal(node: u32, hosts: &str) -> String {
+    renewal(&options([("node", node.to_string()), ("host", hosts.to_owned())]))
+}
+
+/// Returns the command that renews the certificate of the operator or principal with this URI.
+pub(super) fn client_renewal(uri: &str) -> Option<String> {
+    let holder = match CertName::parse(uri).ok()? {
+        CertName::Operator { name, .. } => ("operator", name),
+        CertName::Principal { name, .. } => ("principal", name),
+        CertName::Node { .. } => return None,
+    };
+    Some(renewal(&options([holder])))
+}
+
+fn renewal(holder: &str) -> String {
+    format!("conclave pki issue --dir pki{holder} --renew")
+}
+
+/// Returns the subject and the next step of a node's deadline. `detail` is that of its calendar entry, if known.
+pub(super) fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> (String, String) {
+    match kind {
+        DeadlineKind::CaCertificate if detail.is_empty() => {
+            (format!("a CA certificate of node {id}"), SEE_CALENDAR.to_owned())
+        }
+        DeadlineKind::CaCertificate => (format!("the CA certificate {detail:?}"), of_ca(detail)),
+        DeadlineKind::ClientCertificate => match client_renewal(detail) {
+            Some(command) => (
+                format!("the certificate {detail:?}, which reads the metrics"),
+                format!("{command}  # then give the files to Prometheus"),
+            ),
+            None => (
+                format!("a certificate that reads the metrics of node {id}"),
+                "renew the certificate, and give the files to Prometheus".to_owned(),
+            ),
+        },
+        DeadlineKind::KmipCertificate => (
+            format!("the certificate in kmip.cert of node {id}"),
+            "conclave operator reload  # after replacing kmip.cert and kmip.key, with the same names and CA"
+                .to_owned(),
+        ),
+        DeadlineKind::DiskSpace => (
+            format!("the disk of node {id}"),
+            "enlarge the file system of the node's data directory, or lower audit.keep_mib or \
+             audit.keep_days and restart the node"
+                .to_owned(),
+        ),
+        DeadlineKind::AuditSpace => (
+            format!("the space for use records on node {id}"),
+            "add an audit sink or raise audit.keep_mib, and restart the node; otherwise it deletes \
+             its oldest use records"
+                .to_owned(),
+        ),
+        _ => (
+            format!("the certificate of node {id}"),
+            format!(
+                "{}  # install the files on the node, then: conclave operator reload",
+                node_renewal(id, detail)
+            ),
+        ),
+    }
+}
+
+/// A cluster that uses its organization's CA is not told to switch to one of its own.
+fn of_ca(subject: &str) -> String {
+    let steps = "replace the CA as in `conclave manual operations/certificates`";
+
+    match subject.split_once(CA_NAME_PREFIX) {
+        Some((_, cluster)) if cluster_name(cluster).is_ok() => {
+            let with = options([("cluster", cluster.to_owned())]);
+            format!("conclave pki init --dir pki-2{with}  # then {steps}")
+        }
+        _ => format!("get a renewed CA certificate from its issuer, and {steps}"),
+    }
+}
+
+/// Returns the drill for the preferred site, or else for the first one that holds keys.
+pub(super) fn site_drill(state: &State<'_>) -> Option<String> {
+    let layout = state.members().sites?;
+    let with_keys = layout.sites.iter().filter(|(node, _)| !layout.witnesses.contains(node));
+    let mut sites = with_keys.map(|(_, site)| site);
+    let preferred = sites.clone().find(|site| layout.preferred.as_ref() == Some(*site));
+    let site = preferred.or_else(|| sites.next());
+
+    // A cluster without sites drills its bucket alone.
+    let unnamed = if layout.bucket.is_some() { "" } else { "NAME" };
+    let mut with = vec![("without-site", site.map_or(unnamed, String::as_str))];
+    if let Some(bucket) = &layout.bucket {
+        with.extend([
+            ("bucket", bucket.as_str()),
+            ("identity", "FILE"),
+            ("s3-endpoint", "URL"),
+            ("s3-credentials-file", "FILE"),
+        ]);
+    }
+
+    let with = options(with.into_iter().map(|(name, value)| (name, value.to_owned())));
+    Some(format!("conclave operator drill{with}"))
+}

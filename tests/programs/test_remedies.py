@@ -1,0 +1,401 @@
+"""The commands that the calendar and the alarms suggest end the problem, and existing clients keep working."""
+
+import json
+import re
+import shutil
+import signal
+import socket
+import ssl
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+
+import kmip_support
+import pytest
+import remedies
+from cryptography import x509
+from remedies import Follower, commands
+from support import FULL, LIBFAKETIME, Site, wait
+
+ROOT = Path(__file__).resolve().parents[2]
+BALANCER = "kms.example.org"
+DAY_S = 86_400
+# Shares are due after 180 days, and whatever lasts `LIFETIME_DAYS` is then in its warning period.
+SKIPPED_DAYS = 185
+LIFETIME_DAYS = 200
+SHARES = [f"--share-file=shares/share-{index}.txt" for index in (1, 2, 3)]
+
+
+def run(site: Site, *lines: str) -> None:
+    for line in lines:
+        site.run(*line.split())
+
+
+def certificate(site: Site, path: str) -> tuple[list[str], int]:
+    """Returns the hosts of a certificate, and the days for which it was issued."""
+    parsed = x509.load_pem_x509_certificate((site.directory / path).read_bytes())
+    names = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    hosts = [str(name.value) for name in names if not isinstance(name, x509.UniformResourceIdentifier)]
+    return hosts, (parsed.not_valid_after_utc - parsed.not_valid_before_utc).days - 1
+
+
+def shifted_clock(offset: str) -> dict[str, str]:
+    return {"LD_PRELOAD": LIBFAKETIME, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+
+def connect_through_the_balancer(site: Site) -> None:
+    context = ssl.create_default_context(cafile=site.directory / "pki/ca.pem")
+    with socket.create_connection((site.ip(1), 7400)) as plain:
+        context.wrap_socket(plain, server_hostname=BALANCER).close()
+
+
+def recover(site: Site, start: list[str]) -> None:
+    started = site.run(*start, SHARES[0])
+    recovery = re.search(r"([0-9a-f-]{36})", started.stdout + started.stderr)[1]
+    site.run("operator", "recover", "prove", "--id", recovery, SHARES[1])
+
+
+def test_every_kind_of_deadline_and_alarm_is_accounted_for():
+    source = "".join((ROOT / f"crates/core/src/health/{name}.rs").read_text() for name in ("alarms", "deadlines"))
+    followed = remedies.CERTIFICATES | remedies.HALF_YEAR | remedies.LOCKOUT | remedies.OUTAGE
+    assert sorted(re.findall(r'=> "(\w+)",', source)) == sorted([*followed, *remedies.ELSEWHERE, *remedies.MANUAL])
+
+    for place in remedies.ELSEWHERE.values():
+        path, function = place.split("::")
+        assert re.search(f"(fn|def) {function}", (ROOT / path).read_text()), place
+
+
+def test_a_renewal_changes_only_what_its_options_name(site):
+    def renew(*options, check=True):
+        return site.run("pki", "issue", "--dir=pki", "--node=1", "--renew", *options, check=check)
+
+    assert "--host" in renew(check=False).stderr
+    assert "does not exist" in renew(f"--host=one,{BALANCER},::1", "--expires=90d").stderr
+
+    for options, expected in [
+        ([], (["one", BALANCER, "::1"], 90)),
+        (["--host=ONE,0::1,*.two"], (["one", BALANCER, "::1", "*.two"], 90)),
+        (["--drop-host=one,::1", "--expires=30d"], ([BALANCER, "*.two"], 30)),
+        (["--drop-host=*.two"], ([BALANCER], 365)),
+    ]:
+        renew(*options)
+        assert certificate(site, "pki/node-1.pem") == expected, options
+
+    before = (site.directory / "pki/node-1.pem").read_text()
+    for options, cause in [
+        (["--drop-host=typo"], "does not have the name"),
+        ([f"--drop-host={BALANCER}"], "at least one host"),
+        ([f"--drop-host={BALANCER}", f"--host={BALANCER}"], "in both"),
+    ]:
+        refused = renew(*options, check=False)
+        assert refused.returncode == 2 and cause in refused.stderr
+        assert (site.directory / "pki/node-1.pem").read_text() == before
+
+    site.environment |= shifted_clock("+3600d")
+    assert "the CA expires in" in renew().stderr
+    assert certificate(site, "pki/node-1.pem")[1] in (49, 50)
+
+
+def test_renewed_certificates_keep_their_clients(site):
+    follower = Follower(site)
+    kmip_cert, kmip_key = site.issue(9, site.ip(1))
+    listeners = f'[metrics]\nlisten = "{site.ip(1)}:7403"\n[kmip]\nlisten = "{site.ip(1)}:{kmip_support.PORT}"\n'
+    site.configure(extra=f'{listeners}cert = "{kmip_cert}"\nkey = "{kmip_key}"')
+    run(site, f"pki issue --dir pki --node 1 --renew --host {site.ip(1)},{BALANCER} --days 20")
+    site.start()
+    site.init()
+    site.unseal_all()
+    run(site, "principal create olga --role Operator --token-out olga.token", "kmip enroll db")
+    connect_through_the_balancer(site)
+
+    # The command must be enough on a workstation that has only the CA.
+    (site.directory / "pki/node-1.pem").unlink()
+    alarm = follower.alarm("certificate_expires")
+    item = follower.item("node_certificate")
+    for command in commands(item["next"]):
+        follower.run(command, by="olga")
+    connect_through_the_balancer(site)
+    assert commands(alarm["next"]) == commands(item["next"])[:1]
+    follower.expect_postponed(item)
+    follower.expect_cleared(alarm)
+
+    item = follower.item("kmip_certificate")
+    run(site, "pki issue --dir pki --node 9 --renew --expires 400d")
+    follower.run(*commands(item["next"]), by="olga")
+    follower.expect_postponed(item)
+
+    renew_client_certificates(site, follower)
+    replace_the_ca(site, follower)
+    connect_through_the_balancer(site)
+    assert kmip_support.Client(site).locate() == []
+    assert follower.resolved == remedies.CERTIFICATES
+
+
+def renew_client_certificates(site: Site, follower: Follower) -> None:
+    def scrape():
+        files = ["--cacert", "pki/ca.pem", "--cert", "pki/monitor.pem", "--key", "pki/monitor.key"]
+        site.execute("curl", "--fail", *files, f"https://{site.ip(1)}:7403/metrics")
+
+    def call():
+        environment = {name: value for name, value in site.environment.items() if name != "CONCLAVE_TOKEN_FILE"}
+        site.run("key", "list", "--client-cert=pki/web.pem", "--client-key=pki/web.key", env=environment)
+
+    run(site, "principal create shop --role Viewer --cert-san conclave://test/principal/web")
+    earlier = site.environment | shifted_clock("-8d")
+
+    for option, name, subject, use in [
+        ("--operator", "monitor", "monitor", scrape),
+        ("--principal", "web", "shop", call),
+    ]:
+        site.run("pki", "issue", "--dir=pki", option, name, "--expires=9d", env=earlier)
+        use()
+        item = follower.item("client_certificate", subject)
+        assert item["warning"]
+
+        follower.run(*commands(item["next"]))
+        use()
+        assert certificate(site, f"pki/{name}.pem") == ([], 9)
+
+        # The old certificate stays listed until it has been idle for a while, which the simulator waits for.
+        wait("the successor", lambda subject=subject: not follower.items("client_certificate", subject)[-1]["warning"])
+        follower.resolved.add(item["kind"])
+
+
+def replace_the_ca(site: Site, follower: Follower) -> None:
+    item = follower.item("ca_certificate")
+    for command in commands(item["next"]):
+        follower.run(command)
+
+    old = site.directory / "pki"
+    new = site.directory / "pki-2"
+    (old / "ca.pem").write_text((old / "ca.pem").read_text() + (new / "ca.pem").read_text())
+    shutil.copy(old / "node-1.pem", new)
+    run(site, "pki issue --dir pki-2 --node 1 --renew")
+    for name in "node-1.pem", "node-1.key":
+        shutil.copy(new / name, old)
+    run(site, "--token-file olga.token operator reload")
+    follower.expect_postponed(item)
+
+
+@pytest.mark.slow
+def test_following_all_advice_after_half_a_year_clears_every_alarm(site):
+    follower = Follower(site)
+    kmip_support.start(site)
+    end_s = int(time.time()) + LIFETIME_DAYS * DAY_S
+    end = datetime.fromtimestamp(end_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    add_keys_and_people(site, end)
+
+    database = kmip_support.Client(site)
+    dated = kmip_support.attribute("Deactivation Date", (kmip_support.DATE, end_s))
+    uid = database.new(kmip_support.creation(dated), activate=True)
+    material = database.get(uid)
+    application = ["--token-file=app.token", "--instance=shop", '--aad={"tenant":"a b"}']
+    site.run("encrypt", "orders", "--out=stored", *application, input="order")
+    follow_key_limits(site, follower)
+
+    # A token that is young enough is renewed in place.
+    item = follower.item("credential", "of admin")
+    follower.run(*commands(item["next"]))
+    follower.expect_postponed(item)
+
+    clock = shifted_clock(f"+{SKIPPED_DAYS}d")
+    site.environment |= clock | {"CONCLAVE_TOKEN_FILE": "carol.token"}
+    site.start(environment=clock)
+    site.unseal_all()
+    held = follower.alarm("time_held")
+    follower.run(*commands(held["next"]), "--yes", approver="mia")
+    follower.expect_cleared(held)
+
+    follower.alarm("key_expires")
+    raised = follower.alarms()
+    follow_access(site, follower)
+    follow_key_dates(site, follower)
+    follower.follow("share", "share 3", SHARES[2])
+    [schedule] = commands(raised["backup_missing"]["next"])
+    follower.run(schedule[:-1], str(site.directory / "backups"), by="olga")
+    follower.expect_cleared(*raised.values())
+
+    recover(site, ["operator", "recover", "start", "--admin", "--token-out=unwanted.token"])
+    unwanted = follower.alarm("recovery")
+    follower.run(*commands(unwanted["next"]), by="mia")
+    follower.expect_cleared(unwanted)
+
+    assert follower.alarms() == {} and follower.resolved == remedies.HALF_YEAR
+    assert site.run("decrypt", "stored", *application).stdout == "order"
+    site.run("encrypt", "orders", "--out=later", *application, input="order")
+    assert kmip_support.Client(site).get(uid) == material
+
+
+def add_keys_and_people(site: Site, end: str) -> None:
+    run(
+        site,
+        "instance create shop",
+        "--instance shop key-ring create billing",
+        f"--instance shop key create orders --ring billing --expires {end}",
+        "key create signer --algorithm ecdsa-p256",
+        "key csr signer --subject CN=signer --out signer.csr",
+    )
+    run(site, "key-ring create ads")
+    settings = ["--ring=ads", "--algorithm=aes-256-siv", "--label=team=a b", "--max-versions=7", "--exportable"]
+    site.run("key", "create", "campaign", *settings, f"--expires=in {SKIPPED_DAYS - 1}d")
+    site.run("encrypt", "campaign", "--out=advert", input="advert")
+
+    certify_signer(site)
+    run(site, "key certificate set signer signer.pem", "principal create app")
+    binding = ["--scope=ring:shop/billing", "--only=Encrypt,Decrypt", "--context=tenant=a b", f"--expires={end}"]
+    site.run("role", "bind", "Reader", "--principal=app", *binding)
+
+    # Nobody uses the tokens of mona and olga.
+    for name, role in [("carol", "Administrator"), ("mia", "Manager"), ("mona", "Manager"), ("olga", "Operator")]:
+        run(site, f"principal create {name} --role {role}")
+    for name in "carol", "mia", "mona", "olga", "app":
+        run(site, f"token create {name} --expires {LIFETIME_DAYS}d --token-out {name}.token")
+    run(
+        site,
+        f"--instance shop access-key create app --expires {LIFETIME_DAYS}d --out app.credentials",
+        "policy set instance:shop --preset dual-delete",
+    )
+
+
+def certify_signer(site: Site) -> None:
+    authority = ["-CA", "pki/ca.pem", "-CAkey", "pki/ca.key", "-days", LIFETIME_DAYS]
+    site.execute("openssl", "x509", "-req", "-in", "signer.csr", *authority, "-out", "signer.pem")
+
+
+def follow_key_limits(site: Site, follower: Follower) -> None:
+    (site.directory / "text").write_text("text")
+    for name, material in [("first", bytes(range(32))), ("second", bytes(range(128, 160)))]:
+        (site.directory / name).write_bytes(material)
+    run(
+        site,
+        "key create full --max-versions 1 --rotate-every 1d",
+        "key create counted",
+        "key import imported --key-file first",
+        "key create published --algorithm ed25519",
+        "key update published --publish-ahead 1d",
+    )
+
+    uses = {"counted": "encrypt", "imported": "encrypt", "published": "sign"}
+    for key, use in uses.items():
+        run(site, f"key update {key} --max-uses 1 --at-limit refuse", f"{use} {key} text --out {key}.1")
+
+    alarm = follower.alarm("uses_run_out")
+    for key in uses:
+        follower.follow("usage_limit", key, FILE="second")
+    follower.expect_cleared(alarm)
+
+    for key, use in uses.items():
+        run(site, f"{use} {key} text --out {key}.2", f"key disable {key} --yes")
+
+
+def follow_access(site: Site, follower: Follower) -> None:
+    assert "mona" in follower.item("last_manager")["subject"]
+
+    # The approvers accept each new token of an approver, while the old one still works.
+    for kind, name, other in [
+        ("last_manager", "mona", "mia"),
+        ("last_approvers", "mia", "mona"),
+        ("last_administrator", "carol", ""),
+        ("last_operator", "olga", ""),
+        ("credential", "app", ""),
+    ]:
+        item = follower.item(kind, "the token")
+        assert item["warning"] and item["principal"] == name
+
+        create, *accepts, revoke = commands(item["next"])
+        follower.run(create)
+        for accept in accepts:
+            follower.run(accept, "--yes", by=name, approver=other)
+        (site.directory / f"{name}-new.token").replace(site.directory / f"{name}.token")
+        follower.run(revoke)
+        follower.expect_postponed(item)
+
+    item = follower.item("credential", "the access key")
+    create, revoke = commands(item["next"])
+    assert json.loads(follower.run(create, "--output=json"))["access_key"]["instance"] == "shop"
+    follower.run(revoke)
+    follower.expect_postponed(item)
+
+    def binding():
+        [found] = site.json("role", "list", "--principal=app")["bindings"]
+        return {name: value for name, value in found.items() if name not in ("id", "until")}
+
+    before = binding()
+    follower.follow("role_binding", "app")
+    assert binding() == before
+
+
+def follow_key_dates(site: Site, follower: Follower) -> None:
+    follower.follow("key_expiry", "orders", by="mia")
+    assert follower.items("key_expiry", "orders"), "the key must still have an expiry"
+
+    # An expired key cannot be revived, and its item stays for a week unless it is deleted.
+    [create] = commands(follower.item("key_expiry", "campaign")["next"])
+    old = site.json("--token-file=mia.token", "key", "show", "campaign")["key"]
+    new = json.loads(follower.run(create, "--output=json", by="mia"))["key"]
+    for setting in "ring", "algorithm", "labels", "max_versions", "exportable":
+        assert new[setting] == old[setting]
+    assert new["expires_at"] > old["expires_at"]
+    assert follower.run(["decrypt", "advert"], by="mia") == "advert"
+    follower.run(["key", "delete", "campaign", "--yes"], by="mia")
+
+    certify_signer(site)
+    follower.follow("key_certificate", "signer", by="mia", FILE="signer.pem")
+    follower.follow("object_end", "", by="mia")
+    follower.follow("version_limit", "full", by="mia")
+
+
+@pytest.mark.skipif(not FULL, reason="waits for two recoveries")
+def test_the_advice_for_a_lockout_restores_access(site):
+    follower = Follower(site)
+    # A recovery's delay of one day takes ten seconds.
+    site.cluster(extra=f"[development]\nenabled = true\nclock_rate = {DAY_S // 10}")
+    for name in "mia", "mona":
+        site.principal(name, "instance:default", "Manager")
+    site.run("encrypt", "orders", "--out=stored", input="order")
+    run(site, "policy set instance:default --preset dual-delete", "principal disable mona", "principal disable admin")
+    site.environment["CONCLAVE_TOKEN_FILE"] = "mia.token"
+
+    alarm = follower.alarm("administrator_expires")
+    recover(site, *commands(alarm["next"]))
+    as_custodian = ["--token-file=recovery.token", "principal"]
+    wait("the recovery", lambda: site.run(*as_custodian, "list", check=False).returncode == 0)
+    site.run(*as_custodian, "create", "carol", "--role=Administrator", "--token-out=carol.token")
+    follower.expect_cleared(alarm)
+
+    alarm = follower.alarm("policy_unsatisfiable")
+    find, accept = commands(alarm["next"])
+    assert "instance:default" in follower.run(find)
+    run(site, "--token-file carol.token principal create max --role Manager --token-out max.token")
+    values = {"SCOPE": "instance:default", "PRINCIPAL": "max"}
+    waiting = site.run(*(values.get(word, word) for word in accept), "--yes", check=False)
+    recover(site, ["operator", "recover", "start", "--approval", remedies.waiting_request(waiting)])
+    follower.expect_cleared(alarm)
+
+    assert site.run("decrypt", "stored").stdout == "order"
+    assert follower.resolved == remedies.LOCKOUT
+
+
+@pytest.mark.skipif(not FULL, reason="needs three nodes")
+def test_the_advice_for_a_sealed_or_expired_node_brings_it_back(site):
+    follower = Follower(site)
+    site.cluster(3)
+    site.run("encrypt", "orders", "--out=stored", input="order")
+
+    site.start(1)
+    alarm = follower.alarm("node_sealed")
+    follower.run(*commands(alarm["next"]), *SHARES[:2])
+    follower.expect_cleared(alarm)
+
+    almost_a_day_ago = site.environment | shifted_clock(f"-{DAY_S - 20}")
+    site.run(*f"pki issue --dir pki --node 1 --renew --host {BALANCER} --expires 1d".split(), env=almost_a_day_ago)
+    site.nodes[1].send_signal(signal.SIGHUP)
+    site.environment["CONCLAVE_ADDR"] = f"{site.ip(2)}:7400"
+    alarm = follower.alarm("certificate_expired")
+    follower.run(*commands(alarm["next"]))
+    site.nodes[1].send_signal(signal.SIGHUP)
+    follower.expect_cleared(alarm)
+
+    connect_through_the_balancer(site)
+    assert site.run("decrypt", "stored", f"--addr={site.ip(1)}:7400").stdout == "order"
+    assert follower.resolved == remedies.OUTAGE
