@@ -142,8 +142,9 @@ impl NewDocument {
                     principal.name
                 );
                 let next = format!(
-                    "leave these operations out, also from wildcards, or first run: conclave role bind Manager --principal {} --scope SCOPE",
-                    principal.name
+                    "leave these operations out, also from wildcards, or first run: conclave role bind Manager --principal {} --scope SCOPE --only {}",
+                    conclave_formats::values::shell::quoted(&principal.name),
+                    missing.join(",")
                 );
                 return Err(ApiError::new(Reason::InvalidArgument, message, next)
                     .with("field", "held_actions"));

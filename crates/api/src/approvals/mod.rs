@@ -87,23 +87,31 @@ impl ApprovalsService {
         let id = validate::approval_id(&request.id)?;
         let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
-        let snapshot = self.ctx.replica().state();
-        let state = State(&*snapshot);
-        let is_seen =
-            |record: &ApprovalRecord| is_visible_to(&state, &who, record, point.now.rights_ms());
-        let record = state.approval(id).filter(is_seen);
-        let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
 
-        let mut approval = render::detailed(&state, &point, &record, &who);
-        if approval.waits_for_caller {
-            approval.context.extend(node_addresses(&record.command(), &**self.ctx.replica()));
+        let (mut approval, key, log_index) = {
+            let snapshot = self.ctx.replica().state();
+            let state = State(&*snapshot);
+            let is_seen = |record: &ApprovalRecord| {
+                is_visible_to(&state, &who, record, point.now.rights_ms())
+            };
+            let record = state.approval(id).filter(is_seen);
+            let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
+
+            let mut approval = render::detailed(&state, &point, &record, &who);
+            if approval.waits_for_caller {
+                approval.context.extend(node_addresses(&record.command(), &**self.ctx.replica()));
+            }
+
+            let key = render::key_id(&record).and_then(|id| state.key(id));
+            (approval, key, AppliedStateRecords::applied_index(&*snapshot))
+        };
+
+        let impact = approval.key_details.as_mut().and_then(|details| details.impact.as_mut());
+        if let Some((key, impact)) = key.zip(impact) {
+            self.ctx.add_cache_holders(call, &key, impact).await;
         }
 
-        Ok(v1::ApprovalAnswer {
-            approval: Some(approval),
-            log_index: AppliedStateRecords::applied_index(&*snapshot),
-            replayed: false,
-        })
+        Ok(v1::ApprovalAnswer { approval: Some(approval), log_index, replayed: false })
     }
 
     async fn approve(

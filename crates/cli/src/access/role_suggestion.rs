@@ -1,14 +1,46 @@
 //! `conclave role suggest`. Its text is a shell script, in which everything but the commands is a comment.
 
-use super::role::{binding_json, restriction_json};
+use super::bindings::{binding_json, restriction_json};
 use crate::io::output::{CommandOutput, escape_hidden_chars};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
+use crate::options::narrowing::InstanceFilter;
 use conclave_client::v1;
 use conclave_formats::values::shell;
 use serde_json::{Value, json};
 
 pub(super) fn output(answer: &v1::SuggestRolesAnswer) -> CommandOutput {
-    CommandOutput::new(answer_json(answer), comments(answer) + &script(answer))
+    CommandOutput::new(
+        answer_json(answer),
+        comments(answer) + &crate::io::typed_options::added_to(&script(answer)),
+    )
+}
+
+/// Keeps the changes within one instance. Bindings on the cluster then stay, so the principal loses no right that it uses.
+pub(super) async fn narrow(answer: &mut v1::SuggestRolesAnswer, instance: &mut InstanceFilter) {
+    for change in std::mem::take(&mut answer.changes) {
+        let is_within = match change.instance.as_str() {
+            "" => instance.contains(&change.scope).await,
+            name => instance.is(name),
+        };
+        if is_within {
+            answer.changes.push(change);
+        } else if change.scope == "cluster" && change.unbind {
+            let description = format!(
+                "the role {} stays on the whole cluster; to narrow it too, omit --instance",
+                change.role
+            );
+            answer
+                .warnings
+                .push(v1::SuggestionWarning { cause: "outside_instance".to_owned(), description });
+        }
+    }
+
+    instance.retain_applicable(&mut answer.unused, |unused| scope_of(&unused.binding)).await;
+    instance.retain_applicable(&mut answer.kept, |kept| scope_of(&kept.binding)).await;
+}
+
+fn scope_of(binding: &Option<v1::Binding>) -> &str {
+    binding.as_ref().map_or("", |binding| binding.shown_scope())
 }
 
 fn answer_json(answer: &v1::SuggestRolesAnswer) -> Value {
@@ -72,7 +104,8 @@ fn comments(answer: &v1::SuggestRolesAnswer) -> String {
 }
 
 fn about(binding: Option<&v1::Binding>, text: &str) -> String {
-    let v1::Binding { role, subject, scope, source, .. } = binding.cloned().unwrap_or_default();
+    let scope = binding.map_or("", v1::Binding::shown_scope);
+    let v1::Binding { role, subject, source, .. } = binding.cloned().unwrap_or_default();
     let group = subject.strip_prefix("group:").map(|name| format!("the group {name}"));
     match group.or(Some(source).filter(|it| !it.is_empty())) {
         Some(origin) => format!("{role} on {scope}, through {origin}: {text}"),
@@ -108,7 +141,7 @@ pub(crate) fn command(principal: &str, change: &v1::SuggestedChange) -> String {
         ("principal", principal.to_owned()),
         ("instance", change.instance.clone()),
         ("scope", change.scope.clone()),
-        ("until", time_text(change.until).unwrap_or_default()),
+        ("expires", time_text(change.until).unwrap_or_default()),
         ("only", restriction.actions.join(",")),
     ];
     let pairs = restriction.context.iter();

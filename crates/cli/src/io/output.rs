@@ -8,6 +8,7 @@ use conclave_client::Error;
 pub(crate) use conclave_formats::names::escape_hidden_chars;
 use serde_json::{Value, json};
 
+use super::typed_options;
 use crate::error::CliError;
 use conclave_conventions::advice::with_cli_names;
 use conclave_conventions::exit;
@@ -66,7 +67,7 @@ impl CommandOutput {
     pub(crate) fn render(&self, format: OutputFormat) -> String {
         match (format, &self.json) {
             (OutputFormat::Json, Some(json)) => format!("{json}\n"),
-            _ => escape_hidden_chars_in_lines(&self.text),
+            _ => escape_hidden_chars_in_lines(&typed_options::added_to_next_steps(&self.text)),
         }
     }
 }
@@ -134,7 +135,7 @@ pub(crate) fn note(line: &str) {
 
 /// Prints a warning on stderr.
 pub fn warn(line: &str) {
-    note_raw(&format!("warning: {line}\n"));
+    note_raw(&format!("warning: {}\n", typed_options::added_to(line)));
 }
 
 /// Prints human-readable text on stderr without appending a newline.

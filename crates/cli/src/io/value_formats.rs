@@ -80,6 +80,11 @@ pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
     Some(time.format("%Y-%m-%d %H:%MZ"))
 }
 
+/// Like [`minute_text`], with the text for an absent time.
+pub(crate) fn minute_or(time: Option<prost_types::Timestamp>, absent: &str) -> String {
+    time.as_ref().and_then(minute_text).unwrap_or_else(|| absent.to_owned())
+}
+
 /// Formats a timestamp as RFC 3339 in UTC; empty if it is absent or invalid.
 pub(crate) fn time_or_empty(time: Option<prost_types::Timestamp>) -> String {
     time_text(time).unwrap_or_default()
@@ -89,12 +94,6 @@ pub(crate) fn time_or_empty(time: Option<prost_types::Timestamp>) -> String {
 pub(crate) fn backup_json(backup: &v1::Backup) -> Value {
     let v1::Backup { node, file, until } = backup;
     json!({"node": node, "file": file, "until": time_json(*until)})
-}
-
-/// Formats the description of a node's scheduled backup as human-readable text.
-pub(crate) fn backup_text(backup: &v1::Backup) -> String {
-    let until = time_or_empty(backup.until);
-    format!("{} on node {}, with all changes up to {until}", backup.file, backup.node)
 }
 
 #[cfg(test)]

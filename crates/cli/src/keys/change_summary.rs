@@ -2,11 +2,11 @@
 
 use conclave_client::v1::{self, KeyState};
 use conclave_core::keys::client_cache::MessageFormat;
+use conclave_report::key::facts;
 
-use super::deletion_policy::windows_text;
-use super::{publication, text};
-use crate::io::table;
+use super::text;
 use crate::io::value_formats::time_text;
+use crate::io::{table, typed_options};
 
 /// A change that a `key` command has made.
 pub(super) enum KeyChange {
@@ -19,6 +19,10 @@ pub(super) enum KeyChange {
     Disabled,
     VersionEnabled(u32),
     VersionDisabled(u32),
+    /// The oldest version that is kept.
+    Trimmed(u32),
+    /// The oldest version that is back.
+    TrimCancelled(u32),
     Updated,
     AliasesChanged,
     PolicyChanged,
@@ -46,14 +50,18 @@ pub(super) enum KeyChange {
 /// Reports `change`. If the response has no key, reports that the key was purged.
 pub(super) fn summary(change: &KeyChange, answer: &v1::KeyAnswer) -> String {
     match &answer.key {
-        Some(key) => format!("{}\n{}", action(change, key), consequence(change, key)),
+        Some(key) => format!(
+            "{}\n{}",
+            action(change, key),
+            typed_options::added_to(&consequence(change, key))
+        ),
         None => text::answer(answer),
     }
 }
 
 fn action(change: &KeyChange, key: &v1::Key) -> String {
     use KeyChange as C;
-    let name = key.aliases.first().unwrap_or(&key.id);
+    let name = text::name(key);
     let primary = key.primary_version;
     match change {
         C::Created => format!("Created key {}.", text::name_and_id(key)),
@@ -69,18 +77,19 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         C::Disabled => format!("Disabled key {name}."),
         C::VersionEnabled(version) => format!("Enabled version {version} of key {name}."),
         C::VersionDisabled(version) => format!("Disabled version {version} of key {name}."),
-        C::Updated => format!("Updated key {name}."),
+        C::Trimmed(below) => format!("Trimmed the versions of key {name} below {below}."),
+        C::TrimCancelled(_) => format!("Cancelled the trim of key {name}."),
         C::CertificateStored => format!("Stored the certificate chain with key {name}."),
         C::CertificateRemoved(version) => {
             format!("Version {version} of key {name} now has no certificate.")
         }
         C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
-        C::PolicyChanged | C::PublicationChanged | C::DualAuthRequired => {
-            format!("Changed the policy of key {name}.")
+        C::Updated | C::PolicyChanged | C::PublicationChanged | C::DualAuthRequired => {
+            format!("Updated key {name}.")
         }
         C::ExportLocked => format!("Locked key {name} against export."),
-        C::VersionLimitChanged => format!("Key {name} has {} versions.", text::version_count(key)),
-        C::CacheAgeChanged => match text::cache_age(key) {
+        C::VersionLimitChanged => format!("Key {name} has {} versions.", facts::versions(key)),
+        C::CacheAgeChanged => match facts::cache_age(key) {
             Some(age) => format!(
                 "Key {name} allows local encryption. A client without contact to the cluster stops after {age}."
             ),
@@ -111,22 +120,22 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
 fn consequence(change: &KeyChange, key: &v1::Key) -> String {
     use KeyChange as C;
     match change {
-        C::Created | C::Imported if !text::is_public_only(key) => settings(key),
+        C::Created | C::Imported if !facts::is_public_only(key) => settings(key),
         C::Created | C::Imported => {
             format!("It is a public key for {}: it verifies, and cannot sign.", key.algorithm)
         }
         C::VersionImported(Some(named)) if *named != key.primary_version => {
             format!("Version {} stays the primary version.", key.primary_version)
         }
-        C::VersionImported(_) if text::is_public_only(key) => format!(
+        C::VersionImported(_) if facts::is_public_only(key) => format!(
             "Version {} is now the primary version. It is a public key: it verifies, and cannot sign.",
             key.primary_version
         ),
-        C::Rotated | C::VersionImported(_) if publication::signing_until(key).is_some() => format!(
+        C::Rotated | C::VersionImported(_) if facts::signing_until(key).is_some() => format!(
             "Version {} is published. Version {} keeps signing until {}.",
             key.primary_version,
             key.signing_version,
-            publication::signing_until(key).unwrap_or_default()
+            facts::signing_until(key).unwrap_or_default()
         ),
         // The private key of a public one adds no version.
         C::VersionImported(_) if is_key_pair(key) => format!(
@@ -153,13 +162,26 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         C::VersionDisabled(version) if key.message_format == MessageFormat::Derived.number() => {
             format!(
                 "Nothing can be decrypted with this version, and lookups miss the rows that are indexed under it, \
-                 until you run: conclave key version-enable {} {version}",
+                 until you run: conclave key version enable {} {version}",
                 argument(key)
             )
         }
         C::VersionDisabled(version) => format!(
             "Nothing can be decrypted or verified with this version until you run: \
-             conclave key version-enable {} {version}",
+             conclave key version enable {} {version}",
+            argument(key)
+        ),
+        C::Trimmed(_) => {
+            match time_text(key.transit.and_then(|settings| settings.trim_erases_at)) {
+                Some(at) => format!(
+                    "They no longer work, and the oldest will be erased at {at}. To cancel: conclave key trim {} --cancel",
+                    argument(key)
+                ),
+                None => "They are erased.".to_owned(),
+            }
+        }
+        C::TrimCancelled(oldest) => format!(
+            "The versions are kept, but do not work until you run: conclave key update {} --min-version {oldest}",
             argument(key)
         ),
         C::AliasesChanged if key.aliases.is_empty() => "The key now has no aliases.".to_owned(),
@@ -168,14 +190,14 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "The lock is permanent. Copies that were exported earlier keep working.".to_owned()
         }
         C::PolicyChanged => policy(key),
-        C::PublicationChanged => table::fields(&publication::fields(key)),
-        C::CertificateStored => format!("Certificates: {}", publication::certificates(key)),
+        C::PublicationChanged => table::fields(&facts::publication(key)),
+        C::CertificateStored => format!("Certificates: {}", facts::certificates(key)),
         C::CacheAgeChanged => Default::default(),
         C::MessageFormatChanged(format) => message_format(*format, key),
         C::VersionLimitChanged => key
             .rotation
             .as_ref()
-            .map(|it| format!("Rotation {}.", text::rotation(it)))
+            .map(|it| format!("Rotation {}.", facts::rotation(it)))
             .unwrap_or_default(),
         C::DualAuthRequired => "Deleting the key now requires two principals.".to_owned(),
         C::Registered { prevent_deletion: true, .. } => {
@@ -209,7 +231,7 @@ fn message_format(format: MessageFormat, key: &v1::Key) -> String {
     }
 }
 
-pub(super) fn is_key_pair(key: &v1::Key) -> bool {
+fn is_key_pair(key: &v1::Key) -> bool {
     key.algorithm.parse().is_ok_and(conclave_formats::Algorithm::is_key_pair)
 }
 
@@ -250,25 +272,30 @@ fn destroyed(key: &v1::Key, deletion: &v1::Deletion) -> String {
 /// Lists the settings of a new key, which shows how a given time or duration was understood.
 fn settings(key: &v1::Key) -> String {
     let mut parts = vec![format!("Algorithm {}", key.algorithm), format!("key ring {}", key.ring)];
-    parts.extend(key.rotation.as_ref().map(|it| format!("rotation {}", text::rotation(it))));
+    parts.extend(key.rotation.as_ref().map(|it| format!("rotation {}", facts::rotation(it))));
     parts.extend(time_text(key.expires_at).map(|time| format!("expires {time}")));
     format!("{}.", parts.join("; "))
 }
 
 fn policy(key: &v1::Key) -> String {
-    let rotation = key.rotation.as_ref().map_or_else(|| "off".to_owned(), text::rotation);
+    let rotation = key.rotation.as_ref().map_or_else(|| "off".to_owned(), facts::rotation);
     let mut parts = vec![format!("Rotation {rotation}")];
     parts.extend(key.usage_limit.map(|it| format!("Usage limit {} per version", it.uses)));
-    let windows = key.deletion_policy.as_ref().map(windows_text);
+    let minimum = key.transit.unwrap_or_default().min_decryption_version;
+    parts.extend((minimum > 1).then(|| format!("The versions below {minimum} cannot be used")));
+    let windows = key.deletion_policy.as_ref().map(facts::deletion_windows);
     parts.extend(windows.map(|windows| format!("Deletion policy {windows}")));
     format!("{}.", parts.join(".\n"))
 }
 
-/// Returns the key as the argument of a suggested command. Outside the default instance that is the ID, which needs no
+/// Returns the key as the argument of a suggested command. If another instance is involved, that is the ID, which needs no
 /// `--instance`.
 fn argument(key: &v1::Key) -> &str {
+    let selected = std::env::var(conclave_client::environment::INSTANCE).unwrap_or_default();
+    let is_found = key.instance == "default" && ["", "default"].contains(&selected.as_str());
+
     match key.aliases.first() {
-        Some(alias) if key.instance == "default" && !alias.starts_with('-') => alias,
+        Some(alias) if is_found && !alias.starts_with('-') => alias,
         _ => &key.id,
     }
 }

@@ -21,3 +21,16 @@ pub(super) fn text(holders: Option<&v1::KeyHolders>) -> String {
         .flat_map(|holders| &holders.notes)
         .fold(String::new(), |text, note| text + note + "\n")
 }
+
+/// Returns the clients that cache branch keys of the key.
+pub(super) fn caches_json(impact: &v1::ImpactAnswer) -> Value {
+    let holder = |it: &v1::CacheHolder| {
+        json!({
+            "principal": it.principal,
+            "address": it.address,
+            "confirmed_at": time_json(it.confirmed_at),
+            "expires_at": time_json(it.expires_at),
+        })
+    };
+    impact.cache_holders.iter().map(holder).collect()
+}

@@ -4,8 +4,9 @@ use super::registration::{registrations_json, registrations_text};
 use super::usage::{gaps_json, recent_json, recent_text};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::value_formats::{time_json, time_or_empty};
+use crate::io::value_formats::time_json;
 use conclave_client::{Client, v1};
+use conclave_report::key::impact::deletion;
 use serde_json::{Value, json};
 
 pub(super) async fn run(key: &str, client: &Client) -> CliResult {
@@ -20,7 +21,7 @@ pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
         "recent": recent_json(&impact.recent),
         "usage_gaps": gaps_json(&impact.usage_gaps),
         "data_keys": impact.data_keys,
-        "cache_holders": super::cache_holders::json(impact),
+        "cache_holders": super::holders::caches_json(impact),
         "cache_holders_incomplete": impact.cache_holders_incomplete,
         "holders": super::holders::json(impact.holders.as_ref()),
         "blocked_by": impact.blocked_by,
@@ -31,16 +32,10 @@ pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
 }
 
 fn impact_text(impact: &v1::ImpactAnswer) -> String {
-    let blocked_by = match impact.blocked_by.is_empty() {
-        true => "nothing".to_owned(),
-        false => impact.blocked_by.join(", "),
-    };
-    let mut text = table::fields(&[
-        ("key", impact.key_id.clone()),
-        ("blocked by", blocked_by),
-        ("destroy at", time_or_empty(impact.destroys_at)),
-        ("purge at", time_or_empty(impact.purge_at)),
-    ]);
+    let mut fields = vec![("key", impact.key_id.clone())];
+    fields.extend(deletion(impact));
+
+    let mut text = table::fields(&fields);
     text.push('\n');
     text.push_str(&recent_text(impact));
     if !impact.registrations.is_empty() {

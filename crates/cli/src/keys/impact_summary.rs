@@ -1,28 +1,25 @@
 //! The impact summaries shown in the confirmation prompt before a key is disabled or destroyed.
 
-use super::registration::{registrations_count, registrations_text};
+use super::registration::registrations_text;
 use super::text::{name_and_id, state};
 use super::usage::recent_text;
 use crate::io::value_formats::{counted, seconds_text, time_text};
 use conclave_client::{Error, v1};
 use conclave_core::codec;
 use conclave_core::machine::command::Command;
+use conclave_report::key::facts::{registrations_count, version_count};
+use conclave_report::key::impact::after_stop;
 
 /// Maximum number of registrations shown before the confirmation prompt; a longer list would bury the prompt.
 const SHOWN_REGISTRATIONS: usize = 10;
 
 pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     format!(
-        "{}.\n{}{}The key will stop working immediately, until it is enabled again. Disabling it \
-         does not affect {}.",
+        "{}.\n{}{}The key will stop working immediately, until it is enabled again. {}",
         present(key),
         recent_text(impact),
         registrations(impact),
-        if super::change_summary::is_key_pair(key) {
-            "copies of its public key"
-        } else {
-            "plaintext data keys already issued"
-        },
+        after_stop(key),
     )
 }
 
@@ -40,12 +37,13 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
         other => other,
     });
     format!(
-        "{}.\n{}{}{}The key will {destroyed}. {}",
+        "{}.\n{}{}{}The key will {destroyed}. {} {}",
         present(key),
         recent_text(impact),
         registrations(impact),
         blockers_text(obstacles),
         after_destruction(key, purged),
+        after_stop(key),
     )
 }
 
@@ -135,7 +133,7 @@ fn present(key: &v1::Key) -> String {
         none if none.is_empty() => none,
         some => format!(", {some}"),
     };
-    let versions = counted(super::json::version_count(key), "version");
+    let versions = counted(version_count(key), "version");
     format!("Key {name}: {}, {versions}{registrations}", state(key))
 }
 

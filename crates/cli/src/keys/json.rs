@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use conclave_client::v1;
+use conclave_report::key::facts::{at_limit, version_count};
 use serde_json::{Value, json};
 
 use super::deletion_policy::policy_json;
@@ -44,11 +45,6 @@ pub(super) fn material(version: &v1::KeyVersion) -> &'static str {
         it if it.public_only => "public",
         _ => "present",
     }
-}
-
-/// Nodes of earlier releases report no count, but list all versions.
-pub(super) fn version_count(key: &v1::Key) -> u64 {
-    if key.version_count > 0 { key.version_count.into() } else { key.versions.len() as u64 }
 }
 
 fn transit(settings: v1::TransitSettings) -> Value {
@@ -99,10 +95,6 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "backup": key.backup.as_ref().map(backup_json),
         "revision": key.revision,
     })
-}
-
-pub(super) fn at_limit(limit: v1::UsageLimit) -> &'static str {
-    if limit.refuses { "refuse" } else { "rotate" }
 }
 
 fn rotation(rotation: &v1::Rotation) -> Value {

@@ -1,24 +1,10 @@
 //! Shows the parts of a key that only a KMIP object has.
 
 use conclave_client::v1::{self, ObjectStatus, object_attribute};
+use conclave_report::key::object::{earlier_id, status};
 use serde_json::{Value, json};
 
-use crate::io::value_formats::{text_json, time_json, time_or_empty};
-
-fn status(object: &v1::StoredObject) -> &'static str {
-    match object.status() {
-        ObjectStatus::PreActive => "PreActive",
-        ObjectStatus::Active => "Active",
-        ObjectStatus::Revoked if object.revoked_at.is_none() => "Deactivated",
-        ObjectStatus::Revoked => "Revoked",
-        ObjectStatus::Compromised => "Compromised",
-        ObjectStatus::Unspecified => "unknown",
-    }
-}
-
-fn earlier_id(object: &v1::StoredObject) -> &str {
-    if object.identifier == object.key_id { "" } else { &object.identifier }
-}
+use crate::io::value_formats::{text_json, time_json};
 
 /// Returns what a list shows in place of aliases.
 pub(super) fn label(object: &v1::StoredObject) -> String {
@@ -35,31 +21,6 @@ pub(super) fn label(object: &v1::StoredObject) -> String {
 
     let colon = if object.name.is_empty() { "" } else { ": " };
     format!("(KMIP{status}{colon}{:.80})", object.name)
-}
-
-pub(super) fn fields(object: &v1::StoredObject) -> Vec<(&'static str, String)> {
-    let hidden =
-        if object.hidden { "; hidden from its client until the key is enabled" } else { "" };
-    let dates = object.dates.unwrap_or_default();
-    let is_pre_active = object.status() == ObjectStatus::PreActive;
-    let mut fields = vec![
-        ("KMIP status", format!("{}{hidden}", status(object))),
-        ("active from", time_or_empty(object.active_from.filter(|_| is_pre_active))),
-        ("decrypts from", time_or_empty(dates.process_from)),
-        ("encrypts until", time_or_empty(dates.protect_until)),
-        ("active until", time_or_empty(dates.active_until)),
-        ("replaces", object.replaces.clone()),
-        ("replaced by", object.replaced_by.clone()),
-        ("KMIP identifier", earlier_id(object).to_owned()),
-        ("revoked", time_or_empty(object.revoked_at)),
-        ("revoked because", object.revocation.clone().unwrap_or_default().message),
-    ];
-    fields.extend(
-        object.attributes.iter().map(|it| ("attribute", format!("{} = {}", it.name, it.display))),
-    );
-    fields.extend(object.lost_names.iter().map(|name| ("lost name", name.clone())));
-    fields.extend(object.name_warnings.iter().map(|warning| ("warning", warning.clone())));
-    fields
 }
 
 pub(super) fn to_json(object: &v1::StoredObject) -> Value {

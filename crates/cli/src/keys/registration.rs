@@ -1,7 +1,7 @@
 //! `conclave key register|unregister`, and the formatting of resource registrations.
 
 use crate::io::table;
-use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, yes_no};
+use crate::io::value_formats::{text_json, time_json, time_or_empty, yes_no};
 use conclave_client::v1;
 use serde_json::{Value, json};
 
@@ -34,23 +34,11 @@ pub(super) fn registrations_text(registrations: &[v1::Registration]) -> String {
     table::table(header, rows)
 }
 
-/// Returns a summary such as `2 registrations, 1 of them prevents deletion`; empty if there are none.
-pub(super) fn registrations_count(registrations: &[v1::Registration]) -> String {
-    let preventing = registrations.iter().filter(|it| it.prevent_deletion).count();
-    let all = counted(registrations.len() as u64, "registration");
-    match (registrations.len(), preventing) {
-        (0, _) => String::new(),
-        (1, 1) => format!("{all}, which prevents deletion"),
-        (_, 0) => all,
-        (_, 1) => format!("{all}, 1 of them prevents deletion"),
-        (_, preventing) => format!("{all}, {preventing} of them prevent deletion"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::keys::fixtures::registrations;
+    use conclave_report::key::facts::registrations_count;
 
     #[test]
     fn a_registration_has_its_stable_json_fields() {

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use conclave_client::v1::KeyState;
+pub(crate) use conclave_report::key::facts::state_name;
 
 /// All key states, in lifecycle order.
 pub(crate) const STATES: [KeyState; 5] = [
@@ -11,18 +12,6 @@ pub(crate) const STATES: [KeyState; 5] = [
     KeyState::PendingDeletion,
     KeyState::Destroyed,
 ];
-
-/// Returns the name of a key state; `None` if it is unspecified or comes from a later release.
-pub(crate) fn state_name(state: KeyState) -> Option<&'static str> {
-    match state {
-        KeyState::Enabled => Some("Enabled"),
-        KeyState::Disabled => Some("Disabled"),
-        KeyState::Deactivated => Some("Deactivated"),
-        KeyState::PendingDeletion => Some("PendingDeletion"),
-        KeyState::Destroyed => Some("Destroyed"),
-        KeyState::Unspecified => None,
-    }
-}
 
 /// A state on the command line.
 #[derive(Debug, Clone, Copy, ValueEnum)]

@@ -1,13 +1,12 @@
 //! Formats keys as human-readable text.
 
-use super::deletion_policy::windows_text;
-use super::registration::registrations_count;
-use super::state_name;
 use crate::io::table;
-use crate::io::value_formats::{
-    backup_text, minute_text, seconds_text, time_or_empty, time_text, yes_no,
-};
+use crate::io::value_formats::{minute_text, time_or_empty, yes_no};
 use conclave_client::v1;
+use conclave_core::instances::DEFAULT as DEFAULT_INSTANCE;
+use conclave_formats::names::qualified;
+use conclave_report::key::facts;
+pub(super) use conclave_report::key::facts::state;
 
 /// Formats the response of a `key` command as human-readable text.
 pub(super) fn answer(answer: &v1::KeyAnswer) -> String {
@@ -36,17 +35,17 @@ pub(super) fn versions(key: &v1::Key) -> String {
     table::table(["VERSION", "ENABLED", "USABLE", "MATERIAL", "CREATED", ""], rows)
 }
 
-/// Identifies a key as `ALIAS (ID)`, or by its ID alone if it has no alias.
-pub(super) fn name_and_id(key: &v1::Key) -> String {
+/// Names a key as commands accept it: by its alias, which includes any instance but the default one, or else by its ID.
+pub(super) fn name(key: &v1::Key) -> String {
     match key.aliases.first() {
-        Some(alias) => format!("{alias} ({})", key.id),
-        None => key.id.clone(),
+        Some(alias) if key.instance == DEFAULT_INSTANCE => alias.clone(),
+        _ => qualified::key(&key.instance, &key.aliases, &key.id),
     }
 }
 
-/// The name of the key's state.
-pub(super) fn state(key: &v1::Key) -> String {
-    state_name(key.state()).unwrap_or("unknown").to_owned()
+/// Identifies a key as `NAME (ID)`, or by its ID alone if it has no alias.
+pub(super) fn name_and_id(key: &v1::Key) -> String {
+    if key.aliases.is_empty() { key.id.clone() } else { format!("{} ({})", name(key), key.id) }
 }
 
 /// Describes the key's next scheduled event (expiry, rotation, destruction, erasure or purge) and its time.
@@ -80,151 +79,7 @@ pub(super) fn next(key: &v1::Key) -> String {
 }
 
 fn key(key: &v1::Key) -> String {
-    let mut labels: Vec<String> =
-        key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    labels.sort();
-    let policy = key.deletion_policy.as_ref().map(windows_text);
-    let mut fields = vec![
-        ("id", key.id.clone()),
-        ("aliases", key.aliases.join(", ")),
-        ("instance", key.instance.clone()),
-        ("ring", key.ring.clone()),
-        ("state", state(key)),
-        (
-            "dual auth",
-            if key.dual_auth { "deletion requires two principals" } else { "" }.to_owned(),
-        ),
-    ];
-    fields.extend(key.deletion.iter().flat_map(deletion));
-    fields.extend([
-        ("expires", time_or_empty(key.expires_at)),
-        ("last used", time_or_empty(key.last_used_at)),
-        ("algorithm", key.algorithm.clone()),
-        (
-            "origin",
-            if key.origin() == v1::KeyOrigin::Imported { "imported" } else { "" }.to_owned(),
-        ),
-        (
-            "material",
-            if key.awaits_import && key.state() == v1::KeyState::Deactivated {
-                "expired; import it again through the AWS KMS API"
-            } else if key.awaits_import {
-                "none yet; supply it with: conclave key import --into"
-            } else if is_public_only(key) {
-                "public key only; it verifies, and cannot sign"
-            } else {
-                ""
-            }
-            .to_owned(),
-        ),
-        ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
-        ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
-        ("max cache age", cache_age(key).unwrap_or_default()),
-        ("message format", message_format(key).unwrap_or_default()),
-        ("primary version", key.primary_version.to_string()),
-        ("old versions", old_versions(key).unwrap_or_default()),
-    ]);
-    fields.extend(super::publication::fields(key));
-    fields.extend(key.object.iter().flat_map(super::object::fields));
-    fields.extend([
-        ("certificates", super::publication::certificates(key)),
-        ("versions", version_count(key)),
-        ("minimum versions", key.transit.map(min_versions).unwrap_or_default()),
-        ("pending trim", key.transit.and_then(pending_trim).unwrap_or_default()),
-        ("rotation", key.rotation.as_ref().map(rotation).unwrap_or_default()),
-        ("usage limit", key.usage_limit.map(|limit| usage_limit(key, limit)).unwrap_or_default()),
-        ("registrations", registrations_count(&key.registrations)),
-        ("deletion policy", policy.unwrap_or_default()),
-        ("description", key.description.clone()),
-        ("labels", labels.join(", ")),
-        ("created", time_or_empty(key.created_at)),
-        ("created by", key.created_by.clone()),
-        ("backup", key.backup.as_ref().map(backup_text).unwrap_or_default()),
-    ]);
-    table::fields(&fields)
-}
-
-/// Whether the primary version is a public key without its private key.
-pub(super) fn is_public_only(key: &v1::Key) -> bool {
-    key.versions.iter().any(|it| it.version == key.primary_version && it.public_only)
-}
-
-/// The number of a key's versions, and its limit if the node reports one.
-pub(super) fn version_count(key: &v1::Key) -> String {
-    let count = super::json::version_count(key);
-    match key.max_versions {
-        0 => count.to_string(),
-        limit => format!("{count} of at most {limit}"),
-    }
-}
-
-fn min_versions(settings: v1::TransitSettings) -> String {
-    let minimums = [
-        (settings.min_decryption_version, "decrypt"),
-        (settings.min_encryption_version, "encrypt"),
-    ];
-    let set = minimums.into_iter().filter(|(version, _)| *version > 1);
-    set.map(|(version, verb)| format!("{version} to {verb}")).collect::<Vec<_>>().join(", ")
-}
-
-fn pending_trim(settings: v1::TransitSettings) -> Option<String> {
-    let (below, at) = (settings.min_available_version, time_text(settings.trim_erases_at)?);
-    Some(format!("the versions below {below} will be erased, the oldest of them at {at}"))
-}
-
-/// Returns the past and scheduled steps of a key's deletion as labelled fields.
-fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
-    let requested = match deletion.requested_by.as_str() {
-        "" => time_or_empty(deletion.requested_at),
-        by => format!("{} by {by}", time_or_empty(deletion.requested_at)),
-    };
-    let destroys = match deletion.destroyed_at {
-        Some(_) => String::new(),
-        None => time_or_empty(deletion.destroys_at),
-    };
-    [
-        ("deletion requested", requested),
-        ("destroy at", destroys),
-        ("destroyed", time_or_empty(deletion.destroyed_at)),
-        ("restore until", time_or_empty(deletion.restore_until)),
-        ("erase material at", time_or_empty(deletion.material_erases_at)),
-        ("purge allowed from", time_or_empty(deletion.purge_from)),
-        ("automatic purge at", time_or_empty(deletion.purge_at)),
-        (
-            "on hold",
-            if deletion.held { "until the restore from backup is confirmed" } else { "" }
-                .to_owned(),
-        ),
-    ]
-}
-
-fn usage_limit(key: &v1::Key, limit: v1::UsageLimit) -> String {
-    let counted = key.versions.last().and_then(|version| version.uses).unwrap_or_default();
-    format!("{counted} of {} uses reserved, then {}", limit.uses, super::json::at_limit(limit))
-}
-
-pub(super) fn rotation(rotation: &v1::Rotation) -> String {
-    let every = format!("every {}", seconds_text(rotation.every_s));
-    match (rotation.on, time_text(rotation.next_at)) {
-        (true, Some(next)) => format!("{every}, next {next}"),
-        (true, None) => every,
-        (false, _) => format!("{every}, stopped: the key has reached its version limit"),
-    }
-}
-
-fn message_format(key: &v1::Key) -> Option<String> {
-    (key.message_format > 0).then(|| key.message_format.to_string())
-}
-
-fn old_versions(key: &v1::Key) -> Option<String> {
-    let until = time_or_empty(Some(key.old_versions_written_until?));
-
-    Some(format!("clients may write them until {until}"))
-}
-
-pub(super) fn cache_age(key: &v1::Key) -> Option<String> {
-    (key.max_cache_age_s > 0)
-        .then(|| crate::io::value_formats::seconds_text(key.max_cache_age_s.into()))
+    table::fields(&facts::of(key))
 }
 
 #[cfg(test)]
@@ -315,7 +170,10 @@ mod tests {
     #[test]
     fn a_schedule_that_has_stopped_says_why() {
         let stopped = v1::Rotation { every_s: 86_400, next_at: None, on: false };
-        assert_eq!(rotation(&stopped), "every 1d, stopped: the key has reached its version limit");
+        assert_eq!(
+            facts::rotation(&stopped),
+            "every 1d, stopped: the key has reached its version limit"
+        );
     }
 
     #[test]

@@ -2,13 +2,11 @@
 
 use super::holders;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::table;
-use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
+use crate::io::value_formats::{text_json, time_json, time_text};
+use crate::io::{table, typed_options};
 use conclave_client::{Client, v1};
+use conclave_report::key::impact::{self, ImpactPart};
 use serde_json::{Value, json};
-
-/// Maximum number of recent uses shown before a confirmation prompt; a longer list would bury the prompt.
-const MAX_LISTED_USES: usize = 10;
 
 pub(super) async fn run(key: &str, client: &Client) -> CliResult {
     let usage = client.get_usage(key).await?;
@@ -35,7 +33,7 @@ fn day_json(day: &v1::DayUsage) -> Value {
 }
 
 fn text(usage: &v1::UsageAnswer, key: &str) -> String {
-    let gaps = gaps_text(&usage.usage_gaps, key);
+    let gaps = parts_text(impact::gaps(&usage.usage_gaps, key));
     let holders = holders::text(usage.holders.as_ref());
     let Some(last) = time_text(usage.last_used_at) else {
         return match usage.usage_gaps.is_empty() {
@@ -51,7 +49,13 @@ fn text(usage: &v1::UsageAnswer, key: &str) -> String {
     text.push('\n');
     let rows = usage.days.iter().map(|day| {
         let (date, operation) = (day.date.clone(), day.operation.clone());
-        [date, who(&day.principal), operation, day.version.to_string(), day.count.to_string()]
+        [
+            date,
+            impact::user_name(&day.principal),
+            operation,
+            day.version.to_string(),
+            day.count.to_string(),
+        ]
     });
     text.push_str(&table::table(["DATE", "PRINCIPAL", "OPERATION", "VERSION", "COUNT"], rows));
     text + &gaps + &holders
@@ -69,26 +73,6 @@ pub(super) fn gaps_json(gaps: &[v1::UsageGap]) -> Vec<Value> {
     shown.collect()
 }
 
-/// Names the periods in which uses of `key` may be missing, and where to find those uses.
-fn gaps_text(gaps: &[v1::UsageGap], key: &str) -> String {
-    let lines: Vec<_> = gaps.iter().map(|gap| gap.description.as_str()).collect();
-    let Some(since) = gaps.iter().filter_map(|gap| time_text(gap.since)).min() else {
-        return String::new();
-    };
-    let search = format!("conclave audit list --key {key} --since {since}");
-    let elsewhere = match gaps.iter().any(|gap| gap.cause == "restore") {
-        true => {
-            "Uses from before the restore are only in audit sinks and the former nodes' audit files.\n"
-        }
-        false => "",
-    };
-    format!("{}\nAn Auditor can look for the missing uses: {search}\n{elsewhere}", lines.join("\n"))
-}
-
-fn who(principal: &str) -> String {
-    if principal.is_empty() { "(others)" } else { principal }.to_owned()
-}
-
 pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
     let shown = recent.iter().map(|used| {
         json!({
@@ -101,37 +85,29 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
     shown.collect()
 }
 
-/// Formats the recent uses of a key, shown before the key is disabled or deleted.
-pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
-    uses_text(impact)
-        + &holders::text(impact.holders.as_ref())
-        + &super::cache_holders::text(impact)
+/// Formats who uses and holds a key, shown before the key is disabled or deleted.
+pub(super) fn recent_text(answer: &v1::ImpactAnswer) -> String {
+    parts_text(impact::users(answer))
 }
 
-fn uses_text(impact: &v1::ImpactAnswer) -> String {
-    let gaps = gaps_text(&impact.usage_gaps, &impact.key_id);
-    if impact.recent.is_empty() {
-        return match impact.usage_gaps.is_empty() {
-            true => "No use of the key in the last 30 days is recorded. \
-                     Uses from the last few seconds may not appear yet.\n"
-                .to_owned(),
-            false => format!("Whether the key was used in the last 30 days is unknown.\n{gaps}"),
-        };
+fn parts_text(parts: Vec<ImpactPart>) -> String {
+    let mut text = String::new();
+    for part in parts {
+        match part {
+            ImpactPart::Note(line) | ImpactPart::Warning(line) => {
+                text += &typed_options::added_to(&line);
+                text.push('\n');
+            }
+            ImpactPart::Table(headings, rows) => {
+                if !text.is_empty() {
+                    text.push('\n');
+                }
+                let headings = headings.map(str::to_uppercase);
+                text += &table::table(headings.each_ref().map(String::as_str), rows);
+            }
+        }
     }
-    let rows = impact.recent.iter().take(MAX_LISTED_USES).map(|used| {
-        let last = time_or_empty(used.last_at);
-        [who(&used.principal), used.operation.clone(), used.count.to_string(), last]
-    });
-    let mut text = table::table(["USED BY", "OPERATION", "IN 30 DAYS", "LAST"], rows);
-    let more = impact.recent.len().saturating_sub(MAX_LISTED_USES);
-    if more > 0 {
-        text.push_str(&format!("and {more} more: conclave key impact {}\n", impact.key_id));
-    }
-    if impact.data_keys > 0 {
-        let issued = counted(impact.data_keys, "data key");
-        text.push_str(&format!("The key issued {issued} in the last 24 hours.\n"));
-    }
-    text + &gaps
+    text
 }
 
 #[cfg(test)]

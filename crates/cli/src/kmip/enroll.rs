@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::access::pins::CertificateOrigin;
+use conclave_formats::names::qualified;
 use prost_types::Timestamp;
 use serde_json::json;
 
 use super::client_files::{self, CERTIFICATE, ENROLLED, REQUESTED, Servers};
-use super::principal::{ClientPrincipal, check_unused};
+use super::missing_role;
+use super::principal::{ClientPrincipal, check_unused, default_ring};
 use crate::access::certificate;
 use crate::approvals::policy::object_warning;
 use crate::error::CliError;
@@ -45,12 +47,24 @@ pub struct EnrollArgs {
     fingerprint: Option<[u8; 32]>,
 }
 
-pub(super) async fn run(args: EnrollArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+pub(super) async fn run(mut args: EnrollArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let instance =
         globals.instance.as_deref().filter(|it| !it.is_empty()).unwrap_or(DEFAULT_INSTANCE);
+    // `INSTANCE/RING` has selected the instance already.
+    if let Some((named, ring)) = args.ring.as_deref().map(qualified::split_ring)
+        && named.is_none_or(|named| named == instance)
+    {
+        args.ring = Some(ring.to_owned());
+    }
+
     let servers =
         Servers { addrs: globals.addrs(), port: args.port, ca: globals.ca_cert.as_deref() };
-    enroll(args, instance, &servers, client).await
+    let ring = args.ring.clone().unwrap_or_else(|| default_ring(&args.name));
+
+    match enroll(args, instance, &servers, client).await {
+        Err(failure) => Err(missing_role::explain(failure, client, instance, &ring).await),
+        done => done,
+    }
 }
 
 /// Enrolls a client of a cluster on this machine, whose CA is in `pki`, and writes its files to `dir`.
@@ -98,7 +112,7 @@ async fn enroll(
             if path.exists() {
                 args.new.check_existing(&path)?;
                 output::note(&format!(
-                    "keeping the files in the directory {}; --days and --port apply only to a new --dir",
+                    "keeping the files in the directory {}; --expires and --port apply only to a new --dir",
                     dir.display()
                 ));
             } else {

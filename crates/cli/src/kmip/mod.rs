@@ -6,6 +6,7 @@ mod client_role;
 mod create;
 mod deleted;
 mod enroll;
+mod missing_role;
 mod names;
 mod principal;
 
@@ -47,7 +48,7 @@ pub enum KmipSubcommand {
     Acknowledge(deleted::AcknowledgeArgs),
     /// Undo the revocation of an object, and remove the end dates that it has reached
     Reinstate {
-        /// Key ID (UUID) or alias
+        /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
         /// Also remove a Deactivation Date, Protect Stop Date or Process Start Date that lies ahead
         #[arg(long)]
@@ -61,8 +62,10 @@ pub(crate) async fn run(verb: KmipSubcommand, globals: &GlobalArgs) -> CliResult
         KmipSubcommand::Enroll(args) => return enroll::run(args, globals, &client).await,
         KmipSubcommand::Create(args) => return create::run(&args, globals, &client).await,
         KmipSubcommand::Name(verb) => return names::run(verb, globals, &client).await,
-        KmipSubcommand::Deleted => return deleted::list(&client).await,
-        KmipSubcommand::Acknowledge(args) => return deleted::acknowledge(args, &client).await,
+        KmipSubcommand::Deleted => return deleted::list(globals, &client).await,
+        KmipSubcommand::Acknowledge(args) => {
+            return deleted::acknowledge(args, globals, &client).await;
+        }
         KmipSubcommand::Reinstate { key, remove_dates } => {
             let change = if remove_dates {
                 Change::ReinstateWithoutDates(true)

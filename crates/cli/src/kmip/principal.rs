@@ -48,7 +48,7 @@ impl ClientPrincipal {
             .and_then(|it| it.home_rings.iter().find(|home| home.instance == it.home_instance));
         let ring = ring
             .or_else(|| home.filter(|it| !it.deleted).map(|it| it.ring.clone()))
-            .unwrap_or_else(|| format!("kmip-{name}"));
+            .unwrap_or_else(|| default_ring(name));
         if let Some(home) =
             home.filter(|it| it.instance != instance || (it.ring != ring && !it.deleted))
         {
@@ -185,6 +185,11 @@ impl ClientPrincipal {
     pub(super) fn pins_before(&self, pin: &str) -> Vec<&str> {
         self.existing.iter().flat_map(pins).take_while(|id| *id != pin).collect()
     }
+}
+
+/// Returns the key ring of a new client for which the user has named none.
+pub(super) fn default_ring(name: &str) -> String {
+    format!("kmip-{name}")
 }
 
 /// Returns the IDs of a principal's pins, oldest first.

@@ -4,7 +4,9 @@
 #[allow(dead_code, reason = "the other references use the rest")]
 mod generated_pages;
 mod help_checks;
+mod option_checks;
 mod pages;
+mod suggested_commands;
 
 use clap::Command;
 use conclave_version::Build;

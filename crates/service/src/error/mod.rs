@@ -1,7 +1,7 @@
 //! The error type of all services, and its wire format: a gRPC status with `google.rpc.ErrorInfo` (stable reason,
 //! domain, metadata), plus `RetryInfo` if a retry can succeed.
 
-mod advice;
+pub(crate) mod advice;
 
 use crate::time;
 use conclave_core::ids::ApprovalId;
@@ -206,6 +206,12 @@ impl ApiError {
     /// Returns the reason string that is sent to clients; `INTERNAL` for an internal error.
     pub fn reason_text(&self) -> &'static str {
         self.reason.map_or(INTERNAL, Reason::as_str)
+    }
+
+    /// Whether a valid change was only held back, because its caller has asked to confirm the consequences first.
+    pub(crate) fn awaits_confirmation(&self) -> bool {
+        use conclave_formats::metadata::{IRREVERSIBLE, LOCKOUT};
+        self.metadata.contains_key(IRREVERSIBLE) || self.metadata.contains_key(LOCKOUT)
     }
 
     /// Returns the description of the problem.

@@ -1,7 +1,5 @@
 //! Tells operators when a name does not lead to an object, or not only to it.
 
-use std::fmt::Display;
-
 use conclave_core::approvals::description::quoted;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::feature_levels;
@@ -67,22 +65,12 @@ fn lost(state: &State<'_>, key: &KeyRecord, name: &str) -> String {
         Some(holder) => format!(
             "{loss}, which the object {holder} has; either key may protect data; if the client needs this key \
              instead of that one, stop the client and run: {}",
-            move_command(name, holder, key.id)
+            shell::move_name_command(name, holder, key.id)
         ),
         None => format!(
             "{loss}, which is free again; to give it back, run: conclave kmip name add {} {}",
             key.id,
-            last_argument(name)
+            shell::last_argument(name)
         ),
     }
-}
-
-/// Returns the command that moves a name between the keys with these IDs.
-fn move_command(name: &str, from: impl Display, to: impl Display) -> String {
-    format!("conclave kmip name move --from {from} --to {to} {}", last_argument(name))
-}
-
-fn last_argument(name: &str) -> String {
-    let end_of_options = if name.starts_with('-') { "-- " } else { "" };
-    format!("{end_of_options}{}", shell::quoted(name))
 }

@@ -187,13 +187,9 @@ impl NodeContext {
     /// Adds the values that a client needs to fill in the suggested command: who was denied, or which key is in the way.
     pub fn with_advice_values(&self, call: &CallContext, error: ApiError) -> ApiError {
         match (error.reason(), call.object()) {
-            // Not the key: a denial must not reveal whether a key exists.
             (Some(Reason::PermissionDenied), _) => {
-                let record = |id| State(&*self.attached()?.state()).principal(id);
-                match call.principal().and_then(record) {
-                    Some(principal) => error.with("principal", principal.name),
-                    None => error,
-                }
+                let Some(replica) = self.attached() else { return error };
+                self.local().with_least_grant(call, &State(&*replica.state()), error)
             }
             (
                 Some(Reason::KeyState | Reason::VersionState | Reason::KeyKind),

@@ -31,19 +31,6 @@ pub(crate) fn policy_json(policy: &v1::DeletionPolicy) -> Value {
     })
 }
 
-/// Formats the time periods of a deletion policy on one line: `layered: grace 3d, restore window 30d, …`.
-pub(crate) fn windows_text(policy: &v1::DeletionPolicy) -> String {
-    format!(
-        "{}: grace {}, restore window {}, purge floor {}, auto purge {}{}",
-        policy.preset,
-        seconds_text(policy.grace_s),
-        seconds_text(policy.restore_window_s),
-        seconds_text(policy.purge_floor_s),
-        seconds_text(policy.auto_purge_s),
-        if history(policy) == "drop" { ", history dropped at the purge" } else { "" },
-    )
-}
-
 /// Returns all settings of a deletion policy as fields, labelled after the flags that set them.
 pub(crate) fn policy_fields(policy: &v1::DeletionPolicy) -> [(&'static str, String); 16] {
     let switch = |on| yes_no(on).to_owned();
@@ -121,7 +108,7 @@ pub(crate) mod tests {
     #[test]
     fn a_policy_renders_as_text() {
         assert_eq!(
-            windows_text(&layered()),
+            conclave_report::key::facts::deletion_windows(&layered()),
             "layered: grace 3d, restore window 30d, purge floor 4h, auto purge 90d"
         );
         assert_eq!(

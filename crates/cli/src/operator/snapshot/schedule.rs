@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::confirm::ConfirmationPrompt;
+use crate::io::confirm::{self, ConfirmationPrompt};
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::table;
-use crate::io::value_formats::{backup_json, backup_text, counted, parse_seconds, seconds_text};
+use crate::io::value_formats::{backup_json, counted, parse_seconds, seconds_text};
 use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
@@ -28,24 +28,24 @@ pub struct ScheduleArgs {
     /// Absolute path of the backup directory on each node's host
     #[arg(long, value_name = "DIR")]
     to: Option<String>,
-    /// Do not ask for confirmation before backups are deleted (implied without a terminal)
-    #[arg(long)]
-    yes: bool,
 }
 
 pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
     let (client, request_id) = (globals.client()?, globals.request_id());
-    let ScheduleArgs { off, every: every_s, keep, to, yes } = args;
+    let ScheduleArgs { off, every: every_s, keep, to } = args;
     let schedule = to.map(|folder| v1::BackupSchedule { every_s, keep, folder });
     let question = ConfirmationPrompt {
-        yes: yes || !output::can_prompt(),
+        yes: globals.yes || !output::can_prompt(),
         command: "operator snapshot schedule",
     };
-    if let Some(schedule) = schedule.as_ref().filter(|_| !question.yes)
-        && let Some(deletions) = deletions(schedule, globals).await?
-    {
-        question.ask(&deletions).await?;
+    if let Some(schedule) = schedule.as_ref().filter(|_| !question.yes) {
+        match deletions(schedule, globals).await? {
+            Some(deletions) => question.ask(&deletions).await?,
+            // The nodes have listed their files, which is more exact than the general warning.
+            None => confirm::note_announced(),
+        }
     }
+
     let answer = match schedule.is_some() || off.is_some() {
         true => {
             client.schedule_backups(v1::ScheduleBackupsRequest { request_id, schedule }).await?
@@ -66,7 +66,7 @@ pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
         ),
     };
     if let Some(newest) = &answer.newest {
-        text += &format!("newest: {}\n", backup_text(newest));
+        text += &format!("newest: {}\n", conclave_report::key::facts::backup(newest));
     }
     Ok(CommandOutput::new(json, text))
 }

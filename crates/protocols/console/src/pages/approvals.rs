@@ -1,6 +1,5 @@
 //! The approvals pages: pending and finished approval requests.
 
-use super::recent_uses::RecentUses;
 use crate::display::{HtmlDescription, HtmlTime, time, words};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
@@ -8,6 +7,7 @@ use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
+use conclave_report::key::impact::{self, ImpactPart};
 use futures::try_join;
 
 /// Number of approval requests per page.
@@ -41,7 +41,8 @@ struct ApprovalPage {
     is_open: bool,
     /// Whether the user can approve or reject the request in this session.
     decides: bool,
-    uses: RecentUses,
+    /// Who uses and holds the key; `None` if the user may not see that.
+    uses: Option<Vec<ImpactPart>>,
     registrations: Vec<v1::Registration>,
     /// One page of the keys of a request for many keys.
     listed: v1::ListApprovalKeysAnswer,
@@ -125,7 +126,7 @@ pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
         missing: asked.needed.saturating_sub(agreed(&asked) as u32),
         is_own: asked.requested_by == frame.person,
         is_open: asked.state == "open",
-        uses: RecentUses::of(impact.as_ref()),
+        uses: impact.as_ref().map(impact::users),
         registrations: impact.map(|impact| impact.registrations).unwrap_or_default(),
         frame,
         asked,
@@ -138,8 +139,8 @@ pub(super) async fn decide(visit: &ConsoleRequest, id: &str) -> PageResult {
         "approve" => {
             let request = v1::GetApprovalRequest { id: id.to_owned() };
             let asked = visit.call::<rpc::GetApproval>(request).await?.approval.unwrap_or_default();
-            if let Some(name) = confirmation(&asked).filter(|name| visit.form("name") != *name) {
-                return Err(PageError::wrong_name(name).into());
+            if let Some(name) = confirmation(&asked) {
+                visit.check_typed_name(name)?;
             }
             let request = v1::ApproveRequest { id: id.to_owned(), ..Default::default() };
             ("approved", visit.change::<rpc::Approve>(request).await?)

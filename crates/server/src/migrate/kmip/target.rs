@@ -187,10 +187,7 @@ impl<'a> Target<'a> {
         let holder = holders.first().map(|holder| &holder.key_id);
         let found = holder.map_or_else(|| "no key".to_owned(), |id| format!("key {id}"));
         let command = match holder.zip(copy_id.as_ref()) {
-            Some((from, to)) => format!(
-                "conclave kmip name move --from {from} --to {to} -- {}",
-                shell::quoted(name)
-            ),
+            Some((from, to)) => shell::move_name_command(name, from, to),
             None => "conclave kmip name --help".to_owned(),
         };
 

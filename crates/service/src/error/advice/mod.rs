@@ -10,7 +10,11 @@ use conclave_core::machine::outcome::{
     CeremonyProblem, KeyKindProblem, ObjectKind, PreconditionProblem, Refusal, RestrictionProblem,
     VersionToggleRefusal, join_with_or,
 };
+use conclave_formats::values::shell;
 use std::borrow::Cow;
+
+const ASK_FOR_ACTION: &str =
+    "use other credentials, or ask a Manager or an Administrator to grant you the action";
 
 /// Returns the next step to suggest to a caller whose request was refused.
 pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
@@ -92,8 +96,11 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "use another key ring, because an object keeps its identifier until it is purged; a key's ID is taken in every ring"
         }
         Refusal::AlreadyExists { .. } => "choose another name",
-        Refusal::NameTaken { .. } => {
-            "use that object, or choose another name; to move the name, run: conclave kmip name move --from KEY --to KEY NAME"
+        Refusal::NameTaken { holder } => {
+            return Cow::Owned(format!(
+                "use that object, or choose another name; to move the name, run: {}",
+                shell::move_name_command("NAME", holder, "KEY")
+            ));
         }
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
@@ -191,14 +198,14 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::RoleScope { .. } => "bind the role with the scope cluster",
         Refusal::VersionDisabled { .. } => "enable the version first: `SetVersionEnabled`",
         Refusal::VersionTooOld { .. } => {
-            "use a newer version, or lower the minimum in the key's transit configuration"
+            "use a newer version, or lower the minimum in the key's transit configuration: `min_version`"
         }
         Refusal::Transit(_) => "read the key's versions and transit settings: `GetKey`",
         Refusal::VersionLimit { limit: Some(conclave_core::limits::MAX_VERSIONS_PER_KEY) } => {
-            "create a new key, or trim old versions that no stored data key or backup needs, which makes room once they are erased"
+            "create a new key, or trim old versions that no stored data key or backup needs, which makes room once they are erased: `trim_below`"
         }
         Refusal::VersionLimit { .. } => {
-            "trim old versions that no stored data key or backup needs, which makes room once they are erased, or raise the key's limit (--max-versions): `SetVersionLimit`"
+            "trim old versions that no stored data key or backup needs (`trim_below`), which makes room once they are erased, or raise the key's limit (--max-versions): `SetVersionLimit`"
         }
         Refusal::VersionLimitRange { .. } => {
             "choose a limit in that range; for a lower one, trim old versions that no stored data key or backup needs, and wait until they are erased"
@@ -219,10 +226,20 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
 fn after_denial(action: Action) -> String {
     // Suggest the least privileged role that permits the action.
     let Some(role) = action.suggested_role() else { return String::new() };
+    format!("{} to grant you {role}: `BindRole`", ask_for(role))
+}
+
+/// Begins the advice to ask one of the principals who may grant `role`.
+pub(crate) fn ask_for(role: Role) -> String {
     format!(
-        "use credentials with such a role in this scope, or ask {} other than yourself to grant you {role}: `BindRole`",
+        "use credentials with such a role in this scope, or ask {} other than yourself",
         join_with_or(role.granted_by().map(with_article))
     )
+}
+
+/// Whether `next` is the advice that follows from the denial of `action` alone, and not a handler's own.
+pub(crate) fn is_for_any_denial(next: &str, action: Action) -> bool {
+    next == ASK_FOR_ACTION || next == after_denial(action)
 }
 
 fn after_precondition(problem: &PreconditionProblem) -> &'static str {
@@ -265,9 +282,7 @@ fn after_issuer(problem: &IssuerProblem) -> &'static str {
 fn after_restriction(problem: &RestrictionProblem) -> &'static str {
     use RestrictionProblem as P;
     match problem {
-        P::ActionExcluded { .. } => {
-            "use other credentials, or ask a Manager or an Administrator to grant you the action"
-        }
+        P::ActionExcluded { .. } => ASK_FOR_ACTION,
         P::ContextMismatch { .. } => {
             "pass these pairs as the encryption context of AWS KMS, or as associated data that is a JSON object of strings"
         }

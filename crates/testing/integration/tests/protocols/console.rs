@@ -168,9 +168,9 @@ async fn a_key_page_shows_the_message_format_and_warns_before_rotating_a_determi
     node.admin.key("plain").await;
 
     let warning = "The key is deterministic";
-    browser.get("/keys/aes-256-siv").await.has(warning).has("message format 2, no caching");
+    browser.get("/keys/aes-256-siv").await.has(warning).has("<dt>Message format</dt><dd>2</dd>");
     browser.get("/keys/aes-256-siv/edit").await.has(warning);
-    browser.get("/keys/plain").await.is(200).lacks(warning).lacks("message format");
+    browser.get("/keys/plain").await.is(200).lacks(warning).lacks("Message format");
 }
 
 #[tokio::test]
@@ -467,17 +467,20 @@ async fn incomplete_usage_counts_never_read_as_no_use() {
     let node = node().await;
     node.admin.key("orders").await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let (pages, warning) = (["/keys/orders", "/keys/orders/disable"], "may be incomplete from");
-    for page in pages {
-        browser.get(page).await.is(200).has("No uses recorded").lacks(warning);
+    let warning = "may be incomplete from";
+    let pages = [
+        ("/keys/orders", "No uses recorded", "Whether this key was used is unknown."),
+        ("/keys/orders/disable", "No use of the key", "was used in the last 30 days is unknown."),
+    ];
+    for (page, unused, _) in pages {
+        browser.get(page).await.is(200).has(unused).lacks(warning);
     }
     let shared = node.cluster.nodes[0].shared();
     shared.ctx.tally.set_capacity(0);
     node.admin.encrypt_bytes("orders", b"plain").await.unwrap();
     assert!(shared.reporter.report_all().await);
-    for page in pages {
-        let reply = browser.get(page).await.is(200).lacks("No uses recorded");
-        reply.has(warning).has("Whether this key was used is unknown.");
+    for (page, unused, unknown) in pages {
+        browser.get(page).await.is(200).lacks(unused).has(warning).has(unknown);
     }
     browser.get("/keys/orders").await.has("<dt>Last used</dt><dd>unknown</dd>");
     browser.get("/keys").await.has(">not recorded<");
@@ -497,7 +500,7 @@ async fn the_pages_show_a_home_ring_and_a_lock_against_export() {
     node.admin.lock_key_export(TestCaller::of_key(&key)).await.unwrap();
     let browser = Browser::signed_in(&node, &node.admin).await;
     browser.get("/access").await.has("Home ring: default/team");
-    browser.get(&format!("/keys/{key}")).await.has("permanently locked against export");
+    browser.get(&format!("/keys/{key}")).await.has("<dt>Export</dt><dd>locked permanently</dd>");
 }
 
 #[tokio::test]
@@ -515,7 +518,7 @@ async fn a_key_page_has_the_version_limit_and_the_newest_versions() {
     scheduler.rotate_by_schedule(&scheduler.ctx.local(), id).await.unwrap();
     let page = Browser::signed_in(&node, &node.admin).await.get(&format!("/keys/{key}")).await;
     page.has("101 of at most 101")
-        .has("stopped at the version limit")
+        .has("stopped: the key has reached its version limit")
         .has("the newest 100 versions")
         .has("<tr><td>2</td>")
         .lacks("<tr><td>1</td>");
@@ -750,8 +753,27 @@ async fn a_change_that_leaves_too_few_approvers_is_confirmed_first() {
     let page = "/access/disable?principal=ann";
 
     let question = admin.submit(page, &[("name", "ann")]).await.has("needs 2 and will have 1");
-    question.has("name=\"name\" value=\"ann\"").has("name=\"accept_lockout\"");
+    question.has("name=\"name\" value=\"ann\"").has("name=\"accept_consequences\"");
     ann.key("orders").await;
 
-    admin.complete(page, &[("name", "ann"), ("accept_lockout", "yes")]).await.has(">Disabled<");
+    admin
+        .complete(page, &[("name", "ann"), ("accept_consequences", "yes")])
+        .await
+        .has(">Disabled<");
+}
+
+#[tokio::test]
+async fn an_irreversible_change_is_confirmed_once() {
+    let node = node().await;
+    node.admin.colleague("ann", "Reader").await;
+    node.admin.key("orders").await;
+    let admin = Browser::signed_in(&node, &node.admin).await;
+
+    let form = [("do", "expiry"), ("expires", "2090-03-01"), ("accept_consequences", "yes")];
+    admin.submit("/keys/orders/edit", &form[..2]).await.has("can never encrypt or sign again");
+    admin.get("/keys/orders").await.lacks("2090-03");
+    admin.complete("/keys/orders/edit", &form).await.has("2090-03");
+
+    // Typing the name is the confirmation.
+    admin.complete("/access/disable?principal=ann", &[("name", "ann")]).await.has(">Disabled<");
 }

@@ -3,12 +3,12 @@
 use crate::display::{HtmlTime, name_of, span, time};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
-use crate::pages::recent_uses::RecentUses;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, UserPermissions, Viewer};
 use askama::Template;
 use conclave_proto::{rpc, v1};
+use conclave_report::key::impact::{self, ImpactPart};
 use futures::try_join;
 
 /// A lifecycle action on a key that the console offers, such as rotate or disable.
@@ -127,10 +127,13 @@ struct ConfirmKeyActionPage {
     approvers: u32,
     /// Whether the action leads to the key's purge, after which only its ID names it.
     ends_in_purge: bool,
+    /// What goes on working once the key has stopped.
+    after_stop: Option<String>,
     /// Explains whether and how the action can be undone.
     way_back: String,
     back_until: Option<HtmlTime>,
-    uses: RecentUses,
+    /// Who uses and holds the key; `None` if the user may not see that.
+    uses: Option<Vec<ImpactPart>>,
     registrations: Vec<v1::Registration>,
 }
 
@@ -154,7 +157,11 @@ pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
         }
         None => None,
     };
-    let (uses, impact) = (RecentUses::of(impact.as_ref()), impact.unwrap_or_default());
+    let uses = impact.as_ref().map(impact::users);
+    let impact = impact.unwrap_or_default();
+
+    let stops_key = matches!(deed.code, "disable" | "delete");
+    let after_stop = found.as_ref().filter(|_| stops_key).map(impact::after_stop);
     let found = found.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
     let destroys = time(impact.destroys_at.as_ref());
     let (way_back, back_until) = way_back(deed, &found, destroys);
@@ -165,6 +172,7 @@ pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
         name: name_of(&found).to_owned(),
         approvers: viewer.permissions(&permitted, Place::of_key(&found)).approvers(deed.action),
         ends_in_purge: matches!(deed.action, "DeleteKey" | "PurgeKey"),
+        after_stop,
         way_back,
         back_until,
         uses,
@@ -201,8 +209,8 @@ pub(super) async fn act(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
     // A user with only the purge permission cannot read the key.
     let found = visit.find_key(key).await?;
     let name = found.as_ref().map_or(key, name_of);
-    if deed.is_dangerous && visit.form("name") != name {
-        return Err(PageError::wrong_name(name).into());
+    if deed.is_dangerous {
+        visit.check_typed_name(name)?;
     }
     let named = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     let answer = match deed.code {

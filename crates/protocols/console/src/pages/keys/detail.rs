@@ -2,7 +2,7 @@
 
 use super::actions::{self, KeyActionSpec};
 use super::usage_chart::{self, UsageChart};
-use crate::display::{HtmlTime, KeyStateLabel, labels_of, name_of, span, time, words};
+use crate::display::{HtmlDescription, HtmlTime, KeyStateLabel, name_of, time, words};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
 use crate::pages::access::bindings::BindingRow;
@@ -15,10 +15,11 @@ use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::keys::lifecycle::KeyTimer;
 use conclave_core::machine::command_name::CommandName;
-use conclave_formats::signature::jwks_path;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::rpc::Rpc;
 use conclave_proto::{rpc, v1};
+use conclave_report::key::impact::{self, ImpactPart};
+use conclave_report::key::{Fact, facts};
 use futures::try_join;
 
 /// Maximum number of history entries shown; the audit log has all of them.
@@ -27,6 +28,8 @@ const HISTORY: usize = 30;
 const BINDINGS: usize = 200;
 /// The number of versions shown, newest first.
 const VERSIONS: usize = 100;
+/// The facts that have a place of their own on the page.
+const SHOWN_APART: [&str; 5] = ["id", "state", "description", "warning", "last used"];
 
 #[derive(Template)]
 #[template(path = "key.html")]
@@ -38,8 +41,13 @@ struct KeyPage {
     is_readable: bool,
     name: String,
     state: KeyStateLabel,
-    facts: Vec<(&'static str, String)>,
-    created: Option<HtmlTime>,
+    facts: Vec<(String, HtmlDescription)>,
+    /// What a deletion would do; empty if one was requested already.
+    deletion: Vec<(String, HtmlDescription)>,
+    /// The clients that cache the key; `None` if the user may not read the key.
+    caches: Option<Vec<ImpactPart>>,
+    after_stop: String,
+    issued_data_keys: Option<String>,
     used: Option<HtmlTime>,
     choices: Vec<(&'static KeyActionSpec, u32)>,
     signs: bool,
@@ -101,10 +109,11 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
     let scope = v1::ListPermissionsRequest { scope: format!("key:{given}") };
     let of_erasure = v1::GetErasureRequest { key: given.to_owned(), wrapping_key: 0 };
     let of_access = v1::ListKeyBindingsRequest { key: given.to_owned(), limit: 0, cursor: None };
-    let (permitted, history, usage, erasure, access) = try_join!(
+    let (permitted, history, usage, dependents, erasure, access) = try_join!(
         part::<rpc::ListPermissions>(visit, has(Action::GetKey) || has(Action::PurgeKey), scope),
         part::<rpc::GetHistory>(visit, has(Action::GetHistory), named()),
         part::<rpc::GetUsage>(visit, has(Action::GetHistory), named()),
+        part::<rpc::GetImpact>(visit, found.is_some(), named()),
         part::<rpc::GetErasure>(visit, has(Action::ReadErasure), of_erasure),
         part::<rpc::ListKeyBindings>(visit, has(Action::ListAccess), of_access),
     )?;
@@ -153,8 +162,11 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
         is_readable,
         name: name_of(&key).to_owned(),
         state: KeyStateLabel::of(&key),
-        facts: facts(&key),
-        created: time(key.created_at.as_ref()),
+        facts: listed(facts::of(&key)),
+        deletion: listed(dependents.iter().filter(|_| is_live).flat_map(impact::deletion)),
+        caches: dependents.as_ref().map(impact::caches),
+        after_stop: impact::after_stop(&key),
+        issued_data_keys: usage.as_ref().and_then(|usage| impact::data_keys(usage.data_keys)),
         used: time(key.last_used_at.as_ref()),
         choices: actions::choices(&may, is_readable.then_some(&permitted.allowed[..])),
         signs: matches!(kind, KeyKind::Signing | KeyKind::Mac)
@@ -205,6 +217,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         (CommandName::EnableKey.as_str(), "Enabled"),
         (CommandName::DisableKey.as_str(), "Disabled"),
         (CommandName::UpdateKey.as_str(), "Changed"),
+        (CommandName::ConfigureKey.as_str(), "Settings changed"),
         (CommandName::DeleteKey.as_str(), "Deletion requested"),
         (CommandName::CancelDeletion.as_str(), "Deletion cancelled"),
         (CommandName::DeleteNow.as_str(), "Destroyed immediately"),
@@ -263,86 +276,19 @@ fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionR
     }
 }
 
-fn local_encryption(key: &v1::Key) -> String {
-    match (key.message_format, key.max_cache_age_s) {
-        (0, _) => String::new(),
-        (format, 0) => format!("message format {format}, no caching"),
-        (format, age_s) => {
-            format!("message format {format}, cached for at most {}", span(age_s.into()))
-        }
-    }
-}
-
-fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
-    let rotation = match key.rotation {
-        None => "manual".to_owned(),
-        Some(it) if it.on => format!("every {}", span(it.every_s)),
-        Some(it) => format!("every {}, stopped at the version limit", span(it.every_s)),
-    };
-    let origin = match key.origin() {
-        v1::KeyOrigin::Imported => "imported",
-        _ => "generated by Conclave",
-    };
-    let export = match key {
-        it if it.export_locked => ", permanently locked against export",
-        it if it.exportable => ", exportable",
-        _ => "",
-    };
-    let is_waiting = key.signing_version != key.primary_version;
-    let is_public = key.publication.as_ref().is_some_and(|it| it.public_jwks);
-    let facts = [
-        ("Instance", key.instance.clone()),
-        ("Key ring", key.ring.clone()),
-        ("Aliases", key.aliases.join(", ")),
-        ("Algorithm", key.algorithm.clone()),
-        ("Primary version", key.primary_version.to_string()),
-        (
-            "Signing version",
-            if is_waiting { key.signing_version.to_string() } else { String::new() },
-        ),
-        ("Public JWK set", if is_public { jwks_path(&key.id) } else { String::new() }),
-        ("Versions", format!("{} of at most {}", key.version_count, key.max_versions)),
-        ("Rotation", rotation),
-        ("Local encryption", local_encryption(key)),
-        ("Key material", format!("{origin}{export}")),
-        ("Labels", labels_of(key).join(", ")),
-        ("Created by", key.created_by.clone()),
-    ];
-    facts
-        .into_iter()
-        .chain(key.object.iter().flat_map(object_facts))
-        .filter(|(_, value)| !value.is_empty())
-        .collect()
-}
-
-fn object_facts(object: &v1::StoredObject) -> Vec<(&'static str, String)> {
-    let attribute = |it: &v1::ObjectAttribute| {
-        (
-            "KMIP attribute",
-            conclave_formats::names::escape_hidden_chars(&format!("{} = {}", it.name, it.display)),
-        )
-    };
-    let status = match object.status() {
-        v1::ObjectStatus::Revoked if object.revoked_at.is_none() => words("Deactivated"),
-        status => words(&format!("{status:?}")),
-    };
-    let dates = object.dates.unwrap_or_default();
-    let date = |at: Option<prost_types::Timestamp>| {
-        let time =
-            at.and_then(|at| conclave_formats::values::time::UtcTime::from_unix(at.seconds, 0));
-        time.map(|time| time.to_string()).unwrap_or_default()
+/// Lays out facts as the terms and values of a list.
+fn listed(facts: impl IntoIterator<Item = Fact>) -> Vec<(String, HtmlDescription)> {
+    let row = |(label, value): Fact| {
+        let value = match (label, value.as_str()) {
+            ("expires", "") => "never",
+            ("rotation", "") => "manual",
+            ("origin", "") => "generated by Conclave",
+            (_, "") => return None,
+            (_, value) => value,
+        };
+        let (initial, rest) = label.split_at(1);
+        Some((initial.to_uppercase() + rest, HtmlDescription::verbatim(value)))
     };
 
-    [
-        ("KMIP status", status),
-        ("Active from", date(object.active_from)),
-        ("Decrypts from", date(dates.process_from)),
-        ("Encrypts until", date(dates.protect_until)),
-        ("Active until", date(dates.active_until)),
-        ("Replaces", conclave_formats::names::escape_hidden_chars(&object.replaces)),
-        ("Replaced by", conclave_formats::names::escape_hidden_chars(&object.replaced_by)),
-    ]
-    .into_iter()
-    .chain(object.attributes.iter().map(attribute))
-    .collect()
+    facts.into_iter().filter(|(label, _)| !SHOWN_APART.contains(label)).filter_map(row).collect()
 }

@@ -22,7 +22,6 @@ pub(super) struct UsageChart {
     /// The uses on the busiest day.
     pub(super) most: u64,
     pub(super) first_day: String,
-    pub(super) data_keys: u64,
     /// Whether the user is allowed to see the key's usage.
     pub(super) is_known: bool,
     /// The periods in which uses may be missing.
@@ -88,7 +87,6 @@ pub(super) fn of(usage: &v1::UsageAnswer, now_ms: u64) -> UsageChart {
         total,
         most,
         first_day,
-        data_keys: usage.data_keys,
         // The response to a refused call is empty.
         is_known: usage.log_index > 0,
         holder_notes: usage.holders.clone().unwrap_or_default().notes,

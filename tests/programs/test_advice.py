@@ -1,0 +1,136 @@
+"""The commands that errors and results suggest can be pasted, and ask for the least access that works."""
+
+import contextlib
+import re
+import shlex
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+from support import Site
+
+PAY = "key:shop/pay"
+# A command, and the role, the scope and the only action that it needs.
+LEAST_ACCESS = [
+    ("encrypt pay plain --instance shop", "Encrypter", PAY, None),
+    ("key rotate shop/pay", "Rotator", PAY, None),
+    ("key history pay --instance shop", "Viewer", PAY, None),
+    ("key update pay --description new --instance shop", "Manager", PAY, "UpdateKey"),
+    ("key update pay --rotate-every 30d --instance shop", "Manager", PAY, "SetKeyPolicy"),
+    ("key create new --instance shop", "Writer", "ring:shop/default", "CreateKey"),
+    ("key list --instance shop", "Viewer", "instance:shop", None),
+    ("key-ring create team --instance shop", "Manager", "instance:shop", "ManageRings"),
+    ("instance create other", "Administrator", "cluster", "CreateInstance"),
+    ("principal list", "Auditor", "cluster", "ListAccess"),
+    ("audit list", "Auditor", "cluster", None),
+]
+
+pytestmark = pytest.mark.xdist_group("advice")
+
+
+@pytest.fixture(scope="module")
+def kms(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with contextlib.ExitStack() as cleanup:
+        site = Site(tmp_path_factory.mktemp("advice"), cleanup)
+        site.cluster()
+        site.run("instance", "create", "shop")
+        (site.directory / "plain").write_text("salary")
+
+        for key in ("pay", "orders"):
+            site.run("key", "create", key, "--instance", "shop")
+            site.run("encrypt", key, "plain", "--instance", "shop", "--out", f"{key}.enc")
+        yield site
+
+
+def run_as(kms: Site, name: str, command: str) -> subprocess.CompletedProcess[str]:
+    return kms.run("--token-file", f"{name}.token", *command.split(), check=False)
+
+
+def suggested(output: str) -> list[str]:
+    [command] = re.findall(r": conclave ([^;\n]*)", output)
+    return shlex.split(command)
+
+
+def follow_advice(kms: Site, name: str, command: str) -> str:
+    """Runs the command that a refusal suggests as `admin`, checks that it has helped, and returns it."""
+    remedy = suggested(run_as(kms, name, command).stderr)
+    kms.run(*remedy)
+
+    again = run_as(kms, name, command)
+    assert again.returncode == 0, again.stderr
+    return " ".join(remedy)
+
+
+def test_a_denial_suggests_the_least_binding_that_works(kms: Site) -> None:
+    kms.principal("newcomer", "cluster")
+
+    for command, role, scope, only in LEAST_ACCESS:
+        binding = f"{role} --principal newcomer --scope {scope}"
+        assert follow_advice(kms, "newcomer", command) == f"role bind {binding}" + (f" --only {only}" if only else "")
+        kms.run("role", "unbind", *binding.split())
+
+
+def test_a_denied_decryption_suggests_only_the_key_of_the_ciphertext(kms: Site) -> None:
+    kms.principal("checkout", "instance:shop", "Encrypter")
+
+    assert follow_advice(kms, "checkout", "decrypt pay.enc").endswith(f"Decrypter --principal checkout --scope {PAY}")
+    assert "PERMISSION_DENIED" in run_as(kms, "checkout", "decrypt orders.enc").stderr
+
+
+def test_a_denial_reveals_neither_the_name_nor_the_existence_of_a_key(kms: Site) -> None:
+    kms.principal("outsider", "cluster")
+    key_id = kms.json("key", "show", "pay", "--instance", "shop")["key"]["id"]
+
+    for command in ("decrypt pay.enc", f"key show {key_id}"):
+        error = run_as(kms, "outsider", f"-o json {command}").stdout
+        assert f"--scope key:{key_id}" in error and "pay" not in error and "shop" not in error
+
+    existing = run_as(kms, "outsider", "key show pay --instance shop").stderr
+    missing = run_as(kms, "outsider", "key show nokey --instance nowhere").stderr
+    assert existing.replace("shop/pay", "nowhere/nokey") == missing
+
+
+def test_a_suggested_binding_keeps_the_actions_and_limits_of_the_present_one(kms: Site) -> None:
+    kms.principal("oncall", "cluster")
+    follow_advice(kms, "oncall", "key disable shop/pay --yes")
+    assert follow_advice(kms, "oncall", "key enable shop/pay").endswith("--only EnableKey,DisableKey")
+
+    for limit in ("--expires=2090-01-01", "--context=tenant=a"):
+        kms.run("role", "bind", "Manager", "--principal=oncall", "--scope", PAY, "--only=Encrypt", limit)
+        error = run_as(kms, "oncall", "key disable shop/pay --yes").stderr
+        assert "keep the context condition or the end date" in error and "conclave" not in error
+
+
+def test_suggested_commands_keep_the_typed_options(kms: Site) -> None:
+    kms.principal("mary", "cluster", "Manager").rename(kms.directory / "mary's token")
+    bare = {name: value for name, value in kms.environment.items() if not name.startswith("CONCLAVE_")}
+    place = ["--addr", kms.environment["CONCLAVE_ADDR"], "--ca-cert", "pki/ca.pem"]
+    typed = [*place, "--instance", "shop", "--token-file", "mary's token"]
+
+    for source in ("result", "error"):
+        outputs = {"result": kms.run("key", "disable", "orders", "--yes", *typed, env=bare).stdout}
+        outputs["error"] = kms.run("encrypt", "orders", "plain", *typed, env=bare, check=False).stderr
+        kms.run(*suggested(outputs[source]), env=bare)
+        kms.run("encrypt", "orders", "plain", *typed, env=bare)
+
+    denied = kms.run("principal", "create", "x1", *typed, env=bare, check=False).stderr
+    assert suggested(denied) == [*place, "role", "bind", "Administrator", "--principal", "mary", "--scope", "cluster"]
+
+    kms.run("key", "update", "orders", "--description", "run: conclave key list", *typed)
+    assert "run: conclave key list\n" in kms.run("key", "show", "orders", *typed).stdout
+
+
+def test_a_manager_and_an_administrator_enroll_a_client_in_turn(kms: Site) -> None:
+    kms.principal("max", "instance:shop", "Manager")
+    kms.principal("ada", "cluster", "Administrator")
+    enroll = "kmip enroll mysql --instance shop"
+
+    to_manager = run_as(kms, "max", enroll).stderr
+    to_administrator = run_as(kms, "ada", enroll).stderr
+    assert "then an Administrator runs this command" in to_manager
+    assert "a Manager of the instance runs" in to_administrator
+    assert suggested(to_manager) == suggested(to_administrator)
+
+    kms.run("--token-file", "max.token", *suggested(to_manager))
+    assert "next: an Administrator runs this command" in run_as(kms, "max", enroll).stderr
+    assert "shop/kmip-mysql" in run_as(kms, "ada", enroll).stdout
