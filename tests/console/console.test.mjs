@@ -7,6 +7,7 @@ import https from "node:https";
 import { after, afterEach, before, test } from "node:test";
 import { checkAccessibility } from "./accessibility.mjs";
 import { crawl, oneOfEachKind } from "./crawl.mjs";
+import { checkLists } from "./lists.mjs";
 import { startProvider } from "./provider.mjs";
 import { admin, asks, cli, closeVisitors, faults, here, isFullScale, nodes, person, picture, pki, press, restart, run, signIn, start, stop, tls, tokenFile, use, visitor } from "./world.mjs";
 
@@ -303,6 +304,10 @@ test("a key is edited with the keyboard alone, and keeps what others have change
         }
         meanwhile();
         await activate(page.getByRole("button", { name: button }));
+        if (fields["Expires (UTC)"]) {
+            await refused(page, "can never encrypt or sign again");
+            await activate(page.getByRole("button", { name: "Make the change" }));
+        }
         await said(page, "The key was changed.");
         return cli("key", "show", "edited").key;
     };
@@ -360,7 +365,7 @@ test("an instance, a key ring and keys of every kind are created, sorted and fou
     cli("--instance", "shop", "key", "update", "ed25519", "--label", "team=Build");
     const shows = async (names) => sam.waitForFunction(
         (expected) => [...document.querySelectorAll("#found tbody th a")].map((it) => it.textContent).join() === expected,
-        names.slice(0, 25).join(),
+        names.slice(0, 50).join(),
     );
     await sam.goto(`${here}/console/keys?instance=shop`);
     await sam.getByLabel("Order").selectOption("Newest first");
@@ -420,7 +425,7 @@ const download = async (page, name) => {
 
 /** Unfolds the confirmation in a row, and presses its button. */
 async function confirmInRow(row, button) {
-    await row.locator("summary").click();
+    await row.locator(".sure summary").click();
     await row.getByRole("button", { name: button }).click();
 }
 
@@ -649,6 +654,8 @@ test("every kind of page can be read by everybody, in light, in the dark and on 
         }
     }
 });
+
+test("twenty rows of a list fit a window, and several keys are changed at once", checkLists);
 
 test("a certificate signs in, and its session works nowhere else", async () => {
     const origin = tls(1);

@@ -1,37 +1,13 @@
 """Custodians, and those who start a ceremony, are shown what they agree to and are asked at a real terminal."""
 
-import contextlib
-import os
-import select
-import subprocess
+import terminal_support
+from support import wait
 
-from support import CONCLAVE, wait
-
-QUESTION = "Continue? Type yes: "
 ALONE = "that reaches the threshold of 2, so this person alone can open every key"
 
 
-def at_terminal(site, *arguments, reply, piped=None):
-    """Runs a command on its own controlling terminal. Returns its exit code and what it showed before its question."""
-    keyboard, device = os.openpty()
-    script = f'cat {piped} | "$@"' if piped else '"$@"'
-    command = ["setsid", "--ctty", "--wait", "sh", "-c", script, "sh", CONCLAVE, "operator", *arguments]
-    streams = dict.fromkeys(("stdin", "stdout", "stderr"), device)
-    process = subprocess.Popen(command, cwd=site.directory, env=site.environment, **streams)
-    site.cleanup.callback(os.close, keyboard)
-    site.cleanup.callback(process.kill)
-    os.close(device)
-
-    screen = b""
-    # Reading fails once the command has ended.
-    with contextlib.suppress(OSError):
-        while select.select([keyboard], [], [], 120)[0]:
-            screen += os.read(keyboard, 4096)
-            if screen.endswith(QUESTION.encode()):
-                os.write(keyboard, f"{reply}\n".encode())
-
-    assert screen.decode().count(QUESTION) == (reply is not None), screen.decode()
-    return process.wait(120), " ".join(screen.decode().split(QUESTION)[0].split())
+def at_terminal(site, *arguments, **options):
+    return terminal_support.at_terminal(site, "operator", *arguments, **options)
 
 
 def decrypt_shares(site, folder, *owners):

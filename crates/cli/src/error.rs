@@ -21,6 +21,11 @@ impl CliError {
         Self::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
     }
 
+    /// Creates the error for a question that the user has not answered with yes.
+    pub(crate) fn declined(command: &str) -> Self {
+        Self::usage(format!("{command} was not confirmed"), "nothing was changed")
+    }
+
     /// Creates the error for a failed local file operation; `what` is a participle such as "read" or "written".
     pub(crate) fn file(path: &Path, what: &str, why: &dyn std::fmt::Display) -> Self {
         Error::new(
@@ -73,6 +78,9 @@ impl CliError {
 
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
-        Self::Call(Box::new(error))
+        match error.consequences() {
+            Some(_) => Self::declined("the change"),
+            None => Self::Call(Box::new(error)),
+        }
     }
 }

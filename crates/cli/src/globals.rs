@@ -1,10 +1,10 @@
 //! Global options shared by all commands. A flag takes precedence over its environment variable.
 
 use crate::error::CliError;
-use crate::io::choice;
 use crate::io::key_file::KeyFile;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
+use crate::io::{choice, confirm};
 use conclave_client::{Client, Error, Reason, RequestId, environment};
 use conclave_formats::text::{InputText, is_dash, is_open_to_others};
 use conclave_key_file::KeyPair;
@@ -48,7 +48,8 @@ pub struct GlobalArgs {
     #[arg(long, env = "CONCLAVE_CLIENT_KEY_PASSPHRASE_FILE", value_name = "FILE")]
     pub client_key_passphrase_file: Option<PathBuf>,
 
-    /// Instance in which keys and key rings are looked up, created and listed [default: default]
+    /// Instance in which keys and key rings are looked up, created and listed. The option, but not its variable, also
+    /// limits new role bindings and cluster-wide lists to the instance [default: default]
     #[arg(long, env = environment::INSTANCE, value_name = "ID|NAME")]
     pub instance: Option<String>,
 
@@ -75,6 +76,14 @@ pub struct GlobalArgs {
     /// Timeout for each request, such as 30s, 15m or 1h30m
     #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_timeout, default_value = "10s")]
     pub timeout: Duration,
+
+    /// Do not ask for confirmation. Warnings are still printed
+    #[arg(long)]
+    pub yes: bool,
+
+    /// Whether `instance` comes from elsewhere than the option `--instance`.
+    #[arg(skip)]
+    pub(crate) is_instance_inherited: bool,
 
     /// Whether `request_id` was generated for this run, rather than passed by the user.
     #[arg(skip)]
@@ -107,6 +116,11 @@ impl GlobalArgs {
     /// Whether the output format is JSON.
     pub(crate) fn json(&self) -> bool {
         self.output == OutputFormat::Json
+    }
+
+    /// Returns the value of `--instance`, but not that of its variable.
+    pub(crate) fn typed_instance(&self) -> Option<&str> {
+        self.instance.as_deref().filter(|name| !name.is_empty() && !self.is_instance_inherited)
     }
 
     /// Generates the request ID unless the user has passed one, and returns it.
@@ -147,9 +161,17 @@ impl GlobalArgs {
         self.client().map_err(|failure| failure.error().clone())
     }
 
-    /// Returns a client that lists keys and resolves names in `instance`.
+    /// Returns a client that lists keys and resolves names in `instance`. An empty name selects no instance.
     pub(crate) fn client_in(&self, instance: &str) -> Result<Client, CliError> {
         Self { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
+    }
+
+    /// Returns the configured client for a command that also works without credentials. Warns if they cannot be read.
+    pub(crate) fn optional_client(&self) -> Option<Client> {
+        let warn = |failure: &CliError| {
+            output::warn(&format!("continuing without credentials: {}", failure.error().message));
+        };
+        self.client().inspect_err(warn).ok()
     }
 
     /// Returns a separate client for each configured node address.
@@ -201,6 +223,7 @@ impl GlobalArgs {
             builder = builder.token_file(path);
         }
         let client = builder.build().and_then(|client| self.add_reason(client));
+        let client = client.map(|client| confirm::announcing(&client, self.yes));
         let client = client.map(|client| match self.request_id {
             Some(id) => client.with_audit_request_id(id),
             None => client,

@@ -9,6 +9,7 @@ use conclave_formats::names::instance_of_mount;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::confirm;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::{KmipMigration, OfflineRunner, OfflineTask, VaultSource};
 use conclave_conventions::exit;
@@ -105,6 +106,15 @@ pub(crate) async fn run(
                     )
                 })?,
             };
+
+            if lock_export && !dry_run {
+                let warning =
+                    "The copies can never be exported, not even to move them to another system.";
+                confirm::announce(&[warning.to_owned()], globals.yes).await?;
+            }
+            // All other settings are those of the source, and a question for each key would interrupt the migration.
+            confirm::note_announced();
+
             let source = VaultSource {
                 url: from,
                 token_file: vault_token_file,

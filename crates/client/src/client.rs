@@ -8,6 +8,7 @@ use conclave_formats::approval_reason;
 use http::HeaderValue;
 
 use crate::builder::ClientBuilder;
+use crate::consequences::Confirmer;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::BranchKeyCache;
@@ -22,7 +23,7 @@ pub struct Client {
     pub(crate) inner: Arc<ClientState>,
     pub(crate) approval_reason: Option<HeaderValue>,
     pub(crate) reason_recorded: Option<Arc<AtomicBool>>,
-    pub(crate) keeps_approvers: bool,
+    pub(crate) confirmer: Option<Arc<Confirmer>>,
     pub(crate) waits_for_rate_limits: bool,
     pub(crate) audit_request_id: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
@@ -69,7 +70,7 @@ impl Client {
             timeout,
             approval_reason: None,
             reason_recorded: None,
-            keeps_approvers: false,
+            confirmer: None,
             waits_for_rate_limits: true,
             audit_request_id: None,
             context: Vec::new(),
@@ -94,13 +95,6 @@ impl Client {
     #[must_use]
     pub fn confirming_reason(&self, recorded: Arc<AtomicBool>) -> Client {
         Client { reason_recorded: Some(recorded), ..self.clone() }
-    }
-
-    /// Returns a client whose changes fail with `POLICY_INVALID` if they would leave an approval policy with too few
-    /// approvers. Nodes of release 0.2.0 make no such check. The client shares the connections of this one.
-    #[must_use]
-    pub fn keeping_approvers(&self) -> Client {
-        Client { keeps_approvers: true, ..self.clone() }
     }
 
     /// Returns a client whose key uses and refused reads have this request ID in their audit records. A change has the

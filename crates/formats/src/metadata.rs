@@ -6,8 +6,9 @@ pub const MIN_INDEX: &str = "x-conclave-min-index";
 pub const INSTANCE: &str = "x-conclave-instance";
 /// Request header with a UUID for the audit records of a call that has no request id in its message.
 pub const REQUEST_ID: &str = "x-conclave-request-id";
-/// Request header that makes a node refuse a change which would leave an approval policy with too few approvers.
-pub const KEEP_APPROVERS: &str = "x-conclave-keep-approvers";
+/// Request header that makes a node hold back a change which cannot be undone or locks somebody out. The error then has
+/// [`IRREVERSIBLE`], [`LOCKOUT`] or both.
+pub const CONFIRM_FIRST: &str = "x-conclave-confirm-first";
 /// Response header with the node's applied log index.
 pub const INDEX: &str = "x-conclave-index";
 /// Response header that confirms that the audit log has the reason of the request.
@@ -19,5 +20,7 @@ pub const DOMAIN: &str = "conclave";
 pub const NEXT: &str = "next";
 /// The key of the `ErrorInfo` metadata entry which says that waiting for an election at this node is futile.
 pub const OUT_OF_SERVICE: &str = "out_of_service";
-/// The key of the `ErrorInfo` metadata entry with the number of policies for which [`KEEP_APPROVERS`] refused a change.
-pub const UNSATISFIABLE_POLICIES: &str = "unsatisfiable_policies";
+/// The key of the `ErrorInfo` metadata entry that says what cannot be undone after a change; see [`CONFIRM_FIRST`].
+pub const IRREVERSIBLE: &str = "irreversible";
+/// The key of the `ErrorInfo` metadata entry that says who loses access through a change; see [`CONFIRM_FIRST`].
+pub const LOCKOUT: &str = "lockout";

@@ -58,9 +58,9 @@ class AsyncClient:
         """See `Client.in_instance`."""
         return copy.copy(self)._attach(self._client.in_instance(instance), self._threads)
 
-    def keeping_approvers(self) -> Self:
-        """See `Client.keeping_approvers`."""
-        return copy.copy(self)._attach(self._client.keeping_approvers(), self._threads)
+    def confirming_first(self) -> Self:
+        """See `Client.confirming_first`."""
+        return copy.copy(self)._attach(self._client.confirming_first(), self._threads)
 
     def with_approval_reason(self, reason: str) -> Self:
         """See `Client.with_approval_reason`."""

@@ -99,9 +99,9 @@ class Client:
         """Returns a client whose requests give approvers this justification."""
         return self._with_header("x-conclave-reason", urllib.parse.quote(reason))
 
-    def keeping_approvers(self) -> Self:
-        """Returns a client whose changes fail if they would leave an approval policy with too few approvers."""
-        return self._with_header("x-conclave-keep-approvers", "true")
+    def confirming_first(self) -> Self:
+        """Returns a client whose changes raise `PolicyInvalidError` if they cannot be undone or lock somebody out."""
+        return self._with_header("x-conclave-confirm-first", "true")
 
     def _with_header(self, name: str, value: str) -> Self:
         other = copy.copy(self)

@@ -2,10 +2,9 @@
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::lockout::LockoutArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::{table, text_file};
-use conclave_client::{Client, v1};
+use conclave_client::v1;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -36,8 +35,6 @@ pub enum IssuerSubcommand {
         /// Accepted signature algorithm; can be repeated [default: EdDSA, ES256, RS256]
         #[arg(long)]
         algorithm: Vec<String>,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
     /// List the trusted issuers
     List,
@@ -45,8 +42,6 @@ pub enum IssuerSubcommand {
     Remove {
         /// Name of the issuer
         name: String,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
 }
 
@@ -60,22 +55,15 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             let json = json!({"issuers": issuers, "log_index": answer.log_index});
             return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
-        IssuerSubcommand::Add {
-            name,
-            url,
-            jwks_file,
-            audience,
-            algorithm: algorithms,
-            lockout,
-        } => {
+        IssuerSubcommand::Add { name, url, jwks_file, audience, algorithm: algorithms } => {
             let jwks = jwks_file.as_deref().map(key_set).transpose()?.unwrap_or_default();
             let request =
                 v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
-            lockout.change(&client, request, Client::add_issuer).await?
+            client.add_issuer(request).await?
         }
-        IssuerSubcommand::Remove { name, lockout } => {
+        IssuerSubcommand::Remove { name } => {
             let request = v1::RemoveIssuerRequest { request_id, name };
-            lockout.change(&client, request, Client::remove_issuer).await?
+            client.remove_issuer(request).await?
         }
     };
     let json = change_json!(answer, "issuer": answer.issuer.as_ref().map(issuer_json));

@@ -1,9 +1,8 @@
 //! `conclave principal …`.
 
-use super::{create_principal, ed25519_key_file, home_ring, public_credentials};
+use super::{bindings, create_principal, ed25519_key_file, home_ring, public_credentials};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::lockout::LockoutArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_text};
 use crate::io::{pagination, table};
@@ -29,24 +28,37 @@ pub enum PrincipalSubcommand {
     /// This command needs no cluster. The token works once an Administrator has passed your public credentials to
     /// `conclave principal create`, or custodians have passed them to `conclave operator recover start`.
     Prepare(public_credentials::PrepareArgs),
-    /// Change the email address of a principal
+    /// Change the email address of a principal, or the home ring into which its new keys go
+    ///
+    /// Vault and AWS clients cannot name a key ring when they create a key. If such a client has a role on only one
+    /// ring, make that ring its home ring. A principal has at most one home ring in each instance. Setting a home ring
+    /// grants no role.
+    #[command(group = clap::ArgGroup::new("change").required(true).args(["email", "home_ring", "no_home_ring"]))]
     Update {
         /// Name or ID
         name: String,
         /// Email address; an empty string stops email notifications
         #[arg(long, value_name = "ADDRESS")]
-        email: String,
+        email: Option<String>,
+        /// Make this key ring of the selected instance the home ring
+        #[arg(long, value_name = "RING", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        home_ring: Option<String>,
+        /// Remove the home ring, so that new keys go into the key ring `default`
+        #[arg(long)]
+        no_home_ring: bool,
     },
-    /// List all principals
-    List,
-    /// Show a principal with its groups and credentials
+    /// List principals
+    List {
+        /// Show only the members of this group
+        #[arg(long, value_name = "NAME")]
+        group: Option<String>,
+    },
+    /// Show a principal with its groups, its roles, and its credentials with their last use
     Show(PrincipalNameArg),
     /// Disable a principal permanently, so that all of its credentials are rejected
     Disable {
         /// Name or ID
         name: String,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
     /// Suspend another principal, so that its roles count only for approvals
     ///
@@ -57,16 +69,13 @@ pub enum PrincipalSubcommand {
     ///
     /// Under the preset dual-control, this needs approval. Any cluster-wide approver can request it, even a suspended one.
     Resume(PrincipalNameArg),
-    /// Show, set or clear a principal's home ring, into which its new keys go
-    ///
-    /// Vault and AWS clients cannot name a key ring when they create a key. If such a client has a role on only one
-    /// ring, make that ring its home ring. A principal has at most one home ring in each instance. Setting a home ring
-    /// grants no role.
+    /// Older form of `principal update --home-ring`
+    #[command(hide = true)]
     Home(home_ring::HomeRingArgs),
     /// Manage group membership
     #[command(subcommand)]
     Group(GroupMemberSubcommand),
-    /// Add, list and revoke the credentials with which a principal authenticates or signs
+    /// Add and revoke the credentials with which a principal authenticates or signs
     #[command(subcommand)]
     Credential(CredentialSubcommand),
 }
@@ -87,8 +96,6 @@ pub enum GroupMemberSubcommand {
     Remove {
         #[command(flatten)]
         membership: GroupMembershipArgs,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
 }
 
@@ -99,14 +106,13 @@ pub enum CredentialSubcommand {
     ///
     /// To give the principal a token, use `conclave token create`.
     Add(AddCredentialArgs),
-    /// List the credentials of a principal, tokens included, with their last use
+    /// Older form of `principal show`
+    #[command(hide = true)]
     List(PrincipalNameArg),
     /// Revoke a credential immediately
     Revoke {
-        /// ID of the credential, from `principal credential list`
+        /// ID of the credential, from `principal show`
         credential_id: String,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
 }
 
@@ -144,22 +150,26 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     let connect = || globals.client();
     let request_id = globals.request_id();
     let answer = match verb {
-        PrincipalSubcommand::List => return list(&connect()?).await,
+        PrincipalSubcommand::List { group } => return list(group.as_deref(), &connect()?).await,
         PrincipalSubcommand::Home(args) => {
             return home_ring::run(args, request_id, &connect()?).await;
         }
         PrincipalSubcommand::Prepare(args) => return public_credentials::prepare(&args),
         PrincipalSubcommand::Create(args) => {
-            create_principal::run(*args, request_id, &connect()?).await?
+            create_principal::run(*args, globals, &connect()?).await?
         }
-        PrincipalSubcommand::Update { name, email } => {
+        PrincipalSubcommand::Update { name, email: None, home_ring: ring, no_home_ring: clear } => {
+            let args = home_ring::HomeRingArgs { name, ring, clear };
+            return home_ring::run(args, request_id, &connect()?).await;
+        }
+        PrincipalSubcommand::Update { name, email: Some(email), .. } => {
             let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };
             connect()?.update_principal(request).await?
         }
-        PrincipalSubcommand::Show(args) => connect()?.get_principal(&args.name).await?,
-        PrincipalSubcommand::Disable { name, lockout } => {
+        PrincipalSubcommand::Show(args) => return show(&args.name, &connect()?).await,
+        PrincipalSubcommand::Disable { name } => {
             let request = v1::PrincipalRequest { request_id, principal: name };
-            lockout.change(&connect()?, request, Client::disable_principal).await?
+            connect()?.disable_principal(request).await?
         }
         PrincipalSubcommand::Suspend(PrincipalNameArg { name }) => {
             connect()?
@@ -182,19 +192,16 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
             let text = credentials.iter().map(credential_text).collect::<String>();
             return Ok(CommandOutput::new(json!({ "credentials": json }), text));
         }
-        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke {
-            credential_id,
-            lockout,
-        }) => {
+        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke { credential_id }) => {
             let request = v1::RevokeCredentialRequest { request_id, id: credential_id };
-            lockout.change(&connect()?, request, revoke).await?
+            revoke(&connect()?, request).await?
         }
         PrincipalSubcommand::Group(GroupMemberSubcommand::Add(args)) => {
             connect()?.add_to_group(group_request(request_id, args)).await?
         }
-        PrincipalSubcommand::Group(GroupMemberSubcommand::Remove { membership, lockout }) => {
+        PrincipalSubcommand::Group(GroupMemberSubcommand::Remove { membership }) => {
             let request = group_request(request_id, membership);
-            lockout.change(&connect()?, request, Client::remove_from_group).await?
+            connect()?.remove_from_group(request).await?
         }
     };
     let principal = answer.principal.unwrap_or_default();
@@ -254,8 +261,25 @@ pub(crate) async fn all(client: &Client) -> Result<Vec<v1::Principal>, conclave_
     pagination::all(page).await
 }
 
-async fn list(client: &Client) -> CliResult {
-    let principals = all(client).await?;
+async fn show(name: &str, client: &Client) -> CliResult {
+    let answer = client.get_principal(name).await?;
+    let principal = answer.principal.unwrap_or_default();
+    let mut held = client.list_bindings().await?;
+    held.retain(|binding| bindings::is_held_by(binding, &principal));
+
+    let roles: Value = held.iter().map(bindings::binding_json).collect();
+    let json = change_json!(answer, "principal": principal_json(&principal), "bindings": roles);
+    Ok(CommandOutput::new(json, principal_text(&principal) + &bindings::roles_text(&held)))
+}
+
+async fn list(group: Option<&str>, client: &Client) -> CliResult {
+    let mut principals = all(client).await?;
+    if let Some(group) = group {
+        let bare = group.strip_prefix("group:").unwrap_or(group);
+        principals
+            .retain(|principal| principal.groups.iter().any(|name| name == group || name == bare));
+    }
+
     let rows = principals.iter().map(|principal| {
         let state = state_text(principal);
         let credentials = principal.credentials.len().to_string();

@@ -1,16 +1,16 @@
 //! `conclave token …`.
 
-use super::certificate;
 use super::saved_secret::{self, SavedSecret};
+use super::{access_key, certificate};
 use crate::approvals;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::lockout::LockoutArgs;
+use crate::io::expiry::{Lifetime, parse_lifetime};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
-use crate::io::value_formats::{parse_duration, text_json, time_json, time_text};
+use crate::io::value_formats::{minute_or, parse_duration, text_json, time_json, time_text};
 use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CreateToken;
@@ -36,17 +36,18 @@ pub enum TokenSubcommand {
     List {
         /// Name or ID of a principal
         principal: Option<String>,
+        /// List only the access keys for the AWS KMS API, with their instances and accounts
+        #[arg(long, conflicts_with_all = ["limit", "cursor"])]
+        access_keys: bool,
         #[command(flatten)]
         page: PageArgs,
     },
-    /// Revoke a token immediately
+    /// Revoke a token or an access key immediately
     ///
     /// You need no role and no approval to revoke a token of your own.
     Revoke {
-        /// ID of the token; for a Vault login, its accessor
+        /// ID of the token or the access key; for a Vault login, its accessor
         token_id: String,
-        #[command(flatten)]
-        lockout: LockoutArgs,
     },
 }
 
@@ -55,9 +56,9 @@ pub enum TokenSubcommand {
 pub struct CreateArgs {
     /// Name or ID of the principal
     principal: String,
-    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days" [default: 30d, or --max-ttl if that is shorter]
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    ttl: Option<Duration>,
+    /// When the token expires: a duration such as 90d, or a time such as 2027-03-01 [default: 30d, or --max-ttl if that is shorter]
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime)]
+    ttl: Option<Lifetime>,
     /// Maximum total lifetime of the token, including all renewals [default: one year]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     max_ttl: Option<Duration>,
@@ -72,9 +73,9 @@ pub struct CreateArgs {
 /// Arguments of `token renew`.
 #[derive(Debug, Args)]
 pub struct RenewArgs {
-    /// New lifetime, counted from now, such as 30d, 12h, 1h30m or "90 days"
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
-    ttl: Duration,
+    /// When the new token expires: a duration such as 90d, or a time such as 2027-03-01
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime, default_value = "30d")]
+    ttl: Lifetime,
     /// File to write the renewed token to: either the --token-file, which keeps its owner and mode, or a new file (mode 0600)
     #[arg(long, value_name = "FILE")]
     token_out: PathBuf,
@@ -85,7 +86,10 @@ pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResul
     match verb {
         TokenSubcommand::Create(args) => create(args, globals, &client).await,
         TokenSubcommand::Renew(args) => renew(args, globals, &client).await,
-        TokenSubcommand::List { principal, page } => {
+        TokenSubcommand::List { principal, access_keys: true, .. } => {
+            access_key::list(principal, globals, &client).await
+        }
+        TokenSubcommand::List { principal, page, .. } => {
             let (tokens, next) = match page.wanted() {
                 Some((limit, cursor)) => {
                     let principal = principal.unwrap_or_default();
@@ -98,9 +102,9 @@ pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResul
             let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
             Ok(pagination::answer("tokens", &shown, list_text(&tokens), next))
         }
-        TokenSubcommand::Revoke { token_id, lockout } => {
+        TokenSubcommand::Revoke { token_id } => {
             let request = v1::RevokeTokenRequest { request_id: globals.request_id(), token_id };
-            let answer = lockout.change(&client, request, Client::revoke_token).await?;
+            let answer = client.revoke_token(request).await?;
             let token = answer.token.unwrap_or_default();
             Ok(answer_of(&token, None, answer.log_index, answer.replayed))
         }
@@ -115,7 +119,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 
     let is_wanted = |saved: &CreateToken| {
         saved.access_key.is_none()
-            && args.ttl.is_none_or(|ttl| ttl.as_secs() == saved.ttl_ms / 1_000)
+            && args.ttl.is_none_or(|ttl| ttl.repeats(saved.ttl_ms))
             && args.max_ttl == saved.max_ttl_ms.map(Duration::from_millis)
             && saved.bound_certificate.iter().flatten().eq(&bind_certificate_sha256)
     };
@@ -272,16 +276,12 @@ fn list_text(tokens: &[v1::Token]) -> String {
         [
             token.id.clone(),
             token.principal.clone(),
-            expiry(token),
-            last_use(token),
+            minute_or(token.expires_at, "never"),
+            minute_or(token.last_used_at, "none recorded"),
             revoked.to_owned(),
         ]
     });
     table::table(["ID", "PRINCIPAL", "EXPIRES", "LAST USED", ""], rows)
-}
-
-pub(super) fn last_use(token: &v1::Token) -> String {
-    time_text(token.last_used_at).unwrap_or_else(|| "none recorded".to_owned())
 }
 
 fn expiry(token: &v1::Token) -> String {

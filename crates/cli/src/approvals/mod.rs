@@ -18,6 +18,7 @@ use crate::io::key_file::KeyFile;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use crate::io::{pagination, table};
+use crate::options::narrowing::InstanceFilter;
 use crate::{instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
@@ -79,9 +80,6 @@ pub enum ApprovalSubcommand {
         /// Name of the key to use, if the file of --sign-key holds several
         #[arg(long, value_name = "NAME", requires = "sign_key")]
         select: Option<String>,
-        /// Do not ask for confirmation (implied without a terminal)
-        #[arg(long)]
-        yes: bool,
     },
     /// Reject a request, so that it can no longer be approved
     Reject(ApprovalIdArg),
@@ -130,7 +128,11 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
                     v1::ListApprovalsRequest { state: state.clone(), limit: 1_000, cursor };
                 client.list_approvals(request).await.map(|page| (page.approvals, page.next_cursor))
             };
-            let found = pagination::all(page).await?;
+            let mut found = pagination::all(page).await?;
+            if let Some(instance) = InstanceFilter::for_list(globals).await? {
+                found.retain(|request| instance.is(&request.instance));
+            }
+
             let requests: Vec<Value> = found.iter().map(request_json).collect();
             return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
@@ -153,12 +155,12 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             }
             answer
         }
-        ApprovalSubcommand::Approve { id, sign_key, passphrase_file, select, yes } => {
+        ApprovalSubcommand::Approve { id, sign_key, passphrase_file, select } => {
             let sign_key = sign_key.as_deref().map(|path| KeyFile {
                 select: Some(select.as_deref()),
                 ..KeyFile::new(path, passphrase_file.as_deref())
             });
-            approve(id, sign_key, yes, globals).await?
+            approve(id, sign_key, globals).await?
         }
         ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
         ApprovalSubcommand::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
@@ -215,12 +217,13 @@ async fn outcome(target: &str, client: &Client) -> Value {
 async fn approve(
     id: String,
     sign_key: Option<KeyFile<'_>>,
-    yes: bool,
     globals: &GlobalArgs,
 ) -> Result<v1::ApprovalAnswer, CliError> {
     let client = globals.client()?;
-    let question =
-        ConfirmationPrompt { yes: yes || !output::can_prompt(), command: "approval approve" };
+    let question = ConfirmationPrompt {
+        yes: globals.yes || !output::can_prompt(),
+        command: "approval approve",
+    };
     let signature = match sign_key {
         Some(file) => Some(sign(&client, &id, file, &question).await?),
         None if question.yes => None,

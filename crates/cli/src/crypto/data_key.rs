@@ -14,7 +14,7 @@ use crate::globals::GlobalArgs;
 use crate::io::input::AadArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file, is_stdout};
-use crate::io::table;
+use crate::io::{confirm, table};
 
 /// Maximum length of a data key in bytes (the API's limit).
 const MAX_BYTES: i64 = 64;
@@ -22,7 +22,7 @@ const MAX_BYTES: i64 = 64;
 /// Arguments of `data-key`.
 #[derive(Debug, Args)]
 pub struct DataKeyArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Length of the data key in bytes, 16 to 64
     #[arg(long, value_name = "N", default_value_t = 32,
@@ -61,6 +61,16 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
         .as_deref()
         .map(|path| OutputFile::create(path, OverwritePolicy::Replace))
         .transpose()?;
+
+    let has_content = |found: std::fs::Metadata| found.is_file() && found.len() > 0;
+    if !is_stdout(&args.wrapped_out) && args.wrapped_out.metadata().is_ok_and(has_content) {
+        let warning = format!(
+            "{} will be replaced. Without a copy of it, data encrypted with its data key can never be decrypted again.",
+            args.wrapped_out.display()
+        );
+        confirm::announce(&[warning], globals.yes).await?;
+    }
+
     let (answer, public_key) = match args.algorithm {
         None => (client.generate_data_key(&args.key, args.bytes, associated_data).await?, None),
         Some(algorithm) => {

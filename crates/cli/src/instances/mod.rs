@@ -13,6 +13,8 @@ use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
+const QUOTA_FLAGS: [&str; 2] = ["keys", "calls_per_second"];
+
 /// Verbs of `instance`. An instance is given by name or id.
 #[derive(Debug, Subcommand)]
 pub enum InstanceSubcommand {
@@ -30,13 +32,20 @@ pub enum InstanceSubcommand {
     List,
     /// Show an instance: its deletion policy and how many keys are in each state
     Show(NameArg),
-    /// Change the deletion policy that an instance's new keys get
+    /// Change an instance's quota, or the deletion policy that its new keys get
     ///
-    /// Give at least one option. Existing keys keep their policy; use `conclave key update` to change one of them. To
-    /// require several people for an action, use `conclave policy` instead.
-    Policy(SetDeletionPolicyArgs),
-    /// Limit an instance's number of keys and its request rate; requires the Administrator role
-    Quota(QuotaArgs),
+    /// Give at least one option. An Administrator sets the quota and a Manager the deletion policy, so one command changes
+    /// only one of the two. Existing keys keep their policy; use `conclave key update` to change one of them.
+    #[command(override_usage = "conclave instance update [OPTIONS] <NAME>")]
+    Update(UpdateArgs),
+    /// Older form of `instance update`
+    #[command(hide = true)]
+    #[command(override_usage = "conclave instance policy [OPTIONS] <NAME>")]
+    Policy(UpdateArgs),
+    /// Older form of `instance update`
+    #[command(hide = true)]
+    #[command(override_usage = "conclave instance quota [OPTIONS] <NAME>")]
+    Quota(UpdateArgs),
     /// Close an instance, in order to delete it with all its keys
     ///
     /// An Administrator runs this command, and a Manager approves it. The keys then stop working. You can reopen the
@@ -68,21 +77,10 @@ pub struct NameArg {
     name: String,
 }
 
-/// Arguments of `instance policy`.
+/// Arguments of `instance update`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
-#[command(override_usage = "conclave instance policy [OPTIONS] <NAME>")]
-pub struct SetDeletionPolicyArgs {
-    /// Name or ID
-    name: String,
-    #[command(flatten)]
-    policy: DeletionPolicyArgs,
-}
-
-/// Arguments of `instance quota`.
-#[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("limits").required(true).multiple(true).args(["keys", "calls_per_second"]))]
-pub struct QuotaArgs {
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(QUOTA_FLAGS).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
+pub struct UpdateArgs {
     /// Name or ID
     name: String,
     /// Maximum number of keys; a key counts until it is purged. 0 restores the default of 2000000
@@ -91,6 +89,8 @@ pub struct QuotaArgs {
     /// Maximum requests per second on each node; 0 for no limit
     #[arg(long, value_name = "N")]
     calls_per_second: Option<u32>,
+    #[command(flatten)]
+    policy: DeletionPolicyArgs,
 }
 
 /// Arguments of `instance delete` and `instance close`.
@@ -98,9 +98,6 @@ pub struct QuotaArgs {
 pub struct DeleteOrCloseArgs {
     /// Name or ID
     name: String,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
 pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliResult {
@@ -109,7 +106,7 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
     let answer = match verb {
         InstanceSubcommand::List => return list(&client).await,
         InstanceSubcommand::Delete(args) => {
-            args.confirm("instance delete", &client, render::delete_impact).await?;
+            args.confirm("instance delete", globals, &client, render::delete_impact).await?;
             let request = v1::InstanceRequest { request_id, instance: args.name };
             return Ok(deleted_answer("instance", &client.delete_instance(request).await?));
         }
@@ -126,31 +123,43 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
                 .await?
         }
         InstanceSubcommand::Close(args) => {
-            args.confirm("instance close", &client, render::close_impact).await?;
+            args.confirm("instance close", globals, &client, render::close_impact).await?;
             client.close_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
         InstanceSubcommand::Reopen(args) => {
             client.reopen_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
         InstanceSubcommand::Show(args) => client.get_instance(&args.name).await?,
-        InstanceSubcommand::Quota(QuotaArgs { name: instance, keys, calls_per_second }) => {
-            let request = v1::SetQuotaRequest { request_id, instance, keys, calls_per_second };
-            client.set_quota(request).await?
-        }
-        InstanceSubcommand::Policy(SetDeletionPolicyArgs { name, policy }) => {
-            let (instance, policy) = (name, policy.change());
-            client
-                .set_instance_policy(v1::SetInstancePolicyRequest {
-                    request_id,
-                    instance,
-                    policy,
-                    ..Default::default()
-                })
-                .await?
-        }
+        InstanceSubcommand::Update(args)
+        | InstanceSubcommand::Policy(args)
+        | InstanceSubcommand::Quota(args) => update(args, request_id, &client).await?,
     };
     let json = answer_json(&answer);
     Ok(CommandOutput::new(json, render::text(&answer.instance.unwrap_or_default())))
+}
+
+async fn update(
+    args: UpdateArgs,
+    request_id: String,
+    client: &Client,
+) -> Result<v1::InstanceAnswer, CliError> {
+    let UpdateArgs { name: instance, keys, calls_per_second, policy } = args;
+    let policy = policy.change();
+
+    if keys.is_none() && calls_per_second.is_none() {
+        let request =
+            v1::SetInstancePolicyRequest { request_id, instance, policy, ..Default::default() };
+        return Ok(client.set_instance_policy(request).await?);
+    }
+    if policy.is_some() {
+        return Err(CliError::usage(
+            "the quota and the deletion policy belong to different roles, and cannot change in one step",
+            "run the command once with --keys or --calls-per-second, and once with the other options",
+        ));
+    }
+    Ok(client
+        .set_quota(v1::SetQuotaRequest { request_id, instance, keys, calls_per_second })
+        .await?)
 }
 
 pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
@@ -188,13 +197,14 @@ impl DeleteOrCloseArgs {
     async fn confirm(
         &self,
         command: &str,
+        globals: &GlobalArgs,
         client: &Client,
         impact: fn(&v1::Instance) -> String,
     ) -> Result<(), CliError> {
-        let question = ConfirmationPrompt::new(self.yes, command)?;
+        let question = ConfirmationPrompt::new(globals.yes, command)?;
         let instance = match client.get_instance(&self.name).await {
             // The command itself reports the problem, or replays its earlier result.
-            Err(error) if self.yes && !error.is_unavailable() => return Ok(()),
+            Err(error) if globals.yes && !error.is_unavailable() => return Ok(()),
             answer => answer?.instance.unwrap_or_default(),
         };
 

@@ -1,15 +1,46 @@
-//! The confirmation prompt shown before a destructive command.
+//! The warnings and the question before a change that cannot be undone or locks somebody out.
+//!
+//! The node reports the consequences of any change, through [`announcing`]. A command has a [`ConfirmationPrompt`] of its own
+//! only if it can show more than the node does, or if scripts must pass `--yes`.
 
 use super::output::{CliResult, CommandOutput};
 use super::{output, prompt};
 use crate::error::CliError;
-use conclave_client::Error;
+use conclave_client::{Client, Consequences, Error};
+use conclave_core::feature_levels;
 use conclave_formats::text::{InputText, typed};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const QUESTION: &str = "Continue? Type yes: ";
+
+/// Whether the command has itself told the user what cannot be undone. A process runs one command.
+static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
+
+/// Returns a client that warns of the consequences of its changes, and asks first at a terminal unless `yes` is set.
+pub(crate) fn announcing(client: &Client, yes: bool) -> Client {
+    client.confirming_first(move |Consequences { irreversible, lockout, .. }| async move {
+        let irreversible = irreversible.filter(|_| !IS_ANNOUNCED.load(Ordering::Relaxed));
+        let warnings: Vec<String> = irreversible.into_iter().chain(lockout).collect();
+
+        warnings.is_empty() || announce(&warnings, yes).await.is_ok()
+    })
+}
+
+/// Prints `warnings`, and asks at a terminal unless `yes` is set. A script continues.
+pub(crate) async fn announce(warnings: &[String], yes: bool) -> Result<(), CliError> {
+    for warning in warnings {
+        output::warn(warning);
+    }
+    ConfirmationPrompt { yes, command: "the change" }.ask_if_attended(false).await
+}
+
+/// Notes that the command has shown all its irreversible effects, so that those from the node are not announced again.
+pub(crate) fn note_announced() {
+    IS_ANNOUNCED.store(true, Ordering::Relaxed);
+}
 
 /// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct ConfirmationPrompt<'a> {
@@ -32,7 +63,34 @@ impl<'a> ConfirmationPrompt<'a> {
             return Ok(());
         }
         output::note(impact);
-        self.check(prompt::line(QUESTION).await?)
+        self.check(prompt::line(QUESTION).await?).inspect(|()| note_announced())
+    }
+
+    /// Like [`Self::ask`], for a change that no node announces: with `--yes`, `impact` becomes a warning.
+    pub(crate) async fn ask_or_warn(&self, impact: &str) -> Result<(), CliError> {
+        if self.yes {
+            output::warn(impact.trim_start_matches("warning: "));
+        }
+        self.ask(impact).await
+    }
+
+    /// Like [`Self::ask`], for an irreversible change that can also lock somebody out. If all nodes report consequences,
+    /// the question waits for that report, so that the user answers once and knows of both.
+    pub(crate) async fn ask_with_lockouts(
+        &self,
+        impact: &str,
+        client: &Client,
+    ) -> Result<(), CliError> {
+        if self.yes {
+            return Ok(());
+        }
+
+        let cluster = client.status(None).await.ok().and_then(|status| status.cluster);
+        if cluster.is_none_or(|cluster| cluster.feature_level < feature_levels::CONFIRMATIONS) {
+            return self.ask(impact).await;
+        }
+        output::note(impact);
+        Ok(())
     }
 
     /// Asks only if a person can answer. If `stdin_has_data`, as after `age -d … |`, the controlling terminal is asked.
@@ -55,7 +113,7 @@ impl<'a> ConfirmationPrompt<'a> {
         if answer.is_some_and(|answer| answer.parse(is_yes).is_ok()) {
             return Ok(());
         }
-        Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was changed"))
+        Err(CliError::declined(self.command))
     }
 
     fn answerable(&self, terminal: bool) -> Result<(), CliError> {
@@ -79,12 +137,13 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
+    /// Shows `impact` and asks the user to confirm. With `--yes`, it only warns.
     ///
     /// # Errors
     /// The user declines, or there is no terminal.
     pub async fn ask(&self, impact: &str) -> Result<(), Error> {
-        let answer = async { ConfirmationPrompt::new(self.yes, self.command)?.ask(impact).await };
+        let answer =
+            async { ConfirmationPrompt::new(self.yes, self.command)?.ask_or_warn(impact).await };
         answer.await.map_err(|refusal| self.refusal.borrow_mut().insert(refusal).error().clone())
     }
 

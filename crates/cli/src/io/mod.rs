@@ -3,14 +3,15 @@
 pub(crate) mod blocking;
 pub(crate) mod choice;
 pub(crate) mod confirm;
+pub(crate) mod expiry;
 pub(crate) mod input;
 pub(crate) mod key_file;
-pub(crate) mod lockout;
 pub(crate) mod output;
 pub(crate) mod output_file;
 pub(crate) mod pagination;
 pub(crate) mod prompt;
 pub(crate) mod table;
 pub(crate) mod text_file;
+pub(crate) mod typed_options;
 pub(crate) mod unnamed_file;
 pub(crate) mod value_formats;

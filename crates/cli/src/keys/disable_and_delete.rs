@@ -10,11 +10,8 @@ use conclave_client::{Client, Error, Reason, v1};
 /// Arguments of the key commands that ask for confirmation.
 #[derive(Debug, Args)]
 pub struct KeyConfirmationArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     pub(super) key: String,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    pub(super) yes: bool,
 }
 
 /// Arguments of `key delete`.
@@ -51,8 +48,8 @@ impl KeyConfirmationArgs {
         text: impl Fn(&v1::Key, &v1::ImpactAnswer) -> String,
     ) -> Result<v1::KeyRequest, CliError> {
         let request = v1::KeyRequest { request_id: globals.request_id(), key: self.key.clone() };
-        let question = ConfirmationPrompt::new(self.yes, command)?;
-        if self.yes {
+        let question = ConfirmationPrompt::new(globals.yes, command)?;
+        if globals.yes {
             return Ok(request);
         }
         let shown = match self.look(client).await {

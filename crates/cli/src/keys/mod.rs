@@ -1,7 +1,7 @@
 //! `conclave key …`.
 
+mod alias;
 mod bulk;
-mod cache_holders;
 mod certificate;
 mod change_summary;
 mod create;
@@ -14,16 +14,18 @@ mod impact_summary;
 pub(crate) mod import_export;
 mod import_material;
 mod json;
+mod label_filter;
 mod list;
 pub(crate) mod lookup;
 mod object;
-mod policy;
 mod publication;
 mod registration;
+mod settings;
 mod state_names;
 mod text;
-mod update;
+mod trim;
 mod usage;
+mod version;
 
 use crate::crypto::certificate::{CsrArgs, csr};
 use crate::crypto::{jwt, public_key};
@@ -33,8 +35,8 @@ use crate::io::output::{CliResult, CommandOutput};
 use bulk::BulkChange;
 use change_summary::KeyChange;
 use clap::{Args, Subcommand};
-use conclave_client::{Client, v1};
-use serde_json::json;
+use conclave_client::v1;
+use version::VersionSubcommand;
 
 pub(crate) use bulk::interruption;
 pub(crate) use impact::impact_json;
@@ -53,9 +55,10 @@ pub enum KeySubcommand {
     Import(import_export::ImportArgs),
     /// Write the key material of an exportable key to a file
     Export(import_export::ExportArgs),
-    /// Get the public key of a key pair
+    /// Get the public key of a key pair, or its JSON Web Key set (JWKS)
     PublicKey(public_key::PublicKeyArgs),
-    /// Print the JSON Web Key set with the usable versions of a signing key
+    /// Older form of `key public-key --format jwks`
+    #[command(hide = true)]
     Jwks(jwt::JwksArgs),
     /// Create a certificate signing request (CSR) for a signing key
     ///
@@ -68,7 +71,11 @@ pub enum KeySubcommand {
     List(list::ListArgs),
     /// Show a key
     Show(KeyArg),
-    /// Show the versions of a key
+    /// List, enable and disable the versions of a key
+    #[command(subcommand)]
+    Version(VersionSubcommand),
+    /// Older form of `key version list`
+    #[command(hide = true)]
     Versions(KeyArg),
     /// Show the changes to a key, including attempts that were refused
     History(KeyArg),
@@ -83,28 +90,34 @@ pub enum KeySubcommand {
     Enable(bulk::EnableArgs),
     /// Disable one or many keys, so that no node uses them
     Disable(bulk::KeySelection),
-    /// Enable a disabled version of a key
-    VersionEnable(update::ToggleVersionArgs),
-    /// Disable one version of a key; the primary version cannot be disabled
-    VersionDisable(update::ToggleVersionArgs),
-    /// Change the description, labels or key ring of a key
+    /// Older form of `key version enable`
+    #[command(hide = true)]
+    VersionEnable(version::VersionArgs),
+    /// Older form of `key version disable`
+    #[command(hide = true)]
+    VersionDisable(version::VersionArgs),
+    /// Remove the oldest versions of a key
     ///
-    /// Give at least one option.
-    Update(update::UpdateArgs),
+    /// The versions stop working immediately, so rewrap their ciphertexts first. They are erased after the key's grace
+    /// period and restore window, by default 33 days. Until then, you can cancel the trim.
+    Trim(trim::TrimArgs),
+    /// Change the settings of a key, such as its labels, rotation, limits or expiry
+    ///
+    /// Give one or more options. All changes take effect or none does, and they share one approval request. `conclave key
+    /// show` prints the current settings.
+    #[command(group = settings::any_setting(), override_usage = "conclave key update [OPTIONS] <KEY>")]
+    Update(Box<settings::SettingsArgs>),
     /// Add or remove aliases of a key
     #[command(subcommand)]
-    Alias(update::AliasSubcommand),
-    /// Set the rotation, publication, limits, expiry or deletion periods of one key
-    ///
-    /// Give at least one option that changes a setting. To set the deletion periods of an instance's future keys, use
-    /// `conclave instance policy`. To require several people for an action, use `conclave policy`; --dual-auth is a
-    /// shortcut for the deletion of this key.
-    Policy(policy::PolicyArgs),
+    Alias(alias::AliasSubcommand),
+    /// Change the settings of a key as `key update` does, or show them if no option is given
+    #[command(hide = true)]
+    Policy(Box<settings::SettingsArgs>),
     /// Record that a resource depends on a key, which blocks the key's deletion
     ///
     /// Registering the same resource again changes its registration.
     Register {
-        /// Key ID (UUID) or alias
+        /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
         /// Identifier of the resource, such as a URI, ARN or CRN; 1 to 512 bytes
         resource: String,
@@ -118,7 +131,7 @@ pub enum KeySubcommand {
     },
     /// Remove the registration of a resource
     Unregister {
-        /// Key ID (UUID) or alias
+        /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
         /// Identifier of the resource, as it was registered
         resource: String,
@@ -140,10 +153,8 @@ pub enum KeySubcommand {
     /// Only a record that the key's ID was used (a tombstone) remains. Requires the KeyPurge role. By default, a key
     /// can be purged four hours after its destruction.
     Purge(disable_and_delete::KeyConfirmationArgs),
-    /// Show which nodes have erased a purged key from their files
-    ///
-    /// Each node signs a receipt for the erasure. The command also covers old versions that were removed (trimmed) from
-    /// a key.
+    /// Older form of `erasure show`
+    #[command(hide = true)]
     Erasure {
         /// Key ID (UUID) or alias; a purged key has no alias
         key: String,
@@ -155,25 +166,18 @@ pub enum KeySubcommand {
 /// The key that a command acts on.
 #[derive(Debug, Args)]
 pub struct KeyArg {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
 }
 
 pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request = |arg: KeyArg| v1::KeyRequest { request_id: globals.request_id(), key: arg.key };
-    let set_enabled = |update::ToggleVersionArgs { key, version }, enabled| {
-        let request_id = globals.request_id();
-        client.set_version_enabled(v1::SetVersionEnabledRequest {
-            request_id,
-            key,
-            version,
-            enabled,
-        })
-    };
     let (change, answer) = match verb {
         KeySubcommand::List(args) => return list::run(args, &client).await,
-        KeySubcommand::Versions(arg) => return versions(&arg.key, &client).await,
+        KeySubcommand::Version(VersionSubcommand::List(arg)) | KeySubcommand::Versions(arg) => {
+            return version::list(&arg.key, &client).await;
+        }
         KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
         KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
         KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
@@ -212,21 +216,25 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             let Some(key) = args.key else {
                 return bulk::run(BulkChange::Disable, &args, globals, &client).await;
             };
-            let args = disable_and_delete::KeyConfirmationArgs { key, yes: args.yes };
+            let args = disable_and_delete::KeyConfirmationArgs { key };
             let request = args.confirm("key disable", globals, &client, impact_summary::disable);
             (KeyChange::Disabled, client.disable_key(request.await?).await?)
         }
-        KeySubcommand::VersionEnable(args) => {
-            (KeyChange::VersionEnabled(args.version), set_enabled(args, true).await?)
+        KeySubcommand::Version(VersionSubcommand::Enable(args))
+        | KeySubcommand::VersionEnable(args) => {
+            return version::set_enabled(args, true, globals, &client).await;
         }
-        KeySubcommand::VersionDisable(args) => {
-            (KeyChange::VersionDisabled(args.version), set_enabled(args, false).await?)
+        KeySubcommand::Version(VersionSubcommand::Disable(args))
+        | KeySubcommand::VersionDisable(args) => {
+            return version::set_enabled(args, false, globals, &client).await;
         }
-        KeySubcommand::Update(args) => (KeyChange::Updated, args.send(globals, &client).await?),
+        KeySubcommand::Update(args) | KeySubcommand::Policy(args) => {
+            return settings::run(*args, globals, &client).await;
+        }
         KeySubcommand::Alias(verb) => {
-            (KeyChange::AliasesChanged, update::alias(verb, globals, &client).await?)
+            (KeyChange::AliasesChanged, alias::alias(verb, globals, &client).await?)
         }
-        KeySubcommand::Policy(args) => return policy::run(args, globals, &client).await,
+        KeySubcommand::Trim(args) => return trim::run(args, globals, &client).await,
         KeySubcommand::Register { key, resource, description, prevent_deletion } => {
             let request_id = globals.request_id();
             let change = KeyChange::Registered { resource: resource.clone(), prevent_deletion };
@@ -278,11 +286,6 @@ fn change_output(change: &KeyChange, answer: &v1::KeyAnswer) -> CommandOutput {
 
 pub(crate) fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {
     CommandOutput::new(answer_json(answer), text::answer(answer))
-}
-
-async fn versions(key: &str, client: &Client) -> CliResult {
-    let key = client.get_key(key).await?.key.unwrap_or_default();
-    Ok(CommandOutput::new(json!({ "versions": json::versions(&key) }), text::versions(&key)))
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use crate::io::value_formats::{time_json, time_or_empty};
 use conclave_client::{Error, Reason, v1};
 use serde_json::json;
 
-pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt::new(yes, "operator accept-time")?;
+pub(super) async fn accept(globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(globals.yes, "operator accept-time")?;
     let client = globals.client()?;
     let status = client.status(None).await?;
     if status.short_form {

@@ -33,18 +33,13 @@ pub enum AutoUnsealSubcommand {
     /// A threshold of custodians must run the same command within one hour. Your share signs the vote on this machine
     /// and is not sent.
     Enable(EnableArgs),
-    /// Show whether auto-unseal is enabled, and which nodes can unseal themselves
-    ///
-    /// The output also shows the custodians' votes, and when each node last checked its device.
+    /// Older form of `operator status`
+    #[command(hide = true)]
     Status,
     /// Turn auto-unseal off, so that a restarted node needs custodians again
     ///
     /// Every node erases the keys that it stored for auto-unseal. Requires the Administrator role.
-    Disable {
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
-    },
+    Disable,
 }
 
 /// Arguments of `auto-unseal enable`.
@@ -85,7 +80,7 @@ pub(super) async fn run(
     match verb {
         AutoUnsealSubcommand::Enable(args) => enable(args, globals, offline).await,
         AutoUnsealSubcommand::Status => Ok(report(&globals.client()?.status(None).await?, None)),
-        AutoUnsealSubcommand::Disable { yes } => disable(yes, globals).await,
+        AutoUnsealSubcommand::Disable => disable(globals).await,
     }
 }
 
@@ -112,7 +107,7 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
     if let Some(present) = &replaced {
         output::note(&format!(
             "This replaces {present}: the deciding vote erases the keys that the nodes have stored under it. Restart no \
-             node until `conclave operator auto-unseal status` shows it as ready."
+             node until `conclave operator status auto-unseal` shows it as ready."
         ));
     }
     let request = v1::VoteAutoUnsealRequest {
@@ -178,8 +173,8 @@ fn warn_about(trial: &v1::DeviceTrial) {
     }
 }
 
-async fn disable(yes: bool, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt::new(yes, "operator auto-unseal disable")?;
+async fn disable(globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(globals.yes, "operator auto-unseal disable")?;
     let client = globals.client()?;
     let impact = "Every node will erase its stored keys. After a restart, only a threshold of shares will unseal \
          the cluster, so first check that the custodians still have theirs: conclave operator drill";
@@ -203,7 +198,7 @@ fn report(status: &v1::StatusAnswer, trials: Option<&[v1::DeviceTrial]>) -> Comm
         }
         if status.short_form {
             lines.push(
-                "next: check the nodes, with a token: conclave operator auto-unseal status"
+                "next: check the nodes, with a token: conclave operator status auto-unseal"
                     .to_owned(),
             );
         }

@@ -17,9 +17,6 @@ use serde_json::{Value, json};
 pub struct RevokeArgs {
     /// Certificate to revoke (PEM file)
     file: PathBuf,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
 /// Reloads the certificates one node at a time and stops at the first failure, so later nodes keep theirs.
@@ -53,24 +50,26 @@ async fn device_check(client: &Client, answer: &v1::ReloadAnswer) -> Option<(Str
     {
         return Some(describe_node(&status, node));
     }
-    let text = "checking; see the result with: conclave operator auto-unseal status";
+    let text = "checking; see the result with: conclave operator status auto-unseal";
     Some((text.to_owned(), json!({"id": answer.node, "state": "checking"})))
 }
 
 pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt::new(args.yes, "operator revoke-certificate")?;
+    let question = ConfirmationPrompt::new(globals.yes, "operator revoke-certificate")?;
     let certificate = certificate::read(&args.file)?;
     let whose = certificate.names.join(", ");
     let impact = format!(
         "The certificate of {whose} will be revoked permanently, including on open connections."
     );
-    question.ask(&impact).await?;
+    let client = globals.client()?;
+    question.ask_with_lockouts(&impact, &client).await?;
+
     let request = v1::RevokeCertificateRequest {
         request_id: globals.request_id(),
         sha256: certificate.key_sha256,
         expires_at: Some(prost_types::Timestamp { seconds: certificate.ends_s, nanos: 0 }),
     };
-    let answer = globals.client()?.revoke_certificate(request).await?;
+    let answer = client.revoke_certificate(request).await?;
     let json = change_json!(answer);
     Ok(CommandOutput::new(json, format!("revoked the certificate of {whose}")))
 }

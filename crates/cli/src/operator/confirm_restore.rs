@@ -8,8 +8,8 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 
-pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt::new(yes, "operator confirm-restore")?;
+pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(globals.yes, "operator confirm-restore")?;
     let client = globals.client()?;
     let alarms = client.status(None).await?.cluster.unwrap_or_default().alarms;
     let waiting = alarms.iter().find(|alarm| alarm.kind == AlarmKind::RestoreUnconfirmed.as_str());

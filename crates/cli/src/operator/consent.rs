@@ -19,9 +19,6 @@ use serde_json::{Value, json};
 pub struct ConsentArgs {
     #[command(flatten)]
     pub(super) shares: ShareInputArgs,
-    /// Do not ask to confirm an override or a rekey's custodians (implied without a terminal)
-    #[arg(long)]
-    yes: bool,
 }
 
 /// What a custodian's share will say about a ceremony.
@@ -49,8 +46,13 @@ impl ConsentArgs {
                 let is_excluded = excluded.contains(&share.header().index.into());
                 let review =
                     if is_excluded { None } else { custodian.review(&share, subject).await? };
-                self.confirm(decision, review.as_ref(), custodian.shows_new_holders(subject))
-                    .await?;
+                self.confirm(
+                    custodian,
+                    decision,
+                    review.as_ref(),
+                    custodian.shows_new_holders(subject),
+                )
+                .await?;
                 has_agreed = true;
             }
             submit(share).await
@@ -63,6 +65,7 @@ impl ConsentArgs {
     /// ceremony before entering the share, because scripts for earlier releases expect no question.
     pub(super) async fn confirm(
         &self,
+        custodian: &CustodianClient,
         decision: Decision,
         review: Option<&v1::CeremonyReview>,
         shows_holders: bool,
@@ -78,7 +81,7 @@ impl ConsentArgs {
             return Ok(());
         }
 
-        let question = ConfirmationPrompt { yes: self.yes, command: "the use of your share" };
+        let question = ConfirmationPrompt { yes: custodian.yes, command: "the use of your share" };
         question.ask_if_attended(self.shares.reads_stdin()).await
     }
 }

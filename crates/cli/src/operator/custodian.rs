@@ -31,6 +31,8 @@ type MessageBuilder<'a> = dyn Fn(KeyspaceId, ShareProofChallenge) -> Vec<u8> + '
 /// The client of a custodian (a share holder), who needs no credentials and signs locally with the share.
 pub(super) struct CustodianClient {
     pub(super) client: Client,
+    /// `--yes` was given.
+    pub(super) yes: bool,
     offline: OfflineRunner,
     /// The last review, with the names that the public status lacks.
     reviewed: RefCell<v1::ReviewCeremonyAnswer>,
@@ -38,7 +40,8 @@ pub(super) struct CustodianClient {
 
 impl CustodianClient {
     pub(super) fn new(globals: &GlobalArgs, offline: OfflineRunner) -> Result<Self, CliError> {
-        Ok(Self { client: globals.client_without_login()?, offline, reviewed: RefCell::default() })
+        let client = globals.client_without_login()?;
+        Ok(Self { client, yes: globals.yes, offline, reviewed: RefCell::default() })
     }
 
     /// Returns the seal status. After a review, it has the custodians' names.

@@ -36,9 +36,8 @@ pub enum RecoverSubcommand {
     /// The command first shows what the recovery will do, who asked for it and why, and what cannot be undone.
     /// The recovery takes effect 24 hours after a threshold of custodians have signed. Your share is not sent.
     Prove(ProveShareArgs),
-    /// Show the recoveries in progress
-    ///
-    /// With your share, the command also shows what a recovery will do and why. This does not count as a signature.
+    /// Older form of `operator status`
+    #[command(hide = true)]
     Status(StatusArgs),
     /// Stop a recovery before it takes effect
     ///
@@ -81,7 +80,7 @@ pub struct ProveShareArgs {
     given: ConsentArgs,
 }
 
-/// Arguments of `recover status`.
+/// Arguments of `operator status recover`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     /// Prove your share to see the details of a recovery; --share-file and --id imply this
@@ -93,6 +92,12 @@ pub struct StatusArgs {
     /// File with your share, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     share_file: Option<PathBuf>,
+}
+
+impl StatusArgs {
+    pub(super) fn offers_share(&self) -> bool {
+        self.with_share || self.id.is_some() || self.share_file.is_some()
+    }
 }
 
 /// Arguments of `recover stop`.
@@ -136,7 +141,7 @@ pub(super) async fn run(
 
     if is_status
         && custodian.last_review().is_none()
-        && let Ok(authenticated) = globals.client()
+        && let Some(authenticated) = globals.optional_client()
     {
         custodian.learn_names(&authenticated).await;
     }
@@ -153,7 +158,7 @@ pub(super) async fn run(
 
 /// Describes a recovery, if the custodian offers a share.
 async fn details(custodian: &CustodianClient, args: StatusArgs) -> Result<String, CliError> {
-    if !args.with_share && args.id.is_none() && args.share_file.is_none() {
+    if !args.offers_share() {
         return Ok(String::new());
     }
 
@@ -168,7 +173,7 @@ async fn start(
     args: &StartArgs,
     globals: &GlobalArgs,
 ) -> Result<(serde_json::Value, String), CliError> {
-    let appointment = args.appointment.read()?;
+    let appointment = args.appointment.read(globals)?;
     let (goal, token) = match (&appointment, args.approval) {
         (Some(new), _) => {
             output::note(&format!("After this recovery, {}", appointment::to_text(new)));
@@ -203,7 +208,7 @@ async fn start(
             ..Default::default()
         })
     };
-    args.given.confirm(Decision::Agree, review.as_ref(), false).await?;
+    args.given.confirm(custodian, Decision::Agree, review.as_ref(), false).await?;
 
     match appointment {
         Some(new) => {

@@ -32,15 +32,20 @@ pub enum MembersSubcommand {
         #[arg(long)]
         force: bool,
     },
-    /// Record in which site, such as a data center, a node stands
+    /// Record in which site, such as a data center, a node stands, or which site should have the leader
     Site {
         /// Node ID
-        #[arg(value_name = "NODE")]
-        node: u32,
-        /// Name of the site, or "" for none
-        name: String,
+        #[arg(value_name = "NODE", required_unless_present = "prefer")]
+        node: Option<u32>,
+        /// Name of the node's site, or "" for none
+        #[arg(required_unless_present = "prefer")]
+        name: Option<String>,
+        /// Keep the leader in this site while that is healthy; "" for none
+        #[arg(long, value_name = "NAME", conflicts_with_all = ["node", "name"])]
+        prefer: Option<String>,
     },
-    /// Keep the leader in this site while that is healthy
+    /// Older form of `operator members site --prefer`
+    #[command(hide = true)]
     Prefer {
         /// Name of the site, or "" for none
         name: String,
@@ -59,9 +64,6 @@ pub enum MembersSubcommand {
         /// Node ID
         #[arg(value_name = "NODE")]
         node: u32,
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
         /// Make the change even if the loss of a site would then do more harm
         #[arg(long)]
         force: bool,
@@ -96,37 +98,25 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
         MembersSubcommand::Demote { node, force } => {
             change(node, v1::MemberChange::Learner, force, globals, &client).await
         }
-        MembersSubcommand::Site { node, name } => {
-            sites(
-                client
-                    .set_site(v1::SetSiteRequest {
-                        request_id: globals.request_id(),
-                        node,
-                        site: name,
-                    })
-                    .await?,
-                &client,
-            )
-            .await
+        MembersSubcommand::Site { node, name, prefer: None } => {
+            let request = v1::SetSiteRequest {
+                request_id: globals.request_id(),
+                node: node.unwrap_or_default(),
+                site: name.unwrap_or_default(),
+            };
+            sites(client.set_site(request).await?, &client).await
         }
-        MembersSubcommand::Prefer { name } => {
-            sites(
-                client
-                    .prefer_site(v1::PreferSiteRequest {
-                        request_id: globals.request_id(),
-                        site: name,
-                    })
-                    .await?,
-                &client,
-            )
-            .await
+        MembersSubcommand::Site { prefer: Some(site), .. }
+        | MembersSubcommand::Prefer { name: site } => {
+            let request = v1::PreferSiteRequest { request_id: globals.request_id(), site };
+            sites(client.prefer_site(request).await?, &client).await
         }
         MembersSubcommand::Promote(args) => promote_members::run(args, globals, &client).await,
         MembersSubcommand::ClearClaim { claim } => {
             super::clear_claim::run(claim, globals, &client).await
         }
-        MembersSubcommand::Remove { node, yes, force } => {
-            let question = ConfirmationPrompt::new(yes, "operator members remove")?;
+        MembersSubcommand::Remove { node, force } => {
+            let question = ConfirmationPrompt::new(globals.yes, "operator members remove")?;
             question
                 .ask(&format!(
                     "Node {node} will be removed permanently. Its certificates will be rejected, and its node ID \

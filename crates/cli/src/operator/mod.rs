@@ -5,6 +5,7 @@ mod add_members;
 pub(crate) mod appointment;
 mod assess;
 mod auto_unseal;
+mod ceremony_status;
 mod certificates;
 mod clear_claim;
 mod confirm_restore;
@@ -68,13 +69,13 @@ pub enum OperatorSubcommand {
     ///
     /// A rekey can also change the custodians and the threshold. Keys and ciphertexts do not change, and the cluster
     /// keeps serving. An Administrator runs `start`, a threshold of old custodians run `share`, and every new custodian
-    /// runs `prove`.
+    /// runs `prove`. `conclave operator status rekey` shows the progress.
     #[command(subcommand)]
     Rekey(rekey_and_rotate::RekeySubcommand),
     /// Replace the wrapping key, which encrypts all stored key material
     ///
     /// Shares, keys and ciphertexts do not change, and the cluster keeps serving. An Administrator runs `start`, and
-    /// then a threshold of custodians run `share`.
+    /// then a threshold of custodians run `share`. `conclave operator status rotate-wrapping-key` shows the progress.
     #[command(subcommand)]
     RotateWrappingKey(rekey_and_rotate::RotateWrappingKeySubcommand),
     /// Regain access with shares when an Administrator or an approver is gone
@@ -83,14 +84,14 @@ pub enum OperatorSubcommand {
     /// hours later, unless it is stopped. To restore a backup, use `conclave operator snapshot restore` instead.
     #[command(subcommand)]
     Recover(custodian_recovery::RecoverSubcommand),
+    /// Show the progress of a ceremony, and its next step
+    ///
+    /// `conclave status` shows the health of the cluster, and whether it is sealed.
+    Status(ceremony_status::CeremonyStatusArgs),
     /// Seal the cluster in an emergency: every node erases all keys from memory
     ///
     /// No key can be used until the custodians unseal the cluster. Requires the Administrator role.
-    Seal {
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
-    },
+    Seal,
     /// List, add, promote and remove cluster members, or transfer leadership
     #[command(subcommand)]
     Members(members::MembersSubcommand),
@@ -135,21 +136,13 @@ pub enum OperatorSubcommand {
     /// Cluster time decides when keys expire, rotate and are destroyed. It does not follow a large jump of the clocks,
     /// and the alarm time_held is raised instead. Accepting the jump destroys every key that is due by the new time. An
     /// Administrator runs this command, and a cluster-wide Manager approves it.
-    AcceptTime {
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
-    },
+    AcceptTime,
     /// Let deletions continue after a backup was restored or the quorum recovered
     ///
     /// Until you confirm, the cluster does not erase or purge the keys that were already destroyed, or the instances
     /// that were already closed. Confirming destroys nothing immediately: the period in which you can restore each key
     /// or reopen each instance starts again. Requires the Administrator role.
-    ConfirmRestore {
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
-    },
+    ConfirmRestore,
 }
 
 pub(crate) async fn run(
@@ -161,25 +154,28 @@ pub(crate) async fn run(
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
         OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
         OperatorSubcommand::AutoUnseal(verb) => auto_unseal::run(verb, globals, offline).await,
+        OperatorSubcommand::Status(args) => ceremony_status::run(args, globals, offline).await,
         OperatorSubcommand::Drill(args) => site_drill::run(args, globals, offline).await,
         OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
         OperatorSubcommand::RotateWrappingKey(verb) => {
             rekey_and_rotate::rotate(verb, globals, offline).await
         }
         OperatorSubcommand::Recover(verb) => custodian_recovery::run(verb, globals, offline).await,
-        OperatorSubcommand::Seal { yes } => seal::run(yes, globals).await,
+        OperatorSubcommand::Seal => seal::run(globals).await,
         OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
-        OperatorSubcommand::RecoverQuorum(args) => recover_quorum::recover(args, offline).await,
-        OperatorSubcommand::Retire(args) => recover_quorum::retire(args, offline).await,
+        OperatorSubcommand::RecoverQuorum(args) => {
+            recover_quorum::recover(args, globals, offline).await
+        }
+        OperatorSubcommand::Retire(args) => recover_quorum::retire(args, globals, offline).await,
         OperatorSubcommand::Assess(args) => assess::run(args, offline).await,
-        OperatorSubcommand::Rejoin(args) => rejoin::run(args, offline).await,
+        OperatorSubcommand::Rejoin(args) => rejoin::run(args, globals, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Upcoming(args) => upcoming::run(&args, globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
         OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
-        OperatorSubcommand::AcceptTime { yes } => accept_clock_jump::accept(yes, globals).await,
-        OperatorSubcommand::ConfirmRestore { yes } => confirm_restore::run(yes, globals).await,
+        OperatorSubcommand::AcceptTime => accept_clock_jump::accept(globals).await,
+        OperatorSubcommand::ConfirmRestore => confirm_restore::run(globals).await,
     }
 }
 
@@ -200,6 +196,7 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "run `conclave operator recover-quorum` again before starting the node",
         ),
         OperatorSubcommand::AutoUnseal(auto_unseal::AutoUnsealSubcommand::Enable(_))
+        | OperatorSubcommand::Status(_)
         | OperatorSubcommand::Rekey(_)
         | OperatorSubcommand::RotateWrappingKey(_)
         | OperatorSubcommand::Recover(_) => (
@@ -220,7 +217,7 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "interrupted; the drill may not have been recorded",
             "run `conclave operator drill` again",
         ),
-        OperatorSubcommand::Seal { .. }
+        OperatorSubcommand::Seal
         | OperatorSubcommand::AutoUnseal(_)
         | OperatorSubcommand::Snapshot(_)
         | OperatorSubcommand::Members(_)
@@ -229,8 +226,8 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
         | OperatorSubcommand::Upcoming(_)
         | OperatorSubcommand::Reload
         | OperatorSubcommand::RevokeCertificate(_)
-        | OperatorSubcommand::ConfirmRestore { .. }
-        | OperatorSubcommand::AcceptTime { .. } => return None,
+        | OperatorSubcommand::ConfirmRestore
+        | OperatorSubcommand::AcceptTime => return None,
     };
     Some(Error::new(Reason::Interrupted, message, next))
 }

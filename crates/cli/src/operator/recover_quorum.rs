@@ -3,6 +3,7 @@
 use super::node_files::NodeFilesArgs;
 use super::offsite::{OffsiteArgs, StorageArgs};
 use crate::error::CliError;
+use crate::globals::GlobalArgs;
 use crate::io::output::CliResult;
 use crate::offline::{
     Confirmation, OfflineRunner, OfflineTask, QuorumRecovery, RecoveryOptions, Retirement,
@@ -49,9 +50,6 @@ pub struct RecoverQuorumArgs {
     /// Give the directory this node ID, to recover from a copy of a witness's data
     #[arg(long, value_name = "NODE", value_parser = clap::value_parser!(u32).range(1..))]
     as_node: Option<u32>,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
 /// Arguments of `operator retire`.
@@ -73,12 +71,13 @@ pub struct RetireArgs {
     /// Only practice, on a copy of the directory: isolate the node, and print a record that no real promotion accepts
     #[arg(long)]
     rehearsal: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
-pub(super) async fn recover(args: RecoverQuorumArgs, offline: OfflineRunner) -> CliResult {
+pub(super) async fn recover(
+    args: RecoverQuorumArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     let node = args.node.resolve(args.bucket, &args.offsite.storage, offline).await?;
     if !args.retired.is_empty()
         && node.bucket.is_none()
@@ -98,7 +97,7 @@ pub(super) async fn recover(args: RecoverQuorumArgs, offline: OfflineRunner) -> 
         ));
     }
 
-    let confirmation = Confirmation::answerable(args.yes, "operator recover-quorum")?;
+    let confirmation = Confirmation::answerable(globals.yes, "operator recover-quorum")?;
     let asked = QuorumRecovery {
         node,
         may_stop: args.stop,
@@ -117,8 +116,12 @@ pub(super) async fn recover(args: RecoverQuorumArgs, offline: OfflineRunner) -> 
     confirmation.output(offline(OfflineTask::RecoverQuorum(asked)).await)
 }
 
-pub(super) async fn retire(args: RetireArgs, offline: OfflineRunner) -> CliResult {
-    let confirmation = Confirmation::answerable(args.yes, "operator retire")?;
+pub(super) async fn retire(
+    args: RetireArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let confirmation = Confirmation::answerable(globals.yes, "operator retire")?;
     let asked = Retirement {
         node: args.node.resolve(args.bucket, &args.storage, offline).await?,
         may_stop: args.stop,

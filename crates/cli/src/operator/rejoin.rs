@@ -1,5 +1,6 @@
 //! `conclave operator rejoin`.
 
+use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::{OfflineRunner, OfflineTask, Rejoin};
@@ -24,12 +25,13 @@ pub struct RejoinArgs {
     /// Set the data aside although it holds changes that the token's cluster lacks
     #[arg(long)]
     accept_data_loss: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
-pub(super) async fn run(args: RejoinArgs, offline: OfflineRunner) -> CliResult {
+pub(super) async fn run(
+    args: RejoinArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     let request = Rejoin {
         config: args.config,
         token_file: args.join_token_file,
@@ -40,7 +42,7 @@ pub(super) async fn run(args: RejoinArgs, offline: OfflineRunner) -> CliResult {
 
     let (_, impact) = offline(OfflineTask::CheckRejoin(request.clone())).await?;
     if !impact.is_empty() {
-        ConfirmationPrompt::new(args.yes, "operator rejoin")?.ask(&impact).await?;
+        ConfirmationPrompt::new(globals.yes, "operator rejoin")?.ask_or_warn(&impact).await?;
     }
 
     let (json, text) = offline(OfflineTask::Rejoin(request)).await?;

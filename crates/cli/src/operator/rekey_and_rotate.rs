@@ -38,7 +38,7 @@ pub enum RekeySubcommand {
     Start(StartRekeyArgs),
     /// Submit your old share to the rekey
     ///
-    /// Check the new threshold and recipients with `conclave operator rekey status` first. The custodian who submits
+    /// Check the new threshold and recipients with `conclave operator status rekey` first. The custodian who submits
     /// the last required share receives all new shares, and passes each one to its owner.
     Share(SubmitRekeyShareArgs),
     /// Prove that you have received your new share
@@ -51,7 +51,8 @@ pub enum RekeySubcommand {
     /// At least a threshold of the new shares must have been proved. An Administrator runs this command, and a Manager
     /// approves it.
     Finish,
-    /// Show the ceremony's progress and the next step
+    /// Older form of `operator status`
+    #[command(hide = true)]
     Status(StatusArgs),
     /// Cancel the rekey; the old shares remain valid
     ///
@@ -71,7 +72,8 @@ pub enum RotateWrappingKeySubcommand {
     /// When the threshold is reached, the nodes re-encrypt all key material with the new wrapping key in the
     /// background.
     Share(SubmitShareArgs),
-    /// Show the ceremony's progress and the next step
+    /// Older form of `operator status`
+    #[command(hide = true)]
     Status(StatusArgs),
     /// Cancel the rotation before the threshold of shares is reached
     ///
@@ -103,9 +105,6 @@ pub struct StartRekeyArgs {
     allow_single_share: bool,
     #[command(flatten)]
     repeated: RepeatedHolderArgs,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
 /// Arguments of `share`.
@@ -140,7 +139,7 @@ pub struct SubmitRekeyShareArgs {
 pub struct StatusArgs {
     /// Wait and show progress until the ceremony finishes
     #[arg(long)]
-    wait: bool,
+    pub(super) wait: bool,
 }
 
 /// Arguments of `cancel`.
@@ -210,7 +209,7 @@ struct RenewalCeremonyRunner<'a> {
 
 impl RenewalCeremonyRunner<'_> {
     async fn start_rekey(&self, args: StartRekeyArgs) -> CliResult {
-        let question = ConfirmationPrompt::new(args.yes, "operator rekey start")?;
+        let question = ConfirmationPrompt::new(self.globals.yes, "operator rekey start")?;
         let listed = if args.recipients.is_empty() { &args.custodians } else { &args.recipients };
         let shares = args.shares.unwrap_or(listed.len().try_into().unwrap_or(u32::MAX));
         custodian_names::check_count(&args.custodians, shares)?;
@@ -266,6 +265,10 @@ impl RenewalCeremonyRunner<'_> {
             let text = "new shares are shown only on a terminal, never in a pipe, a redirected file or JSON";
             return Err(CliError::usage(text, "pass --shares-dir DIR"));
         }
+        if args.qr && dir.is_some() {
+            output::warn("--qr has no effect, because encrypted shares are written to files");
+        }
+
         let ending = if is_plain { "txt" } else { "age" };
         let files = dir.map(|dir| ShareFiles::create(dir, renewal.shares, ending)).transpose()?;
         let client = if is_plain { self.globals.client()? } else { self.custodian.client.clone() };
@@ -328,8 +331,8 @@ impl RenewalCeremonyRunner<'_> {
 
     async fn status(&self, waits: bool) -> CliResult {
         // Prefer the authenticated client: only authenticated callers see the key counts of the rewrap progress.
-        let client = match self.globals.client() {
-            Ok(client) if client.status(None).await.is_ok() => client,
+        let client = match self.globals.optional_client() {
+            Some(client) if client.status(None).await.is_ok() => client,
             _ => self.custodian.client.clone(),
         };
         let mut now = custodian::seal(&client).await?;
@@ -365,7 +368,10 @@ impl RenewalCeremonyRunner<'_> {
             Some(it) if it.expires_at.is_none() => (
                 Reason::AlreadyExists,
                 format!("the {name} needs no more shares and can no longer be cancelled"),
-                format!("no action is needed; to follow its progress: {verb} status --wait"),
+                format!(
+                    "no action is needed; to follow its progress: {}",
+                    crate::status::seal::wait_command(self.kind)
+                ),
             ),
             Some(it) => return Ok(it),
         };

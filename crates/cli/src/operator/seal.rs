@@ -9,10 +9,10 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::value_formats::counted;
 
-pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt::new(yes, "operator seal")?;
+pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(globals.yes, "operator seal")?;
     let client = globals.client()?;
-    if !yes {
+    if !globals.yes {
         question.ask(&impact(&client.status(None).await?)).await?;
     }
     let answer = client.seal(v1::SealRequest { request_id: globals.request_id() }).await?;

@@ -257,9 +257,9 @@ impl AttemptSender {
         if let Some(reason) = &call.reason {
             headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
         }
-        if call.keeps_approvers {
+        if call.confirms_first {
             let value = HeaderValue::from_static("true");
-            headers.insert(conclave_formats::metadata::KEEP_APPROVERS, value);
+            headers.insert(conclave_formats::metadata::CONFIRM_FIRST, value);
         }
         if let Some(id) = &call.audit_request_id {
             headers.insert(conclave_formats::metadata::REQUEST_ID, id.clone());

@@ -21,8 +21,8 @@ pub(crate) struct EncodedCall {
     pub(crate) reason: Option<HeaderValue>,
     /// See [`crate::Client::confirming_reason`].
     pub(crate) reason_recorded: Option<Arc<AtomicBool>>,
-    /// See [`crate::Client::keeping_approvers`].
-    pub(crate) keeps_approvers: bool,
+    /// See [`crate::Client::confirming_first`].
+    pub(crate) confirms_first: bool,
     /// See [`crate::Client::with_audit_request_id`].
     pub(crate) audit_request_id: Option<HeaderValue>,
     pub(crate) decode: fn(Bytes) -> Result<AnyResponse, Status>,
@@ -41,7 +41,7 @@ impl EncodedCall {
             request: request.encode_to_vec().into(),
             reason: None,
             reason_recorded: None,
-            keeps_approvers: false,
+            confirms_first: false,
             audit_request_id: None,
             decode,
         }

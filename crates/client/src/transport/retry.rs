@@ -14,6 +14,7 @@ use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{NodeEndpoint, SearchResult};
 use super::rerouting::RerouteRules;
 use crate::client::Client;
+use crate::consequences::Confirmer;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::request_id::RequestId;
@@ -128,10 +129,9 @@ impl Client {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
         call.reason = self.approval_reason.clone();
         call.reason_recorded = self.reason_recorded.clone();
-        call.keeps_approvers = self.keeps_approvers;
         call.audit_request_id = self.audit_request_id.clone();
         let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
-        let answer = self.run(kind, &call, &is_good).await?;
+        let answer = self.run(kind, &mut call, &is_good).await?;
         if kind.request_id().is_some() {
             let changed_key = answer.downcast_ref();
             self.apply_own_change(R::PATH, changed_key).await;
@@ -143,10 +143,38 @@ impl Client {
     fn run<'a>(
         &'a self,
         kind: RetryKind,
-        call: &'a EncodedCall,
+        call: &'a mut EncodedCall,
         is_good: &'a (dyn Fn(&AnyResponse) -> bool + Sync),
     ) -> Pin<Box<dyn Future<Output = Result<AnyResponse, Error>> + Send + 'a>> {
-        Box::pin(self.try_nodes(kind, call, is_good))
+        match self.confirmer.as_deref() {
+            Some(confirm) if kind.request_id().is_some() => {
+                Box::pin(self.try_confirmed(kind, call, is_good, confirm))
+            }
+            _ => Box::pin(self.try_nodes(kind, call, is_good)),
+        }
+    }
+
+    /// Lets the node hold a change back, and sends it again if `confirm` accepts its consequences.
+    async fn try_confirmed(
+        &self,
+        kind: RetryKind,
+        call: &mut EncodedCall,
+        is_good: &(dyn Fn(&AnyResponse) -> bool + Sync),
+        confirm: &Confirmer,
+    ) -> Result<AnyResponse, Error> {
+        call.confirms_first = true;
+        let error = match self.try_nodes(kind, call, is_good).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+
+        let Some(consequences) = error.consequences() else { return Err(error) };
+        if !confirm(consequences).await {
+            return Err(error);
+        }
+
+        call.confirms_first = false;
+        self.try_nodes(kind, call, is_good).await
     }
 
     async fn try_nodes(

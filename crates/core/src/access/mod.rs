@@ -26,6 +26,7 @@ pub mod request_charges;
 mod resource;
 pub mod restriction;
 pub mod rights_tracker;
+pub(crate) mod role_holders;
 pub mod roles;
 pub(crate) mod shared_logins;
 pub mod subject_patterns;
@@ -189,7 +190,7 @@ impl Authenticated {
     }
 
     /// The caller's groups: those stored in the cluster and those that its JWT asserts.
-    pub(crate) fn groups(&self) -> &BTreeSet<String> {
+    pub fn groups(&self) -> &BTreeSet<String> {
         &self.groups
     }
 }

@@ -202,6 +202,11 @@ impl TokenRecord {
         self.session.is_none() && self.access_key.is_none()
     }
 
+    /// Whether this is an API token that is neither revoked nor expired at `now_ms`.
+    pub(crate) fn is_live_api_token(&self, now_ms: u64) -> bool {
+        self.is_api_token() && !self.revoked && self.expires_at_ms.is_none_or(|end| now_ms < end)
+    }
+
     /// Returns the hashes of the secrets that are valid at `now_ms`, in milliseconds since the Unix epoch.
     pub fn hashes(&self, now_ms: u64) -> impl Iterator<Item = [u8; 32]> {
         let former = self.former.filter(|former| now_ms < former.until_ms);

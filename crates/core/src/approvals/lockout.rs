@@ -1,11 +1,12 @@
-//! Predicts whether a command would leave an approval policy with too few approvers, so that people can be warned first.
+//! Predicts whether a command would lock somebody out, so that people can be warned first.
 
 use super::removal::authority;
 use super::requirements::{ApprovalPolicySource, PolicyInForce};
 use super::roster::{ApproverRoster, all_policies};
 use super::{ApprovalRecord, accepted_approvers};
 use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use crate::access::role_holders;
+use crate::access::roles::{Action, Role};
 use crate::access::{self, Authenticated};
 use crate::machine::apply::in_dry_run;
 use crate::machine::command::Command;
@@ -14,30 +15,43 @@ use crate::state::{State, StateMut};
 use crate::time::EntryTime;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A policy that a command would leave with too few approvers.
+/// The roles that somebody must hold in the whole cluster, to manage its access, its keys and its nodes.
+const ESSENTIAL_ROLES: [Role; 3] = [Role::Administrator, Role::Manager, Role::Operator];
+
+/// Access that a command would end.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lockout {
-    /// The cluster, or the instance to which the policy or its key belongs.
-    pub place: Scope,
-    /// The number of principals that the policy requires.
-    pub needed: usize,
-    /// The number of principals that could still approve.
-    pub left: usize,
+pub enum Lockout {
+    /// Nobody who can log in would hold this role in the whole cluster.
+    LastHolder(Role),
+    /// The credential with which the caller has sent the command would be rejected.
+    OwnCredential,
+    /// A policy would have too few approvers.
+    Approvers {
+        /// The cluster, or the instance to which the policy or its key belongs.
+        place: Scope,
+        /// The number of principals that the policy requires.
+        needed: usize,
+        /// The number of principals that could still approve.
+        left: usize,
+    },
 }
 
-/// Returns the policies that would lack more approvers after `command` than they do now. A command that would be refused
-/// affects none.
+/// Whether a command of this kind can cause a lockout in any state.
+pub fn is_possible(command: &Command) -> bool {
+    use Action::{BindRole, ManagePrincipals, SetApprovalPolicy};
+
+    matches!(command.action(), Some(ManagePrincipals | BindRole | SetApprovalPolicy))
+        || matches!(command, Command::RevokeCertificate(_) | Command::ConfigureKey(_))
+}
+
+/// Returns the lockouts that `command` would cause once it has its approvals. A command that would be refused causes none.
 pub fn caused_by(
     state: &State<'_>,
     now: EntryTime,
     who: &Authenticated,
     command: &Command,
 ) -> BTreeSet<Lockout> {
-    let can_matter = match command.action() {
-        Some(Action::ManagePrincipals | Action::BindRole) => all_policies(state).next().is_some(),
-        action => action == Some(Action::SetApprovalPolicy),
-    };
-    if !can_matter || !accepted_approvers::is_required(state) {
+    if !is_possible(command) {
         return BTreeSet::new();
     }
 
@@ -66,14 +80,35 @@ pub fn caused_by(
     }
 
     let later = State(&records);
-    let before = ApproverRoster::read(state, now.rights_ms());
-    let after = ApproverRoster::read(&later, now.rights_ms());
+    let now_ms = now.rights_ms();
+    let mut lockouts = missing_approvers(state, &later, now_ms);
+
+    let lost =
+        &role_holders::usable_roles(state, now_ms) - &role_holders::usable_roles(&later, now_ms);
+    let essential = ESSENTIAL_ROLES.into_iter().filter(|role| lost.contains(role));
+    lockouts.extend(essential.map(Lockout::LastHolder));
+
+    let logs_in = |state: &State<'_>| access::authenticate(state, who.caller(), now_ms).is_ok();
+    if logs_in(state) && !logs_in(&later) {
+        lockouts.insert(Lockout::OwnCredential);
+    }
+    lockouts
+}
+
+/// Returns the policies that lack more approvers in `later` than in `state`.
+fn missing_approvers(state: &State<'_>, later: &State<'_>, now_ms: u64) -> BTreeSet<Lockout> {
+    if !accepted_approvers::is_required(state) || all_policies(later).next().is_none() {
+        return BTreeSet::new();
+    }
+
+    let before = ApproverRoster::read(state, now_ms);
+    let after = ApproverRoster::read(later, now_ms);
     let present: BTreeSet<_> = all_policies(state).collect();
     let lockout = |need: PolicyInForce| {
         let missing_now = if present.contains(&need) { before.shortfall(&need) } else { 0 };
         let missing = after.shortfall(&need);
         let needed = usize::from(need.policy.quorum.get());
-        (missing > missing_now).then(|| Lockout {
+        (missing > missing_now).then(|| Lockout::Approvers {
             place: need.place,
             needed,
             left: needed - missing,
@@ -84,7 +119,7 @@ pub fn caused_by(
     let is_listed_first = |need: &PolicyInForce| {
         need.source == ApprovalPolicySource::Tenant || need.place == Scope::Cluster
     };
-    all_policies(&later).filter(is_listed_first).filter_map(lockout).collect()
+    all_policies(later).filter(is_listed_first).filter_map(lockout).collect()
 }
 
 /// Like [`caused_by`], for the command of an approval request.

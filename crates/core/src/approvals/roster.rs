@@ -211,8 +211,7 @@ pub(super) fn live_tokens(
 ) -> BTreeMap<PrincipalId, Vec<TokenRecord>> {
     let mut tokens = BTreeMap::<_, Vec<_>>::new();
     for token in state.tokens(None, usize::MAX) {
-        let is_valid = !token.revoked && token.expires_at_ms.is_none_or(|end| now_ms < end);
-        if is_valid && token.is_api_token() {
+        if token.is_live_api_token(now_ms) {
             tokens.entry(token.principal).or_default().push(token);
         }
     }

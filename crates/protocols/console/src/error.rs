@@ -16,6 +16,11 @@ pub(crate) enum ConsoleError {
     Session,
     /// The change requires approval; holds the id of the approval request.
     Waits(String),
+    /// The change cannot be undone or locks somebody out, and the user has yet to confirm that.
+    Unconfirmed {
+        consequences: String,
+        is_lockout: bool,
+    },
     Refused(PageError),
 }
 
@@ -26,13 +31,11 @@ pub(crate) struct PageError {
     pub(crate) message: String,
     /// Advice on what to do next; may be empty.
     pub(crate) next: String,
-    /// Whether the change was held back only because it leaves too few approvers, so that the user can confirm it.
-    pub(crate) is_lockout: bool,
 }
 
 impl PageError {
     fn new(status: StatusCode, message: &str, next: &str) -> PageError {
-        PageError { status, message: message.to_owned(), next: next.to_owned(), is_lockout: false }
+        PageError { status, message: message.to_owned(), next: next.to_owned() }
     }
 
     pub(crate) fn nothing_here() -> PageError {
@@ -91,10 +94,7 @@ impl From<CallError> for PageError {
             Code::FailedPrecondition | Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        PageError {
-            is_lockout: error.is_lockout(),
-            ..PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.next())))
-        }
+        PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.next())))
     }
 }
 
@@ -145,6 +145,10 @@ impl From<CallError> for ConsoleError {
             (_, Some(Unauthenticated | TokenExpired | Sealed | NotInitialized)) => {
                 ConsoleError::Session
             }
+            _ if error.is_lockout() || error.is_irreversible() => ConsoleError::Unconfirmed {
+                consequences: error.message().to_owned(),
+                is_lockout: error.is_lockout(),
+            },
             _ => ConsoleError::Refused(error.into()),
         }
     }

@@ -19,10 +19,13 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use uuid::Uuid;
 
 /// The header in which browsers report whether a request is same-origin or cross-site.
 const SITE: &str = "sec-fetch-site";
+/// The field that the button of `consequences.html` adds to a form.
+const ACCEPT_CONSEQUENCES: &str = "accept_consequences";
 
 /// A parsed browser request, with the means to make API calls as its user.
 pub(crate) struct ConsoleRequest {
@@ -49,6 +52,8 @@ pub(crate) struct ConsoleRequest {
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
     pub(crate) is_from_elsewhere: bool,
+    /// Whether the form itself has made the user confirm what cannot be undone.
+    is_confirmed: AtomicBool,
     /// The error to show, once the request has been rejected.
     pub(crate) refused: Option<PageError>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -71,8 +76,8 @@ impl ConsoleRequest {
         // The request id comes from the form, so submitting the form twice has only one effect.
         let id = form.get("request_id").map_or("", |id| id.trim()).to_owned();
         client.derive_request_ids(move |_, _| id.clone());
-        if !form.contains_key("accept_lockout") {
-            client = client.with(metadata::KEEP_APPROVERS, HeaderValue::from_static("true"));
+        if !form.contains_key(ACCEPT_CONSEQUENCES) {
+            client = client.with(metadata::CONFIRM_FIRST, HeaderValue::from_static("true"));
         }
         ConsoleRequest {
             method,
@@ -90,6 +95,7 @@ impl ConsoleRequest {
             sso_cookie: transport.sso_value(&headers).map(str::to_owned),
             is_from_here: is_from_here(&headers, &uri),
             is_from_elsewhere: headers.get(SITE).is_some_and(|site| site == "cross-site"),
+            is_confirmed: AtomicBool::new(false),
             refused: None,
             clock,
         }
@@ -142,6 +148,31 @@ impl ConsoleRequest {
     /// Whether the form's checkbox `name` was ticked.
     pub(crate) fn ticked(&self, name: &str) -> bool {
         !self.form(name).is_empty()
+    }
+
+    /// Checks that the user has typed `name` to confirm the change.
+    pub(crate) fn check_typed_name(&self, name: &str) -> Result<(), PageError> {
+        if self.form("name") != name {
+            return Err(PageError::wrong_name(name));
+        }
+        self.note_confirmed();
+        Ok(())
+    }
+
+    /// Notes that the form itself has made the user confirm what cannot be undone.
+    pub(crate) fn note_confirmed(&self) {
+        self.is_confirmed.store(true, Ordering::Relaxed);
+    }
+
+    /// See [`Self::note_confirmed`].
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    /// Lets all further changes of this request go ahead, whatever their consequences.
+    pub(crate) fn accept_consequences(&mut self) {
+        self.caller.remove(metadata::CONFIRM_FIRST);
+        self.without_session.remove(metadata::CONFIRM_FIRST);
     }
 
     /// Rejects a form submitted from another origin (CSRF protection).

@@ -82,9 +82,14 @@ impl CallError {
         self.reason == Some(Reason::PermissionDenied) && self.fact("action").is_some()
     }
 
-    /// Whether the change was refused only because it would leave an approval policy with too few approvers.
+    /// Whether the change was held back for confirmation because it locks somebody out.
     pub fn is_lockout(&self) -> bool {
-        self.fact(conclave_formats::metadata::UNSATISFIABLE_POLICIES).is_some()
+        self.fact(conclave_formats::metadata::LOCKOUT).is_some()
+    }
+
+    /// Whether the change was held back for confirmation because it cannot be undone.
+    pub fn is_irreversible(&self) -> bool {
+        self.fact(conclave_formats::metadata::IRREVERSIBLE).is_some()
     }
 
     /// The id of the approval request that the call waits for.

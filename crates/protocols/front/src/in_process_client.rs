@@ -102,6 +102,11 @@ impl<E> InProcessClient<E> {
         self
     }
 
+    /// Removes the header `name` from further calls.
+    pub fn remove(&mut self, name: &'static str) {
+        self.channel.headers.remove(name);
+    }
+
     /// Sets the header `name` for further calls.
     pub fn set(&mut self, name: &'static str, value: HeaderValue) {
         self.channel.headers.insert(name, value);

@@ -89,6 +89,15 @@ pub(super) fn irreversible(
     irreversible_effects(&record.command(), state, now_ms, &DisplayNameResolver { state, instance })
 }
 
+/// Like [`irreversible`], for a command that has no approval request.
+pub(super) fn irreversible_of_command(
+    state: &State<'_>,
+    command: &Command,
+    now_ms: u64,
+) -> Option<String> {
+    irreversible_effects(command, state, now_ms, &DisplayNameResolver { state, instance: None })
+}
+
 /// Describes a command on the cluster that has no approval request, and what it would do that cannot be undone.
 pub(super) fn of_cluster_command(
     state: &State<'_>,

@@ -1,57 +1,68 @@
-//! Warnings about changes that would leave an approval policy with too few approvers.
+//! Warnings about changes that would lock somebody out.
 
 use crate::access::render::scope_text;
-use crate::error::ApiError;
 use crate::request::read_point::ViewAndTime;
-use conclave_core::access::Authenticated;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::approvals::lockout::{self, Lockout};
-use conclave_core::machine::command::Command;
 use conclave_core::state::State;
-use conclave_formats::{Reason, metadata};
 use std::collections::BTreeSet;
 
 /// The most policies that a warning names. It must fit into a response's metadata.
 const NAMED_POLICIES: usize = 5;
 
-/// Refuses such a change, for a caller that has sent [`metadata::KEEP_APPROVERS`].
-pub(crate) fn check(
-    state: &State<'_>,
-    point: &ViewAndTime,
-    who: &Authenticated,
-    command: &Command,
-) -> Result<(), ApiError> {
-    let lockouts = lockout::caused_by(state, point.now, who, command);
-    let Some(effect) = describe(state, point, &lockouts) else { return Ok(()) };
-
-    let next = "appoint another approver first; otherwise it may take a recovery by the custodians to approve anything";
-    let error = ApiError::new(Reason::PolicyInvalid, format!("this change {effect}"), next);
-    Err(error.with(metadata::UNSATISFIABLE_POLICIES, lockouts.len().to_string()))
-}
-
-/// Returns a sentence for the approvers of an open request that makes such a change.
+/// Returns the warning for the approvers of an open request that makes such a change.
 pub(super) fn warning(
     state: &State<'_>,
     point: &ViewAndTime,
     request: &ApprovalRecord,
 ) -> Option<String> {
-    let effect = describe(state, point, &lockout::caused_by_request(state, point.now, request))?;
-    Some(format!("Warning: this change {effect}."))
+    let text = describe(state, point, &lockout::caused_by_request(state, point.now, request))?;
+    Some(format!("Warning: {text}"))
 }
 
-fn describe(
+/// Describes `lockouts` in whole sentences; `None` if there are none.
+pub(super) fn describe(
     state: &State<'_>,
     point: &ViewAndTime,
     lockouts: &BTreeSet<Lockout>,
 ) -> Option<String> {
-    let name = |Lockout { place, needed, left }: &Lockout| {
-        let scope = scope_text(state, &point.view, *place);
-        format!("an approval policy in the scope {scope} needs {needed} and will have {left}")
-    };
-    let mut named: Vec<_> = lockouts.iter().take(NAMED_POLICIES).map(name).collect();
-    if lockouts.len() > NAMED_POLICIES {
-        named.push(format!("{} policies are affected in all", lockouts.len()));
+    let mut sentences = Vec::new();
+    let mut policies = Vec::new();
+    for lockout in lockouts {
+        match lockout {
+            Lockout::LastHolder(Role::Administrator) => sentences.push(
+                "This change leaves no Administrator who can log in, and only a recovery by the custodians can appoint one.".to_owned(),
+            ),
+            Lockout::LastHolder(role) => {
+                sentences.push(format!("This change leaves no cluster-wide {role} who can log in."));
+            }
+            Lockout::OwnCredential => {
+                sentences.push("The credential that you are using will stop working.".to_owned());
+            }
+            Lockout::Approvers { place, needed, left } => {
+                let scope = scope_text(state, &point.view, *place);
+                policies.push(format!("an approval policy in the scope {scope} needs {needed} and will have {left}"));
+            }
+        }
     }
 
-    (!named.is_empty()).then(|| format!("leaves too few approvers: {}", named.join("; ")))
+    sentences.extend(too_few_approvers(policies));
+    (!sentences.is_empty()).then(|| sentences.join(" "))
+}
+
+fn too_few_approvers(mut policies: Vec<String>) -> Option<String> {
+    let count = policies.len();
+    if count > NAMED_POLICIES {
+        policies.truncate(NAMED_POLICIES);
+        policies.push(format!("{count} policies are affected in all"));
+    }
+
+    (count > 0).then(|| {
+        format!(
+            "This change leaves too few approvers: {}. Appoint another approver first, or it may take a recovery by the \
+             custodians to approve anything.",
+            policies.join("; ")
+        )
+    })
 }

@@ -3,7 +3,8 @@
 pub mod access_context;
 pub mod bulk_runner;
 mod command_description;
+pub(crate) mod confirmation;
 pub mod custodian_review;
 pub mod local_encryption;
-pub(crate) mod lockout;
+mod lockout;
 pub mod render;

@@ -54,6 +54,10 @@ impl NodeContext {
                 }
                 self.report_lookup(attempt, call, name, error);
             }
+            // Like a dry run that has passed, this is no refusal.
+            (attempt, Some(error)) if error.awaits_confirmation() => {
+                attempt.iter().for_each(Attempt::note_success);
+            }
             (_, Some(error)) => self.audit_refusal(call, name, error),
             (Some(attempt), None) => {
                 attempt.note_success();

@@ -15,7 +15,7 @@ use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
 use conclave_core::access::caller_roles::CallerRolesSlot;
 use conclave_core::access::front_end_calls::{
-    AnyDataKeySize, ExpectedRefusals, LookupPurpose, OpaqueAssociatedData,
+    AnyDataKeySize, ExpectedRefusals, FixedInstance, LookupPurpose, OpaqueAssociatedData,
 };
 use conclave_core::access::last_use::Validity;
 use conclave_core::access::request_charges::RequestCharges;
@@ -33,10 +33,11 @@ use conclave_core::ports::replica::{AppliedStateRecords, Replica};
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::Reason;
 use conclave_formats::approval_reason;
+use conclave_formats::metadata::CONFIRM_FIRST;
 pub use conclave_formats::metadata::INDEX;
 pub(crate) use conclave_formats::metadata::INSTANCE;
-use conclave_formats::metadata::KEEP_APPROVERS;
 pub(crate) use conclave_formats::metadata::MIN_INDEX;
+use conclave_formats::names::qualified;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
 use std::num::NonZeroU32;
@@ -72,10 +73,12 @@ pub struct CallContext {
     pub(crate) min_index: Option<u64>,
     /// The instance that the client selected; see [`INSTANCE`].
     pub instance: Option<InstanceSelector>,
+    /// Whether no name may select another instance: the call is signed with an access key, or has [`FixedInstance`].
+    pub(super) has_fixed_instance: bool,
     /// The caller's justification for the request, for approvers and the audit log.
     pub(crate) reason: Option<String>,
-    /// See [`KEEP_APPROVERS`].
-    pub(crate) keeps_approvers: bool,
+    /// See [`CONFIRM_FIRST`].
+    pub(crate) confirms_first: bool,
     /// The read barrier batcher of the runtime that serves this call.
     pub(crate) rounds: Arc<ReadBarrierBatcher>,
     /// Verifies JWTs against the keys of the trusted issuers.
@@ -193,8 +196,9 @@ impl CallContext {
                 }
                 (None, _) => instance(headers)?,
             },
+            has_fixed_instance: signature.is_some() || extensions.get::<FixedInstance>().is_some(),
             reason: reason(headers)?,
-            keeps_approvers: headers.contains_key(KEEP_APPROVERS),
+            confirms_first: headers.contains_key(CONFIRM_FIRST),
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers: node.issuers.clone(),
             wrapping_keys: (has_login || signature.is_some()).then(|| node.wrapping_keys.clone()),
@@ -224,8 +228,9 @@ impl CallContext {
             deadline: self.deadline.clone(),
             min_index: self.min_index,
             instance: self.instance.clone(),
+            has_fixed_instance: self.has_fixed_instance,
             reason: self.reason.clone(),
-            keeps_approvers: self.keeps_approvers,
+            confirms_first: self.confirms_first,
             rounds: self.rounds.clone(),
             issuers: self.issuers.clone(),
             wrapping_keys: self.wrapping_keys.clone(),
@@ -244,6 +249,20 @@ impl CallContext {
             entropy: self.entropy.clone(),
             progress: CallProgress::default(),
         }
+    }
+
+    /// Splits the instance off the name of something new. With a fixed instance, the slash stays an invalid character.
+    pub fn split_instance<'a>(
+        &self,
+        field: &str,
+        text: &'a str,
+    ) -> Result<(Option<InstanceSelector>, &'a str), ApiError> {
+        if self.has_fixed_instance {
+            return Ok((None, text));
+        }
+
+        let (instance, name) = qualified::split(text);
+        Ok((selector::qualifier(field, instance)?, name))
     }
 
     /// Makes all further mutations of this call a dry run.

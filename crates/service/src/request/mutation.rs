@@ -6,7 +6,7 @@ use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
-use crate::approvals::lockout;
+use crate::approvals::confirmation;
 use crate::error::ApiError;
 use crate::limits::PREPARE_ATTEMPTS;
 use conclave_core::access::Authenticated;
@@ -17,7 +17,7 @@ use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::feature_levels;
-use conclave_core::ids::{InstanceId, RequestId, RingId};
+use conclave_core::ids::{InstanceId, KeyId, RequestId, RingId};
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::{Command, Scope};
 use conclave_core::machine::dry_run::DryRun;
@@ -77,6 +77,22 @@ impl PrepareContext<'_> {
     pub fn ring(&self, selector: &RingSelector) -> Result<(InstanceId, RingId), ApiError> {
         let found = self.point.ring(self.call, &self.state, selector);
         found.ok_or_else(|| AccessTarget::Ring(selector).missing(self.call))
+    }
+
+    /// Resolves the key ring into which a key is to move. A name without an instance is in the key's instance.
+    pub fn ring_for_key(&self, key: KeyId, selector: &RingSelector) -> Result<RingId, ApiError> {
+        let missing = || AccessTarget::Ring(selector).missing(self.call);
+        let instance = self.key(&KeySelector::Resolved(key))?.instance;
+
+        let named = selector.split().0;
+        if named.is_some() && self.point.instance_of_name(self.call, named) != Some(instance) {
+            return Err(
+                missing().with_next("a key can only move to a key ring of its own instance")
+            );
+        }
+
+        let found = ViewAndTime::ring_in(instance, self.call, &self.state, selector);
+        found.map(|(_, ring)| ring).ok_or_else(missing)
     }
 
     /// Resolves a scope selector, or fails with `NOT_FOUND`.
@@ -232,7 +248,9 @@ impl MutationPipeline {
                 } => {
                     return Err(mutation.on.missing(mutation.call));
                 }
-                Applied { outcome: Outcome::Refused(refusal), .. } => return Err(refusal.into()),
+                Applied { outcome: Outcome::Refused(refusal), .. } => {
+                    return Err(point.denial_of_command(mutation.call, mutation.on, refusal));
+                }
                 Applied { outcome: Outcome::Done(effect), index, replayed } => {
                     return Ok(AppliedMutation { index, replayed, effect });
                 }
@@ -298,9 +316,6 @@ impl MutationPipeline {
             Ok(who) => (who, prepare(&basis)?),
             Err(denial) => prepared_without_role(mutation, &basis, prepare).ok_or(denial)??,
         };
-        if call.keeps_approvers {
-            lockout::check(&basis.state, point, &who, &command)?;
-        }
 
         debug_assert_eq!(
             command.action(),
@@ -328,6 +343,10 @@ impl MutationPipeline {
         if let Some(dry_run) = &call.dry_run {
             return Box::pin(self.execute_dry(dry_run, call, &caller, &command)).await;
         }
+        if call.confirms_first {
+            Box::pin(confirmation::check(&self.ctx, call, asked, &caller, &command)).await?;
+        }
+
         let IdempotencyKey { id: request, digest: request_digest } = asked;
         let proposal = Proposal {
             caller,

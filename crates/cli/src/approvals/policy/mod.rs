@@ -5,10 +5,10 @@ mod accept_approvers;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::lockout::LockoutArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
 use crate::io::{pagination, table};
+use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -17,8 +17,15 @@ use serde_json::{Value, json};
 #[derive(Debug, Subcommand)]
 pub enum PolicySubcommand {
     /// List the approval policies of the cluster, its instances and their keys
-    List,
-    /// Show the approval policy of the cluster, an instance or a key
+    List {
+        /// Show only the policy of this scope: cluster, instance:NAME or key:NAME. An ID can replace the name
+        scope: Option<String>,
+        /// List the roles and credentials that are too new to approve under the scope's policy; see `policy accept`
+        #[arg(long, requires = "scope")]
+        unaccepted: bool,
+    },
+    /// Older form of `policy list SCOPE`
+    #[command(hide = true)]
     Show(ScopeArg),
     /// Require several people to approve certain actions
     ///
@@ -32,15 +39,15 @@ pub enum PolicySubcommand {
     ///
     /// The removal itself needs the approvals that the policy requires.
     Remove(ScopeArg),
-    /// List the roles and credentials that are too new to approve under a policy
-    ///
-    /// Instance and key policies ignore approvals that rely on cluster-wide roles or on credentials that were added
-    /// after the policy. This stops an Administrator from inventing approvers. Use `conclave policy accept` to let them
-    /// count.
+    /// Older form of `policy list --unaccepted`
+    #[command(hide = true)]
     Unaccepted(accept_approvers::InstanceOrKeyArg),
     /// Let principals approve with roles and credentials that are newer than a policy
     ///
-    /// The existing approvers must approve this change. `conclave policy unaccepted` shows what they would accept.
+    /// Instance and key policies ignore approvals that rely on cluster-wide roles or on credentials that were added
+    /// after the policy. This stops an Administrator from inventing approvers.
+    ///
+    /// The existing approvers must approve this change. `conclave policy list --unaccepted SCOPE` shows what they would accept.
     Accept(accept_approvers::AcceptApproversArgs),
 }
 
@@ -82,9 +89,6 @@ pub struct SetArgs {
     /// Also apply an instance's policy to its existing keys; this cannot be undone
     #[arg(long)]
     existing_keys: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
 }
 
 /// Returns the parser for the name of a preset.
@@ -95,7 +99,17 @@ pub fn approval_presets() -> clap::builder::ValueParser {
 pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let (scope, answer) = match verb {
-        PolicySubcommand::List => return list(&client).await,
+        PolicySubcommand::List { scope: None, .. } => return list(globals, &client).await,
+        PolicySubcommand::List { scope: Some(scope), unaccepted: false } => {
+            let answer = client.get_approval_policy(&scope).await?;
+            let policies: Value = answer.policy.iter().map(policy_json).collect();
+            let json = json!({"policies": policies, "log_index": answer.log_index});
+            return Ok(CommandOutput::new(json, text(&scope, &answer)));
+        }
+        PolicySubcommand::List { scope: Some(scope), unaccepted: true } => {
+            return accept_approvers::list(accept_approvers::InstanceOrKeyArg { scope }, &client)
+                .await;
+        }
         PolicySubcommand::Unaccepted(arg) => return accept_approvers::list(arg, &client).await,
         PolicySubcommand::Accept(args) => {
             return accept_approvers::accept(args, globals, &client).await;
@@ -114,7 +128,7 @@ pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResu
     Ok(shown(&scope, &answer))
 }
 
-async fn list(client: &Client) -> CliResult {
+async fn list(globals: &GlobalArgs, client: &Client) -> CliResult {
     let v1::ListApprovalPoliciesAnswer { mut policies, log_index } =
         client.list_approval_policies().await?;
     let page = async |cursor| {
@@ -126,6 +140,10 @@ async fn list(client: &Client) -> CliResult {
         }
     };
     policies.extend(pagination::all(page).await?);
+    if let Some(mut instance) = InstanceFilter::for_list(globals).await? {
+        instance.retain_applicable(&mut policies, v1::ApprovalPolicy::shown_scope).await;
+    }
+
     let listed = |policy: &v1::ApprovalPolicy| {
         let mut json = policy_json(policy);
         json["missing_approvers"] = policy.missing_approvers.into();
@@ -148,10 +166,8 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         };
     early_warning.into_iter().for_each(crate::io::output::warn);
     if args.scope.starts_with("key:") || args.existing_keys {
-        let question = ConfirmationPrompt::new(args.yes, "policy set")?;
-        question
-            .ask("An approval policy on a key is permanent: it cannot be removed later.")
-            .await?;
+        let question = ConfirmationPrompt::new(globals.yes, "policy set")?;
+        question.ask_with_lockouts("This sets a permanent approval policy.", client).await?;
     }
     let request = v1::SetApprovalPolicyRequest {
         request_id: globals.request_id(),
@@ -164,8 +180,7 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         signed: args.signed,
         existing_keys: args.existing_keys,
     };
-    let lockout = LockoutArgs { yes: args.yes };
-    let answer = lockout.change(client, request, Client::set_approval_policy).await?;
+    let answer = client.set_approval_policy(request).await?;
     for warning in answer.warning.lines().filter(|line| Some(*line) != early_warning) {
         crate::io::output::warn(warning);
     }
@@ -233,7 +248,7 @@ fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
             (missing > 0).then(|| format!("approvers missing: {missing}")),
         ];
         [
-            policy.scope.clone(),
+            policy.shown_scope().to_owned(),
             what,
             policy.approvers.to_string(),
             policy.role.clone(),
@@ -258,7 +273,7 @@ mod tests {
             role: "Manager".to_owned(),
             life_s: 604_800,
             signed: false,
-            missing_approvers: 0,
+            ..Default::default()
         };
         assert_eq!(
             policy_json(&policy),

@@ -146,7 +146,7 @@ pub(super) async fn run(
     client: &Client,
 ) -> CliResult {
     let command = format!("key {} {}", change.verb(), selection.flag());
-    let question = ConfirmationPrompt::new(selection.yes || selection.dry_run, &command)?;
+    let question = ConfirmationPrompt::new(globals.yes || selection.dry_run, &command)?;
     let mut keys = selection.find(change, globals, client).await?;
     if let BulkChange::Rotate { .. } = change {
         note_requested_rotations(&mut keys, client).await?;

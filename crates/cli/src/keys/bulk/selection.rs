@@ -6,6 +6,7 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::value_formats::parse_label;
 use crate::io::{output, pagination};
+use crate::keys::label_filter;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use conclave_client::{Client, Error, Reason, v1};
@@ -17,7 +18,7 @@ const PAGE: u32 = 100;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("selection").required(true).multiple(true))]
 pub struct KeySelection {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     #[arg(group = "selection")]
     pub(crate) key: Option<String>,
     /// Select all keys in this key ring
@@ -32,9 +33,6 @@ pub struct KeySelection {
     /// List the selected keys, and change nothing
     #[arg(long, conflicts_with = "key")]
     pub(super) dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    pub(crate) yes: bool,
 }
 
 pub(super) struct SelectedKey {
@@ -125,9 +123,6 @@ impl KeySelection {
     }
 
     async fn list(&self, change: BulkChange, client: &Client) -> Result<Vec<SelectedKey>, Error> {
-        let has_labels = |key: &v1::Key| {
-            self.label.iter().all(|(name, value)| key.labels.get(name) == Some(value))
-        };
         let select = |key: v1::Key| {
             let result = change.exclusion(&key).map_or(KeyResult::Planned, KeyResult::Unchanged);
             SelectedKey {
@@ -143,16 +138,10 @@ impl KeySelection {
         let page = async |cursor| {
             let states = Vec::from_iter(self.is_all().then_some(v1::KeyState::Disabled.into()));
             let ring = self.ring.clone().unwrap_or_default();
-            let page = client
-                .list_keys(v1::ListKeysRequest {
-                    states,
-                    ring,
-                    limit: PAGE,
-                    cursor,
-                    ..Default::default()
-                })
-                .await?;
-            Ok((page.keys.into_iter().filter(has_labels).map(select).collect(), page.next_cursor))
+            let request =
+                v1::ListKeysRequest { states, ring, limit: PAGE, cursor, ..Default::default() };
+            let page = label_filter::list_keys(client, request, &self.label).await?;
+            Ok((page.keys.into_iter().map(select).collect(), page.next_cursor))
         };
         pagination::all(page).await
     }

@@ -23,10 +23,17 @@ pub enum SnapshotSubcommand {
     ///
     /// Requires the Operator role and an unsealed node. Existing files are overwritten.
     Save(save::SaveArgs),
-    /// Show a backup's cluster, its creation time and the shares needed to unseal it
+    /// Older form of `operator snapshot verify --quick`
+    #[command(hide = true)]
     Inspect(BackupFileArg),
-    /// Verify the integrity of a whole backup; requires no shares or running cluster
-    Verify(BackupFileArg),
+    /// Describe a backup and verify its integrity; requires no shares or running cluster
+    Verify {
+        #[command(flatten)]
+        backup: BackupFileArg,
+        /// Only show the backup's cluster, its creation time and the shares that unseal it, without verifying its contents
+        #[arg(long)]
+        quick: bool,
+    },
     /// Copy a backup or a revocation ledger, for example into or out of a container that has no shell
     Copy(copy::CopyArgs),
     /// Show, set or disable the schedule for automatic backups on each unsealed node
@@ -87,7 +94,7 @@ pub(super) async fn run(
         SnapshotSubcommand::Schedule(args) => schedule::run(args, globals).await,
         SnapshotSubcommand::EndOffsite => end_offsite::run(globals).await,
         SnapshotSubcommand::Inspect(backup) => backup.describe(false, offline).await,
-        SnapshotSubcommand::Verify(backup) => backup.describe(true, offline).await,
-        SnapshotSubcommand::Restore(args) => restore::run(*args, offline).await,
+        SnapshotSubcommand::Verify { backup, quick } => backup.describe(!quick, offline).await,
+        SnapshotSubcommand::Restore(args) => restore::run(*args, globals, offline).await,
     }
 }

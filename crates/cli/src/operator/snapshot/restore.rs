@@ -2,6 +2,7 @@
 
 use super::BackupFileArg;
 use super::newest::backup_at;
+use crate::globals::GlobalArgs;
 use crate::io::output::CliResult;
 use crate::io::value_formats::parse_time;
 use crate::offline::{
@@ -35,19 +36,20 @@ pub struct RestoreArgs {
     /// Only practice: the restored node will contact no peer, bucket, audit sink or subscriber
     #[arg(long)]
     rehearsal: bool,
-    /// For an off-site backup: do not ask whether the time of its state is acceptable
-    #[arg(long)]
-    yes: bool,
 }
 
-pub(super) async fn run(args: RestoreArgs, offline: OfflineRunner) -> CliResult {
+pub(super) async fn run(
+    args: RestoreArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     let url = args.backup.url();
     let is_offsite = url.is_some();
     let BackupFileArg { file, offsite } = args.backup;
     let node = args.node.resolve(url, &offsite.storage, offline).await?;
     let identity = if is_offsite { Some(offsite.required_identity()?) } else { offsite.identity };
 
-    let confirmation = Confirmation::new(args.yes, "operator snapshot restore");
+    let confirmation = Confirmation::new(globals.yes, "operator snapshot restore");
     let asked = BackupRestore {
         folder: file.is_dir().then(|| file.clone()),
         source: backup_at(file, offline).await?,

@@ -28,8 +28,10 @@ impl CommandRules for DisablePrincipal {
         record.text(&|words| format!("disable {}", words.principal(principal)));
     }
 
-    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        Some("A disabled principal can never be enabled again.".to_owned())
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let is_disabled =
+            effects.state.principal(self.principal).is_some_and(|found| found.disabled);
+        (!is_disabled).then(|| "A disabled principal can never be enabled again.".to_owned())
     }
 
     fn on_restore(&self) -> RestoreRule {

@@ -37,8 +37,12 @@ impl CommandRules for RevokeToken {
         });
     }
 
-    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        None
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        // The owner of a session or a login can sign in again.
+        let token = effects.state.token(self.token).filter(|token| token.session.is_none())?;
+        let kind = if token.access_key.is_some() { "access key" } else { "token" };
+
+        token.over_ms.is_none().then(|| format!("A revoked {kind} can never be used again."))
     }
 
     fn on_restore(&self) -> RestoreRule {

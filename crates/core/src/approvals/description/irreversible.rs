@@ -1,4 +1,4 @@
-//! The shared parts of the texts that tell approvers what a command does permanently.
+//! The shared parts of the texts that tell callers and approvers what a command does permanently.
 
 use super::NameResolver;
 use super::format_values::duration;

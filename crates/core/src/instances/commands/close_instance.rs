@@ -86,7 +86,8 @@ impl CommandRules for CloseInstance {
         };
 
         Some(format!(
-            "The instance can be reopened for {window}{longer}. After that, all of its keys will be purged: {DATA_OF_SEVERAL_LOST}."
+            "All clients will lose access to the instance's keys. The instance can be reopened for {window}{longer}. \
+             After that, all of its keys will be purged: {DATA_OF_SEVERAL_LOST}."
         ))
     }
 

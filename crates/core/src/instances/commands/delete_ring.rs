@@ -70,8 +70,13 @@ impl CommandRules for DeleteRing {
         });
     }
 
-    fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
-        None
+    fn irreversible_effects(&self, effects: &EffectDescriber) -> Option<String> {
+        let scope = Scope::Ring(self.instance, self.ring);
+        let bindings = effects.state.bindings(usize::MAX);
+
+        bindings.iter().any(|binding| binding.grant.scope == scope).then(|| {
+            "The key ring's role bindings will be removed. A new key ring with the same name will not have them.".to_owned()
+        })
     }
 
     fn on_restore(&self) -> RestoreRule {

@@ -84,7 +84,7 @@ impl CommandRules for ChangeSites {
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
         match self {
             Self::InviteWitness(invitation) => Some(format!(
-                "node ID {} can never be used for a node that holds keys",
+                "The node ID {} can never be used for a node that holds keys.",
                 invitation.node_id
             )),
             Self::Site(..) | Self::Prefer(_) | Self::Drilled(..) | Self::EndUploads => None,

@@ -37,7 +37,7 @@ impl CommandRules for ClearClaim {
 
     fn irreversible_effects(&self, _: &EffectDescriber) -> Option<String> {
         Some(format!(
-            "the cluster that was promoted under the claim {} no longer counts as the successor of this one",
+            "The cluster that was promoted under the claim {} will no longer count as the successor of this one.",
             self.claim
         ))
     }

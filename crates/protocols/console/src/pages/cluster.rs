@@ -2,7 +2,7 @@
 
 use super::custodians::CustodianSection;
 use crate::display::{HtmlTime, in_words, sentence, span, time};
-use crate::error::{ConsoleError, PageError, PageResult};
+use crate::error::{ConsoleError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
@@ -177,9 +177,7 @@ pub(super) async fn ask(visit: &ConsoleRequest) -> PageResult {
 
 pub(super) async fn seal(visit: &ConsoleRequest) -> PageResult {
     let (name, _) = name_and_threshold(visit).await?;
-    if visit.form("name") != name {
-        return Err(PageError::wrong_name(&name).into());
-    }
+    visit.check_typed_name(&name)?;
     visit.change::<rpc::Seal>(v1::SealRequest::default()).await?;
     Ok(ConsoleResponse::go(&format!("{ROOT}/sign-in")))
 }

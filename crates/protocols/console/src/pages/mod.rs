@@ -15,7 +15,6 @@ mod list_params;
 mod new_instance;
 mod overview;
 mod policies;
-mod recent_uses;
 mod sign_in;
 mod single_sign_on;
 mod upcoming_key_events;
@@ -39,41 +38,50 @@ struct ErrorPage {
     frame: PageLayout,
 }
 
-/// Asks the user to confirm a change that leaves an approval policy with too few approvers.
+/// Asks the user to confirm a change that cannot be undone or locks somebody out.
 #[derive(Template)]
-#[template(path = "lockout.html")]
-struct LockoutPage<'a> {
+#[template(path = "consequences.html")]
+struct ConsequencesPage<'a> {
     frame: PageLayout,
+    consequences: String,
     visit: &'a ConsoleRequest,
 }
 
 /// Responds to a request with its page, a redirect or an error page.
 pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
-    let refused = match route(&visit).await {
+    let mut result = route(&visit).await;
+    // A form with its own confirmation has said what cannot be undone, but only the node knows of a lockout.
+    if matches!(result, Err(ConsoleError::Unconfirmed { is_lockout: false, .. }))
+        && visit.is_confirmed()
+    {
+        visit.accept_consequences();
+        result = route(&visit).await;
+    }
+
+    let refused = match result {
         Ok(response) => return response,
         Err(ConsoleError::Session) => return sign_in::required(&visit),
         Err(ConsoleError::Waits(id)) => {
             return ConsoleResponse::go(&format!("{ROOT}/approvals/{id}?said=waits"));
         }
+        Err(ConsoleError::Unconfirmed { consequences, .. }) => {
+            let frame =
+                PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
+            return ConsoleResponse::page(&ConsequencesPage { frame, consequences, visit: &visit });
+        }
         Err(ConsoleError::Refused(refused)) => refused,
     };
+
     let (status, was_change) = (refused.status, visit.is_change());
     if let Some(reason) = reason_of_status(status) {
         visit.caller.record_refusal(reason).await;
     }
-    let is_lockout = refused.is_lockout;
     visit.refuse(refused);
     // If a form submission is rejected, show the form's page again with the error.
-    if was_change
-        && !is_lockout
-        && let Ok(page) = route(&visit).await
-    {
+    if was_change && let Ok(page) = route(&visit).await {
         return page.with_status(status);
     }
     let frame = PageLayout::outside_sections(&visit, Viewer::of(&visit).await.ok().as_ref());
-    if is_lockout {
-        return ConsoleResponse::page(&LockoutPage { frame, visit: &visit }).with_status(status);
-    }
     ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
 }
 
@@ -101,6 +109,7 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
     list_params::check(visit, &path)?;
     match &path[..] {
         ["keys", rest @ ..] => keys::show(visit, rest).await,
+        ["selected-keys"] => keys::selected::ask(visit).await,
         [] => overview::show(visit).await,
         ["approvals"] => approvals::list(visit).await,
         ["approvals", id] => approvals::show(visit, id).await,
@@ -151,6 +160,9 @@ conclave_front::routes! {
         AcceptApprovers as AcceptApprovers: (["policies", "edit"], "accept") => policies::edit::accept(visit).await,
         SetApprovalPolicy as SetApprovalPolicy: (["policies", "edit"], _) => policies::edit::set(visit).await,
         RemoveApprovalPolicy as RemoveApprovalPolicy: (["policies", "remove"], _) => policies::edit::remove(visit).await,
+        EnableKeys as EnableKey: (["selected-keys"], "enable") => keys::selected::apply(visit).await,
+        DisableKeys as DisableKey: (["selected-keys"], "disable") => keys::selected::apply(visit).await,
+        RotateKeys as RotateKey: (["selected-keys"], "rotate") => keys::selected::apply(visit).await,
         Seal as Seal: (["cluster", "seal"], _) => cluster::seal(visit).await,
     } else {
         (["keys", rest @ ..], _) => keys::submit(visit, rest).await,

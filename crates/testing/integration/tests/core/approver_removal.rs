@@ -117,7 +117,7 @@ fn recover(script: &mut ScriptedCluster, request: ApprovalId) -> Command {
     Command::StopRecovery(StopRecovery { recovery: goal.id() })
 }
 
-fn authenticated(script: &ScriptedCluster, name: &str) -> access::Authenticated {
+pub fn authenticated(script: &ScriptedCluster, name: &str) -> access::Authenticated {
     let credential = CredentialRef::Token(token_id(name));
     let caller = Caller::Principal { principal: principal_id(name), credential };
     access::authenticate(&script.machine.view, &caller, script.now_ms).unwrap()
@@ -379,7 +379,7 @@ fn each_way_to_make_a_policy_unsatisfiable_is_predicted() {
         unbind(grant(Role::Manager, "mary")),
         bind(grant(Role::Manager, "mary"), Some(START_MS + DAY)),
     ] {
-        let expected = Lockout { place: Scope::Cluster, needed: 2, left: 1 };
+        let expected = Lockout::Approvers { place: Scope::Cluster, needed: 2, left: 1 };
         assert_eq!(predicted(&script, command), [expected]);
     }
     assert_eq!(predicted(&script, suspend("mary")), []);

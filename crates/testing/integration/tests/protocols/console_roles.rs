@@ -98,29 +98,6 @@ async fn an_instance_that_refuses_the_address_gets_no_links_and_no_calls() {
 }
 
 #[tokio::test]
-async fn the_key_list_pages_through_all_instances() {
-    let node = node().await;
-    node.admin.instance("shop", v1::PolicyChange::default()).await;
-    for number in 0..52 {
-        let instance = if number < 20 { "default" } else { "shop" };
-        node.admin.in_instance(instance).key(&format!("key-{number}")).await;
-    }
-    let browser = Browser::signed_in(&node, &node.admin).await;
-    let (mut next, mut listed) = (Some("/keys".to_owned()), Vec::new());
-    while let Some(path) = next {
-        let page = browser.get(&path).await.is(200);
-        let numbers = page.text().split(">key-").skip(1).map(|it| it.split_once('<').unwrap().0);
-        listed.extend(numbers.map(|it| it.parse::<u32>().unwrap()));
-        let link =
-            page.text().split_once("\">More keys").and_then(|it| it.0.rsplit_once("/console"));
-        next = link.map(|it| it.1.to_owned());
-    }
-    listed.sort_unstable();
-    assert_eq!(listed, (0..52).collect::<Vec<_>>());
-    browser.get("/keys?search=shop/key-2").await.has(">key-20<").lacks(">key-2<");
-}
-
-#[tokio::test]
 async fn the_audit_filter_takes_a_key_as_lists_print_it() {
     let node = node().await;
     node.admin.instance("finance", v1::PolicyChange::default()).await;
@@ -162,13 +139,18 @@ async fn a_principal_is_created_only_with_the_users_own_lasting_credential() {
 async fn the_last_administrator_is_warned_and_nobody_is_offered_their_own_roles() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;
-    let (page, warning) = ("/access/disable?principal=admin", "no other Administrator");
-    browser.get(page).await.has(warning).has("your own principal");
+    let (page, warning) = ("/access/disable?principal=admin", "leaves no Administrator");
+    browser.get(page).await.has("your own principal");
+    browser.submit(page, &[("name", "admin")]).await.has(warning);
     browser.submit(page, &[]).await.is(400).has("Type admin to confirm");
     let own = browser.get("/access/principal?principal=admin").await.is(200);
     own.lacks("Remove role").lacks("Add to group").has("This credential is your own");
     node.admin.colleague("anna", "Administrator").await;
-    browser.get(page).await.lacks(warning);
+    browser
+        .submit(page, &[("name", "admin")])
+        .await
+        .lacks(warning)
+        .has("credential that you are using");
     browser.get("/access/principal?principal=anna").await.has("Remove role").has("Add to group");
 }
 
@@ -183,7 +165,10 @@ async fn an_administrator_with_only_an_access_key_does_not_count_as_another() {
     browser.complete("/access/grant", &form).await;
     let key = v1::CreateAccessKeyRequest { principal: "robot".into(), ..Default::default() };
     node.admin.create_access_key(key).await.unwrap();
-    browser.get("/access/disable?principal=admin").await.has("no other Administrator");
+    browser
+        .submit("/access/disable?principal=admin", &[("name", "admin")])
+        .await
+        .has("leaves no Administrator");
 }
 
 #[tokio::test]

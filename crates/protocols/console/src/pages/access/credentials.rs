@@ -16,6 +16,7 @@ use futures::try_join;
 struct TokenListPage {
     frame: PageLayout,
     credentials: Vec<CredentialRow>,
+    total: usize,
     next: Option<String>,
 }
 
@@ -99,13 +100,17 @@ impl CredentialRow {
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (viewer, found) =
         try_join!(Viewer::of(visit), visit.call::<rpc::ListTokens>(Default::default()))?;
-    let (credentials, next) =
-        page_of(visit, CredentialRow::of_tokens(visit, &viewer, found.tokens));
+    let rows = CredentialRow::of_tokens(visit, &viewer, found.tokens);
+    let total = rows.len();
+    let (credentials, next) = page_of(visit, rows);
     let frame = PageLayout::new(visit, &viewer, "/access");
-    Ok(ConsoleResponse::page(&TokenListPage { frame, credentials, next }))
+    Ok(ConsoleResponse::page(&TokenListPage { frame, credentials, total, next }))
 }
 
 pub(in crate::pages) async fn revoke_token(visit: &ConsoleRequest) -> PageResult {
+    // The button is inside the confirmation in the token's row.
+    visit.note_confirmed();
+
     let token_id = visit.form("token").to_owned();
     let request = v1::RevokeTokenRequest { token_id, ..Default::default() };
     Ok(back(visit, "revoked", visit.change::<rpc::RevokeToken>(request).await?.replayed))

@@ -3,15 +3,14 @@
 use super::bindings::{self, BindingRow};
 use super::credentials::CredentialRow;
 use super::navigation::principal_url;
-use super::principals;
 use crate::display::{HtmlTime, query_string, time};
-use crate::error::{ConsoleError, PageError, PageResult};
+use crate::error::{ConsoleError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use crate::viewer::{Place, Viewer};
 use askama::Template;
-use conclave_core::access::roles::{Action, Role};
+use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
@@ -43,7 +42,6 @@ struct DisablePrincipalPage {
     name: String,
     /// The names of the principal's roles.
     roles: String,
-    is_last_administrator: bool,
 }
 
 async fn read(visit: &ConsoleRequest) -> Result<v1::Principal, ConsoleError> {
@@ -97,30 +95,15 @@ pub(super) async fn ask_to_disable(visit: &ConsoleRequest) -> PageResult {
     let mut roles: Vec<&str> = own.map(|it| it.role.as_str()).collect();
     roles.sort_unstable();
     roles.dedup();
-    let administers = |who: &v1::Principal| {
-        let is_full = |it: &&v1::Binding| {
-            it.role.parse().ok() == Some(Role::Administrator) && it.restriction.is_none()
-        };
-        let signs_in = |it: &v1::Credential| {
-            !matches!(it.kind.as_str(), "signing-key" | "access-key" | "cert-pin")
-                && is_current(time(it.expires_at.as_ref()))
-        };
-        !who.disabled
-            && !who.suspended
-            && who.credentials.iter().any(signs_in)
-            && bindings.iter().filter(is_full).any(|it| applies_to(it, who))
-    };
-    let is_last_administrator = administers(&principal)
-        && !principals::all(visit).await?.iter().any(|it| it.id != principal.id && administers(it));
+
     let (name, roles) = (principal.name.clone(), roles.join(", "));
-    Ok(ConsoleResponse::page(&DisablePrincipalPage { frame, name, roles, is_last_administrator }))
+    Ok(ConsoleResponse::page(&DisablePrincipalPage { frame, name, roles }))
 }
 
 pub(in crate::pages) async fn disable(visit: &ConsoleRequest) -> PageResult {
     let principal = visit.given("principal").to_owned();
-    if visit.form("name") != principal {
-        return Err(PageError::wrong_name(&principal).into());
-    }
+    visit.check_typed_name(&principal)?;
+
     let request = v1::PrincipalRequest { principal, ..Default::default() };
     Ok(done(visit.change::<rpc::DisablePrincipal>(request).await?, "principal-disabled"))
 }

@@ -17,6 +17,7 @@ const PRINCIPALS_PER_CALL: u32 = 1_000;
 struct PrincipalListPage<'a> {
     frame: PageLayout,
     principals: Vec<v1::Principal>,
+    total: usize,
     next: Option<String>,
     search: &'a str,
 }
@@ -30,7 +31,7 @@ struct NewPrincipalPage<'a> {
 }
 
 /// Returns all principals, sorted by name. The API lists them by ID.
-pub(super) async fn all(visit: &ConsoleRequest) -> Result<Vec<v1::Principal>, ConsoleError> {
+async fn all(visit: &ConsoleRequest) -> Result<Vec<v1::Principal>, ConsoleError> {
     let (mut all, mut cursor) = (Vec::<v1::Principal>::new(), String::new());
     loop {
         let request = v1::ListPrincipalsRequest { limit: PRINCIPALS_PER_CALL, cursor };
@@ -53,8 +54,9 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
         let mut texts = [&it.name, &it.email].into_iter().chain(&it.groups);
         texts.any(|text| text.to_lowercase().contains(wanted))
     });
+    let total = principals.len();
     let (principals, next) = page_of(visit, principals);
-    Ok(ConsoleResponse::page(&PrincipalListPage { frame, principals, next, search }))
+    Ok(ConsoleResponse::page(&PrincipalListPage { frame, principals, total, next, search }))
 }
 
 pub(super) async fn form(visit: &ConsoleRequest) -> PageResult {

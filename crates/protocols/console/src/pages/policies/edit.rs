@@ -92,10 +92,8 @@ impl PolicyTarget {
     /// Like [`Self::of`], and checks that the user has typed the name.
     async fn confirmed(visit: &ConsoleRequest) -> Result<PolicyTarget, ConsoleError> {
         let target = PolicyTarget::of(visit).await?;
-        match visit.form("name") == target.name {
-            true => Ok(target),
-            false => Err(PageError::wrong_name(&target.name).into()),
-        }
+        visit.check_typed_name(&target.name)?;
+        Ok(target)
     }
 
     fn place(&self) -> Place<'_> {

@@ -53,6 +53,10 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         let fields = json!({"scope": scope, "name": name, "preset": "dual-delete", "approvers": w.pick(&[2, 2, 8])});
         (format!("policies/{page}"), fields)
     };
+    let selected = async |what: &str, state| {
+        let keys = [w.key_in(state).await.id, w.key_in(state).await.id].join(",");
+        ("selected-keys".to_owned(), json!({"do": what, "keys": keys, "name": "2 keys"}))
+    };
     let (path, fields) = match form {
         SignOut => ("sign-out".to_owned(), json!({})),
         Approve => decision("approve").await,
@@ -99,6 +103,9 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         UnbindRole => role("unbind").await,
         RevokeGrant => source("revoke-grant", stored_grant(w).await),
         RemoveAccessPolicy => source("remove-policy", stored_access_policy(w).await),
+        EnableKeys => selected("enable", KeyState::Disabled).await,
+        DisableKeys => selected("disable", KeyState::Enabled).await,
+        RotateKeys => selected("rotate", KeyState::Enabled).await,
         Seal => ("cluster/seal".to_owned(), json!({"name": "test"})),
     };
     Some(Request::new(path, fields))
@@ -157,8 +164,8 @@ async fn keys(form: KeyForm, w: Rc<World>) -> Option<Request> {
         }
         SetRotation => edit(json!({"do": "rotation", "rotate_days": w.maybe(30)})).await,
         SetExpiry => {
-            edit(json!({"do": "expiry", "expires": w.maybe(w.time_in_hours(w.pick(&[4, 2_400])))}))
-                .await
+            let expires = w.maybe(w.time_in_hours(w.pick(&[4, 2_400])));
+            edit(json!({"do": "expiry", "expires": expires, "accept_consequences": "yes"})).await
         }
         Enable => confirmed(w.key_in(KeyState::Disabled).await, "enable"),
         Rotate => confirmed(w.key().await, "rotate"),
