@@ -32,6 +32,7 @@ mod crypto;
 mod migrate;
 pub mod offline;
 mod operator;
+pub mod options;
 pub mod run;
 mod status;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::globals::GlobalArgs;
 use crate::instances::{self, key_ring};
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use crate::offline::OfflineRunner;
-use crate::{audit, crypto, error_advice, events, keys, migrate, operator, pki, status};
+use crate::{audit, crypto, error_advice, events, keys, migrate, operator, options, pki, status};
 use conclave_client::{Error, Reason, RequestId};
 use conclave_conventions::exit;
 use conclave_formats::text::redact;
@@ -31,13 +31,20 @@ pub enum Invocation {
 }
 
 impl Invocation {
-    async fn execute(self, globals: &GlobalArgs, define: &dyn Fn() -> clap::Command) -> CliResult {
+    async fn execute(
+        self,
+        globals: &GlobalArgs,
+        arguments: &clap::ArgMatches,
+        define: &dyn Fn() -> clap::Command,
+    ) -> CliResult {
+        if options::uses_client_key(arguments) {
+            globals.ask_for_client_key_passphrase().await?;
+        }
+        options::contradiction::check_arguments(globals, arguments).await;
+
         match self {
             Self::BuiltIn(verb, offline) => dispatch(*verb, globals, define, offline).await,
-            Self::Extension(run) => {
-                globals.ask_for_client_key_passphrase().await?;
-                run(globals).await
-            }
+            Self::Extension(run) => run(globals).await,
         }
     }
 }
@@ -65,6 +72,12 @@ async fn run_verb(
     define: Box<dyn Fn() -> clap::Command>,
     arguments: clap::ArgMatches,
 ) -> u8 {
+    crate::io::typed_options::remember(
+        &arguments,
+        globals.typed_instance(),
+        crate::options::table::is_needed_by,
+    );
+
     // Generate the request id up front, so that the error after an interruption can include it.
     let id = globals.ensure_request_id();
 
@@ -84,7 +97,7 @@ async fn run_verb(
     }
 
     let outcome = tokio::select! {
-        outcome = invocation.execute(&globals, &define) => outcome,
+        outcome = invocation.execute(&globals, &arguments, &define) => outcome,
         () = interrupted(), if goes_on => Ok(CommandOutput::written()),
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
@@ -130,11 +143,9 @@ pub(crate) async fn dispatch(
     define: &dyn Fn() -> clap::Command,
     offline: OfflineRunner,
 ) -> CliResult {
-    if !matches!(verb, CliCommand::Pki(_) | CliCommand::Completions(_) | CliCommand::ManPages(_)) {
-        globals.ask_for_client_key_passphrase().await?;
-    }
     match verb {
         CliCommand::Status(args) => status::run(&args, globals).await,
+        CliCommand::Whoami => crate::access::whoami::run(globals).await,
         CliCommand::Operator(verb) => operator::run(verb, globals, offline).await,
         CliCommand::Instance(verb) => instances::run(verb, globals).await,
         CliCommand::KeyRing(verb) => key_ring::run(verb, globals).await,

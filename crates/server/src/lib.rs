@@ -80,7 +80,8 @@ pub fn main(build: Build, pages: ManualFiles) -> ! {
     conclave_node::process::hardening::abort_on_panic();
     conclave_formats::text::remember_pipes();
     let code = match conclave_cli::parse(|| command_line(build)) {
-        Ok((ConclaveArgs { globals, command }, arguments)) => {
+        Ok((ConclaveArgs { mut globals, command }, arguments)) => {
+            conclave_cli::options::review(&mut globals, &arguments);
             run(globals, command, arguments, build, pages)
         }
         Err(error) => conclave_cli::usage_error(&error),
@@ -125,7 +126,9 @@ fn run(
         TopLevelCommand::KmsPlugin(args) => {
             block_on(kms_plugin::run(args, &globals)).and_then(|code| code)
         }
-        TopLevelCommand::Manual(args) => Ok(manual::run(&args, pages, globals.output)),
+        TopLevelCommand::Manual(args) => {
+            Ok(manual::run(&args, pages, globals.output, &|| command_line(build)))
+        }
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
         TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => run_client(Invocation::BuiltIn(verb, offline::run), globals),

@@ -1,15 +1,16 @@
 //! `conclave principal create`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 
-use super::{ed25519_key_file, prepared_token, public_credentials};
+use super::{binding_scope, ed25519_key_file, prepared_token, public_credentials};
 use crate::error::CliError;
-use crate::io::value_formats::parse_duration;
+use crate::globals::GlobalArgs;
+use crate::io::expiry::{Lifetime, parse_lifetime};
 use crate::io::{output, output_file};
+use crate::options::contradiction;
 
 /// Arguments of `principal create`.
 #[derive(Debug, Args)]
@@ -25,7 +26,8 @@ pub struct CreateArgs {
     /// requests
     #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
     email: String,
-    /// Grant a role on the cluster, or in the scope after the @, as in Reader@ring:billing. Can be repeated
+    /// Grant a role in the scope after the @, as in Reader@ring:billing. Without a scope, the role applies in the instance
+    /// of --instance, or else on the cluster. Can be repeated
     #[arg(long = "role", value_name = "ROLE[@SCOPE]", value_parser = parse_role)]
     roles: Vec<v1::OnboardingRole>,
     /// Add the principal to a group. Can be repeated
@@ -47,21 +49,31 @@ pub struct CreateArgs {
     /// Create a token, and write it to this file (mode 0600). A repeated command keeps the token in that file
     #[arg(long, value_name = "FILE")]
     token_out: Option<PathBuf>,
-    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days" [default: 30d]
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "new_token")]
-    ttl: Option<Duration>,
+    /// When the token expires: a duration such as 90d, or a time such as 2027-03-01 [default: 30d]
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime, requires = "new_token")]
+    ttl: Option<Lifetime>,
 }
 
 pub(super) async fn run(
-    args: CreateArgs,
-    request_id: String,
+    mut args: CreateArgs,
+    globals: &GlobalArgs,
     client: &Client,
 ) -> Result<v1::PrincipalAnswer, CliError> {
+    let request_id = globals.request_id();
+
     // A cluster that is not upgraded yet has only this call.
     if args.is_bare() {
         let CreateArgs { name, cert_san, email, .. } = args;
         let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
         return Ok(client.create_principal(request).await?);
+    }
+
+    for granted in &mut args.roles {
+        if granted.scope.is_empty() {
+            granted.scope = binding_scope::for_grant(&granted.role, None, globals)?;
+        } else {
+            contradiction::check_scope(&granted.scope, globals).await;
+        }
     }
 
     let mut request = args.request(request_id)?;
@@ -138,10 +150,11 @@ fn was_refused(error: &Error) -> bool {
     ) || error.code_name() == "UNIMPLEMENTED"
 }
 
+/// Leaves the scope empty if the text has none.
 fn parse_role(text: &str) -> Result<v1::OnboardingRole, &'static str> {
-    let (role, scope) = text.split_once('@').unwrap_or((text, "cluster"));
+    let (role, scope) = text.split_once('@').unwrap_or((text, ""));
     // An empty scope means the cluster, which an unset shell variable must not grant.
-    if role.is_empty() || scope.is_empty() {
+    if role.is_empty() || text.ends_with('@') {
         return Err("expected ROLE or ROLE@SCOPE, such as Reader@instance:shop");
     }
     Ok(v1::OnboardingRole { role: role.to_owned(), scope: scope.to_owned(), restriction: None })

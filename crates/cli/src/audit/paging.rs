@@ -2,12 +2,14 @@
 
 use super::PAGE;
 use crate::error::CliError;
+use crate::options::narrowing::InstanceFilter;
 use conclave_client::{Client, v1};
 
 /// Lists about `wanted` records, newest first, or all since the start of the request's time range if those are fewer.
 pub(super) async fn list_newest(
     client: &Client,
     mut request: v1::ListAuditRequest,
+    mut instance: Option<&mut InstanceFilter>,
     wanted: usize,
 ) -> Result<v1::ListAuditAnswer, CliError> {
     let from = request.from.unwrap_or_default();
@@ -15,8 +17,14 @@ pub(super) async fn list_newest(
 
     loop {
         let left = wanted.saturating_sub(all.records.len()).clamp(1, PAGE);
-        request.limit = u32::try_from(left).unwrap_or_default();
-        let page = client.list_audit(request.clone()).await?;
+        // The nodes do not filter by instance, so most of a page may be left out.
+        let limit = if instance.is_some() { PAGE } else { left };
+        request.limit = u32::try_from(limit).unwrap_or_default();
+        let mut page = client.list_audit(request.clone()).await?;
+        if let Some(instance) = &mut instance {
+            super::instance::retain(&mut page.records, instance).await;
+            shorten(&mut page, left);
+        }
 
         all.records.extend(page.records);
         all.missing_nodes.extend(page.missing_nodes);
@@ -37,4 +45,13 @@ pub(super) async fn list_newest(
         nodes.dedup();
     }
     Ok(all)
+}
+
+/// Ends a page after about `limit` records. Like a node, this never splits the records of one millisecond.
+fn shorten(page: &mut v1::ListAuditAnswer, limit: usize) {
+    let records = &page.records;
+    if let Some(end) = (limit..records.len()).find(|&end| records[end].at != records[end - 1].at) {
+        page.looked_back_to = records[end - 1].at;
+        page.records.truncate(end);
+    }
 }

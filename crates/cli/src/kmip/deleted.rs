@@ -6,9 +6,11 @@ use conclave_core::limits::KEYS_PER_BULK;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty};
 use crate::io::{pagination, table};
+use crate::options::narrowing::InstanceFilter;
 
 /// Arguments of `kmip acknowledge`.
 #[derive(Debug, Args)]
@@ -21,8 +23,8 @@ pub struct AcknowledgeArgs {
     all: bool,
 }
 
-pub(super) async fn list(client: &Client) -> CliResult {
-    let deletions = unacknowledged(client).await?;
+pub(super) async fn list(globals: &GlobalArgs, client: &Client) -> CliResult {
+    let deletions = unacknowledged(globals, client).await?;
 
     let text = if deletions.is_empty() {
         "no unacknowledged deletions".to_owned()
@@ -37,9 +39,13 @@ pub(super) async fn list(client: &Client) -> CliResult {
     ))
 }
 
-pub(super) async fn acknowledge(args: AcknowledgeArgs, client: &Client) -> CliResult {
+pub(super) async fn acknowledge(
+    args: AcknowledgeArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
     let wanted: Vec<String> = args.ids.iter().map(Uuid::to_string).collect();
-    let mut deletions = unacknowledged(client).await?;
+    let mut deletions = unacknowledged(globals, client).await?;
     deletions.retain(|deletion| args.all || wanted.contains(id_of(deletion)));
 
     let found: Vec<&String> = deletions.iter().map(id_of).collect();
@@ -53,9 +59,11 @@ pub(super) async fn acknowledge(args: AcknowledgeArgs, client: &Client) -> CliRe
         .into());
     }
 
+    let mut first_id = globals.request_id();
     for batch in deletions.chunks(KEYS_PER_BULK) {
-        // The request ID is left empty, so the client generates one for each batch.
-        let mut request = v1::AcknowledgeDeletionsRequest::default();
+        // After the first batch the request ID is empty, so the client generates one.
+        let request_id = std::mem::take(&mut first_id);
+        let mut request = v1::AcknowledgeDeletionsRequest { request_id, ..Default::default() };
         for deletion in batch {
             let ids = if deletion.key_id.is_empty() {
                 &mut request.instance_ids
@@ -71,13 +79,21 @@ pub(super) async fn acknowledge(args: AcknowledgeArgs, client: &Client) -> CliRe
     Ok(CommandOutput::new(json!({"acknowledged": found}), text))
 }
 
-async fn unacknowledged(client: &Client) -> Result<Vec<v1::DeletedObject>, Error> {
+async fn unacknowledged(
+    globals: &GlobalArgs,
+    client: &Client,
+) -> Result<Vec<v1::DeletedObject>, Error> {
     let page = async |cursor| {
         let page =
             client.list_deleted_objects(v1::ListDeletedObjectsRequest { limit: 0, cursor }).await?;
         Ok((page.deletions, page.next_cursor))
     };
-    pagination::all(page).await
+    let mut deletions = pagination::all(page).await?;
+
+    if let Some(instance) = InstanceFilter::for_list(globals).await? {
+        deletions.retain(|deletion| instance.is(&deletion.instance_id));
+    }
+    Ok(deletions)
 }
 
 fn id_of(deletion: &v1::DeletedObject) -> &String {

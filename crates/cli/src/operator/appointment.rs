@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 
 use crate::access::public_credentials;
 use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::options::narrowing;
 
 /// The options of `recover start` that make an appointment.
 #[derive(Debug, Args)]
@@ -29,16 +31,24 @@ pub struct AppointmentArgs {
 
 impl AppointmentArgs {
     /// Reads the appointees' files, if there are any.
-    pub(super) fn read(&self) -> Result<Option<Appointment>, CliError> {
+    pub(super) fn read(&self, globals: &GlobalArgs) -> Result<Option<Appointment>, CliError> {
+        if self.appoint.is_empty() {
+            return Ok(None);
+        }
+
+        let consequence = "the appointment is for the cluster's policy";
+        let named = self.for_instance.as_deref();
+        let instance = named.or_else(|| narrowing::typed_or_warn(globals, consequence));
+
         let appointees = self.appoint.iter().map(|path| public_credentials::read(path));
         let appointment = Appointment {
             appointees: appointees.collect::<Result<_, _>>()?,
             replaces: self.replace.iter().cloned().collect(),
-            instance: self.for_instance.clone(),
+            instance: instance.map(str::to_owned),
             as_administrators: self.as_administrators,
         };
 
-        Ok((!self.appoint.is_empty()).then_some(appointment))
+        Ok(Some(appointment))
     }
 }
 

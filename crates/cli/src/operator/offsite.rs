@@ -1,12 +1,13 @@
 //! The options for a bucket.
 
 use crate::error::CliError;
+use crate::io::output;
 use crate::offline::BucketAccess;
 use clap::Args;
 use std::path::PathBuf;
 
 /// How to reach a bucket.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct StorageArgs {
     /// URL of the S3-compatible service that has the bucket
     #[arg(long, value_name = "URL")]
@@ -43,6 +44,12 @@ impl StorageArgs {
         configured: Option<&BucketAccess>,
     ) -> Result<Option<BucketAccess>, CliError> {
         let url = url.or_else(|| Some(configured?.url.clone()));
+        if url.is_none() && *self != Self::default() {
+            output::warn(
+                "the --s3 options have no effect, because neither the command line nor a configuration names a bucket",
+            );
+        }
+
         url.map(|url| self.merged(url, configured)).transpose()
     }
 

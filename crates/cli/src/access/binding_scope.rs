@@ -1,0 +1,133 @@
+//! The scope of a role binding for which the user has named none.
+
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output;
+use crate::options::narrowing;
+use conclave_client::{Client, Error, Reason, RequestId, v1};
+use conclave_core::access::roles::Role;
+use uuid::Uuid;
+
+const CLUSTER: &str = "cluster";
+
+/// Returns the scope in which to grant `role`: the one that is named, the typed instance, or else the cluster.
+pub(super) fn for_grant(
+    role: &str,
+    named: Option<String>,
+    globals: &GlobalArgs,
+) -> Result<String, CliError> {
+    if let Some(scope) = named {
+        return Ok(scope);
+    }
+
+    if is_cluster_only(role) {
+        let problem = format!("the role {role} always applies to the whole cluster");
+        if globals.typed_instance().is_some() {
+            let next = "omit --instance, or grant the role Manager for one instance";
+            return Err(CliError::usage(problem, next));
+        }
+        if globals.instance.is_some() {
+            output::warn(&problem);
+        }
+        return Ok(CLUSTER.to_owned());
+    }
+
+    let consequence = format!("the role {role} will apply in all instances");
+    Ok(match narrowing::typed_or_warn(globals, &consequence) {
+        Some(instance) => format!("instance:{instance}"),
+        None => CLUSTER.to_owned(),
+    })
+}
+
+/// Removes a role in the named scope, and returns an answer for each binding that was removed.
+///
+/// Without a scope, a typed instance adds to the revocation instead of narrowing it. A cluster-wide binding applies in that
+/// instance too, and it is what the same arguments grant with the command line of release 0.2.0.
+pub(super) async fn unbind(
+    role: &str,
+    subject: Option<v1::unbind_role_request::Subject>,
+    named: Option<String>,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> Result<Vec<v1::BindingAnswer>, Error> {
+    let remove = |scope: String, id: RequestId| {
+        client.unbind_role(v1::UnbindRoleRequest {
+            request_id: id.to_string(),
+            role: role.to_owned(),
+            subject: subject.clone(),
+            scope,
+        })
+    };
+    let id = globals.request_id.unwrap_or_else(RequestId::fresh);
+
+    if let Some(scope) = named {
+        return Ok(vec![remove(scope, id).await?]);
+    }
+    let Some(instance) = globals.typed_instance() else {
+        if globals.instance.is_some() {
+            output::warn(
+                "without --scope or --instance, only the cluster-wide binding is removed, whatever CONCLAVE_INSTANCE says",
+            );
+        }
+        return Ok(vec![remove(CLUSTER.to_owned(), id).await?]);
+    };
+
+    let in_cluster = remove(CLUSTER.to_owned(), id).await;
+    match in_cluster.as_ref().map_err(|error| &error.reason) {
+        Ok(_) => output::warn(&format!(
+            "the role {role} was bound on the whole cluster, so its removal is not limited to instance {instance}"
+        )),
+        Err(Reason::NotFound | Reason::PermissionDenied | Reason::ApprovalRequired) => {}
+        Err(_) => return Ok(vec![in_cluster?]),
+    }
+    if is_cluster_only(role) {
+        return Ok(vec![in_cluster?]);
+    }
+
+    // The second request ID is derived from the first, so that one --request-id retries both requests.
+    let second_id = RequestId { id: Uuid::from_u128(id.id.as_u128() ^ u128::from(u32::MAX)), ..id };
+    let in_instance = remove(format!("instance:{instance}"), second_id).await;
+    combine(in_cluster, in_instance.map_err(|error| with_retry_id(error, id.id)))
+}
+
+/// Succeeds if a binding was removed and none is known to remain.
+fn combine(
+    in_cluster: Result<v1::BindingAnswer, Error>,
+    in_instance: Result<v1::BindingAnswer, Error>,
+) -> Result<Vec<v1::BindingAnswer>, Error> {
+    match (in_cluster, in_instance) {
+        (Ok(first), Ok(second)) => Ok(vec![first, second]),
+        (Err(absent), other) | (other, Err(absent)) if absent.reason == Reason::NotFound => {
+            Ok(vec![other?])
+        }
+        (Err(denied), other) if denied.reason == Reason::PermissionDenied => {
+            output::warn(
+                "you may not remove a cluster-wide binding of this role, so one may remain",
+            );
+            Ok(vec![other?])
+        }
+        (Err(waiting), Ok(_)) => {
+            output::note("The binding in the instance was removed. The cluster-wide one remains.");
+            Err(waiting)
+        }
+        (Err(waiting), Err(error)) => {
+            output::warn(&format!("the binding in the instance remains too: {error}"));
+            Err(waiting)
+        }
+        (Ok(_), Err(error)) => Err(error),
+    }
+}
+
+/// Makes an error advise a retry with `id`, instead of the ID of its own request.
+fn with_retry_id(mut error: Error, id: Uuid) -> Error {
+    if let Some(sent) = &mut error.request_id {
+        error.next = error.next.replace(&sent.id.to_string(), &id.to_string()).into();
+        sent.id = id;
+    }
+    error
+}
+
+fn is_cluster_only(name: &str) -> bool {
+    let is_named = |role: &Role| role.to_string().eq_ignore_ascii_case(name);
+    Role::ALL.into_iter().find(is_named).is_some_and(Role::is_cluster_only)
+}

@@ -1,0 +1,75 @@
+//! Warns if an argument names a target outside the instance of a typed `--instance`. The argument takes precedence.
+
+use super::narrowing::InstanceFilter;
+use super::table::{self, OptionEffect};
+use super::typed::TypedCommand;
+use crate::globals::GlobalArgs;
+use crate::io::output;
+use clap::ArgMatches;
+use uuid::Uuid;
+
+/// Checks the scope, key, instance or approval request that the command line names.
+pub(crate) async fn check_arguments(globals: &GlobalArgs, arguments: &ArgMatches) {
+    let command = TypedCommand::of(arguments);
+    let effect = table::effect(&command.name, "instance");
+    if globals.typed_instance().is_none()
+        || !matches!(effect, Some(OptionEffect::Compare | OptionEffect::Narrow))
+    {
+        return;
+    }
+
+    if let Some(scope) = target(&command, globals).await {
+        check_scope(&scope, globals).await;
+    }
+}
+
+/// Checks one scope. This never fails, so that it cannot stop a revocation.
+pub(crate) async fn check_scope(scope: &str, globals: &GlobalArgs) {
+    let Some(instance) = globals.typed_instance() else { return };
+    if is_plainly_within(scope, instance) {
+        return;
+    }
+
+    let is_within = match InstanceFilter::find(instance, globals).await {
+        Ok(mut filter) => filter.contains(scope).await,
+        // The command itself will report other failures.
+        Err(error) => error.reason != conclave_client::Reason::NotFound,
+    };
+    if !is_within {
+        output::warn(&format!(
+            "--instance {instance} does not limit this command: its arguments select the scope {scope}"
+        ));
+    }
+}
+
+async fn target(command: &TypedCommand<'_>, globals: &GlobalArgs) -> Option<String> {
+    match command.name.split(' ').next()? {
+        "instance" => {
+            Some(format!("instance:{}", command.text("name")?.trim_start_matches("instance:")))
+        }
+        "approval" => {
+            let id = command.text("id")?;
+            let request = globals.client().ok()?.get_approval(id).await.ok()?.approval?;
+            Some(match request.instance.as_str() {
+                "" => "cluster".to_owned(),
+                instance => format!("instance:{instance}"),
+            })
+        }
+        _ => match command.text("key") {
+            Some(key) => Some(format!("key:{}", key.trim_start_matches("key:"))),
+            None => command.text("scope").map(str::to_owned),
+        },
+    }
+}
+
+/// Whether the text alone shows that `scope` is within `instance`, which saves a call.
+fn is_plainly_within(scope: &str, instance: &str) -> bool {
+    match scope.split_once(':') {
+        Some(("instance", name)) => name == instance,
+        Some(("key" | "ring", name)) => match name.split_once('/') {
+            Some((named, _)) => named == instance,
+            None => Uuid::try_parse(name).is_err(),
+        },
+        _ => false,
+    }
+}

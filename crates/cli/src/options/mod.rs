@@ -1,0 +1,56 @@
+//! Ensures that no option is ignored silently.
+//!
+//! Wrapper scripts pass the same global options to every command, so an option without an effect is never an error.
+
+pub(crate) mod contradiction;
+pub mod modes;
+mod named_instance;
+pub(crate) mod narrowing;
+pub mod table;
+mod typed;
+
+use crate::globals::GlobalArgs;
+use crate::io::output;
+use clap::ArgMatches;
+use table::OptionEffect;
+use typed::TypedCommand;
+
+/// Notes where the instance comes from, and warns of each typed option that will have no effect.
+pub fn review(globals: &mut GlobalArgs, arguments: &ArgMatches) {
+    let command = TypedCommand::of(arguments);
+    globals.is_instance_inherited = !command.has("instance");
+
+    for warning in command.ids().filter_map(|id| warning(&command, id)) {
+        output::warn(&warning);
+    }
+    named_instance::select(&command, globals);
+}
+
+/// Whether the command can authenticate with `--client-key`. Other commands must not ask for its passphrase.
+pub(crate) fn uses_client_key(arguments: &ArgMatches) -> bool {
+    table::effect(&TypedCommand::of(arguments).name, "client-key") == Some(OptionEffect::Used)
+}
+
+fn warning(command: &TypedCommand<'_>, id: &str) -> Option<String> {
+    let option = id.replace('_', "-");
+    if let Some(explanation) = modes::why_ignored(command, id) {
+        return Some(format!("--{option} has no effect {explanation}"));
+    }
+
+    let name = &command.name;
+    if table::effect(name, &option)? != OptionEffect::Misleading {
+        return None;
+    }
+
+    let explanation = match id {
+        // Only the nodes know whether they have recorded a reason: see `warn_if_reason_unrecorded`.
+        "reason" => return None,
+        "output" if command.text(id)?.eq_ignore_ascii_case("table") => return None,
+        "output" => ", which has no JSON output",
+        "instance" => ", which is not limited to one instance",
+        "request_id" => ", which does not record its work under one request ID",
+        "addr" | "ca_cert" => ", which acts on this host and takes its settings from local files",
+        _ => "",
+    };
+    Some(format!("--{option} has no effect on `{name}`{explanation}"))
+}

@@ -1,0 +1,180 @@
+"""Runs every command, and compares what each global option does with what the CLI's table declares.
+
+A unit test of `conclave-server` checks that the table has every command and every global option.
+"""
+
+import base64
+import json
+import re
+import subprocess
+import uuid
+from functools import reduce
+from pathlib import Path
+
+import pytest
+from support import FULL, Site
+
+HERE = Path(__file__).parent
+TABLE = HERE / "../../crates/cli/src/options/table.txt"
+WAITS = 4
+# For each connection option, a value that must make a command fail, and a part of the error.
+UNUSABLE = {
+    "token-file": ("absent.token", "absent.token"),
+    "addr": ("nonsense", "nonsense"),
+    "client-cert": ("absent.pem", "client"),
+}
+# This session stops these commands before they reach the option.
+NOT_REACHED = {
+    ("kms-plugin", "instance"): "needs a request from Kubernetes",
+    ("kms-plugin", "request-id"): "needs a request from Kubernetes",
+    ("migrate kmip", "instance"): "needs another KMIP server",
+    ("operator accept-time", "request-id"): "needs a jump of the clock",
+    ("operator accept-time", "reason"): "needs a jump of the clock",
+}
+
+
+def read_table():
+    (_, headings), *rows = (line.split("|") for line in TABLE.read_text().splitlines() if "|" in line)
+    return {name.strip(): dict(zip(headings.split(), cells.split(), strict=True)) for name, cells in rows}
+
+
+def with_options(line, options):
+    """Returns the words of `line`, in which `options` replace any earlier values."""
+    for name, value in options.items():
+        line = re.sub(rf" --{name} \S+", "", line) + f" --{name} {value}"
+    return line.split()
+
+
+def ending(done):
+    """Returns the exit code, and the reason of the error if there is one."""
+    return done.returncode, re.findall(r'"reason":"([A-Z_]+)"', done.stdout)[:1] if done.returncode else []
+
+
+class Session:
+    """Runs commands, and collects their differences from the table."""
+
+    def __init__(self, site: Site):
+        self.site = site
+        self.problems = []
+        self.requests = {}
+
+    def run(self, line, options):
+        words = with_options(line, options)
+        return self.site.run(*words, "--yes", "-o", "json", check=False, stdin=subprocess.DEVNULL)
+
+    def expect(self, holds, line, problem, done):
+        if not holds:
+            self.problems.append(f"{line}: {problem}: {done.stdout[:300]} {done.stderr[-300:]}")
+
+    def expect_used(self, is_used, line, option, done):
+        is_excused = any(line.startswith(command) and option == name for command, name in NOT_REACHED)
+        self.expect(is_used or is_excused, line, f"--{option} is unused", done)
+
+    def check(self, line, row, fails=False):
+        """Runs `line` with values that must stop it, and then once to its end."""
+        self.check_connection(line, row)
+        elsewhere = self.run(line, {"instance": "nowhere"}) if row["instance"] in ("lookup", "narrow") else None
+
+        # An option that is declared to have no effect gets an unusable value.
+        options = {name: value for name, (value, _) in UNUSABLE.items() if row[name] != "yes"}
+        options |= {"request-id": uuid.uuid4(), "reason": "testing", "timeout": "60s"}
+        done = self.run(line, options if elsewhere else options | {"instance": "nowhere"})
+
+        self.expect((done.returncode not in (0, WAITS)) == fails, line, f"exit code {done.returncode}", done)
+        self.check_warnings(line, row, done)
+        if elsewhere:
+            is_used = ending(elsewhere) != ending(done) or "nowhere" in elsewhere.stdout
+            self.expect_used(is_used, line, "instance", elsewhere)
+        self.expect(done.stdout.startswith("{") == (row["output"] == "yes"), line, "--output differs", done)
+        # The refusal of any call is recorded with its request ID.
+        if not fails or row["request-id"] == "yes":
+            self.requests[str(options["request-id"])] = (line, row, done)
+        return done
+
+    def check_connection(self, line, row):
+        used = [name for name in UNUSABLE if row[name] == "yes"]
+        if not FULL:
+            # One function builds a client from all of these options, and the other checks may already need that client.
+            needs_client = row["request-id"] == "yes" or row["instance"] != "warn"
+            used = [] if needs_client else used[:1]
+
+        for name in used:
+            value, error = UNUSABLE[name]
+            done = self.run(line, {name: value})
+            self.expect_used(error in done.stdout + done.stderr, line, name, done)
+
+    def check_warnings(self, line, row, done):
+        warned = set(re.findall(r"warning: --(\S+) has no effect", done.stderr))
+        declared = {name for name, effect in row.items() if effect == "warn"} - {"reason"}
+        self.expect(warned == declared, line, f"the warnings differ for {warned ^ declared}", done)
+
+        if row["instance"] == "compare":
+            self.expect_used("--instance nowhere does not limit" in done.stderr, line, "instance", done)
+        if done.returncode == 0 and row["reason"] == "warn":
+            self.expect("--reason was not recorded" in done.stderr, line, "--reason has no warning", done)
+
+    def check_audit_log(self):
+        """The log must have the request ID of exactly the commands that declare to use it."""
+        records = self.site.json("audit", "list", "--limit", 5000)["records"]
+        recorded = {record["request_id"] for record in records}
+        succeeded = {record["request_id"] for record in records if not record["reason"]}
+        key_uses = {record["request_id"] for record in records if record["node"]}
+
+        for request, (line, row, done) in self.requests.items():
+            if row["request-id"] == "yes":
+                self.expect_used(request in recorded, line, "request-id", done)
+            else:
+                self.expect(request not in succeeded, line, "--request-id has an effect", done)
+            if row["reason"] == "yes" and request not in key_uses:
+                self.expect_used("--reason was not recorded" not in done.stderr, line, "reason", done)
+
+
+@pytest.mark.generates_rsa_keys
+def test_every_command_does_with_the_global_options_what_the_table_declares(site):
+    site.cluster(extra=f'[notice]\nallow = ["{site.host}/32"]')
+    (site.directory / "claims.json").write_text('{"sub": "ann"}')
+    (site.directory / "hook.secret").write_bytes(b"whsec_" + base64.b64encode(bytes(range(32))))
+    unchecked = read_table()
+    session = Session(site)
+    values = {"host": site.host, "node": site.environment["CONCLAVE_ADDR"]}
+
+    for step in re.findall(r"^[^#\n].*", (HERE / "every_command.txt").read_text(), re.MULTILINE):
+        line, _, kept = step.lstrip("+! ").format(**values).partition(" => ")
+        if step.startswith("+"):
+            done = session.run(line, {})
+            session.expect(done.returncode in (0, WAITS), line, "failed", done)
+        else:
+            [command] = [name for name in unchecked if f"{line} ".startswith(f"{name} ")]
+            done = session.check(line, unchecked.pop(command), fails=step.startswith("!"))
+        if kept:
+            name, path = kept.split()
+            values[name] = reduce(dict.get, path.split("."), json.loads(done.stdout))
+    session.check_audit_log()
+
+    assert not session.problems, "\n".join(session.problems)
+    assert not unchecked, "add these commands to every_command.txt"
+
+    # The checks notice a command that only claims to use the options.
+    for claimed in ("key create", "status"):
+        session.check("manual tutorial", read_table()[claimed])
+    session.check_audit_log()
+    unused = set(re.findall(r"--(\S+) is unused", str(session.problems)))
+    assert unused >= {"token-file", "instance", "request-id", "reason"}
+
+
+def test_an_option_that_a_mode_ignores_causes_a_warning(site):
+    site.environment["CONCLAVE_ADDR"] = "nonsense"
+
+    for line, ignored in [
+        ("operator snapshot verify absent --identity absent --s3-region north", ["--identity", "--s3-region"]),
+        ("operator snapshot verify s3://bucket --identity absent --s3-region north", []),
+        ("operator retire --data-dir absent --s3-region north", ["the --s3 options"]),
+        ("operator drill --without-site north --identity absent", ["--identity"]),
+        ("operator members add 4 --member 5f0c2a9e7b1d8c3f --witness", ["--witness"]),
+        (f"key rotate --ring billing --request-id {uuid.uuid4()}", ["--request-id"]),
+        ("key import --wrapped-file absent --params absent --passphrase-file absent", ["--passphrase-file"]),
+        ("--instance shop principal create app", ["--instance"]),
+        ("bench --dir absent --keys 2000 --warm-up 1 --token-file absent", ["--token-file", "--warm-up"]),
+    ]:
+        warnings = site.run(*line.split(), check=False).stderr
+        assert sorted(re.findall(r"warning: (.*?) ha(?:s|ve) no effect", warnings)) == ignored, warnings
