@@ -76,7 +76,7 @@ def test_a_command_with_its_own_question_asks_once(kms):
 
     kms.run("pki", "issue", "--dir", "pki", "--principal", "carl")
     kms.run("principal", "create", "carl", "--cert-san", "conclave://test/principal/carl")
-    kms.run("role", "bind", "Administrator", "--principal", "carl")
+    kms.run("role", "bind", "Operator", "--principal", "carl")
     as_carl = ["--client-cert", "pki/carl.pem", "--client-key", "pki/carl.key"]
     code, shown = at_terminal(kms, "operator", "revoke-certificate", "pki/carl.pem", *as_carl, reply="yes")
     assert code == 0 and OWN_CREDENTIAL in shown

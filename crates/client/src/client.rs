@@ -8,11 +8,11 @@ use conclave_formats::approval_reason;
 use http::HeaderValue;
 
 use crate::builder::ClientBuilder;
-use crate::consequences::Confirmer;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::BranchKeyCache;
 use crate::transport::attempt::AttemptSender;
+use crate::transport::consequences::Confirmer;
 use crate::transport::load::Spreader;
 use crate::transport::node::NodeEndpoint;
 

@@ -51,7 +51,6 @@ mod approvals;
 mod audit;
 mod builder;
 mod client;
-mod consequences;
 mod crypto;
 mod error;
 mod events;
@@ -67,7 +66,6 @@ pub use builder::{ClientBuilder, DEFAULT_TIMEOUT};
 pub use client::Client;
 pub use conclave_formats::ciphertext::inspect::{CiphertextInfo, CiphertextKind};
 pub use conclave_proto::v1;
-pub use consequences::Consequences;
 pub use crypto::digest::message_digest;
 pub use error::Error;
 pub use error_reason::Reason;
@@ -76,6 +74,7 @@ pub use local::cache::{CacheStats, DEFAULT_CACHE_SIZE};
 pub use local::record::{Record, inspect};
 pub use local::reencrypt::Reencrypted;
 pub use request_id::RequestId;
+pub use transport::consequences::Consequences;
 
 /// The version of this SDK, such as `0.2.0`. Requests carry it in their user agent.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

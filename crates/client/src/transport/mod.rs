@@ -3,6 +3,7 @@
 pub(crate) mod attempt;
 mod batch_retry;
 pub(crate) mod connection;
+pub(crate) mod consequences;
 pub(crate) mod credentials;
 mod encoded_call;
 pub(crate) mod instance_header;

@@ -10,11 +10,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::attempt::{AttemptOutcome, AttemptTimeouts, SentOn, no_answer};
 use super::connection::NO_READY_NODE;
+use super::consequences::Confirmer;
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{NodeEndpoint, SearchResult};
 use super::rerouting::RerouteRules;
 use crate::client::Client;
-use crate::consequences::Confirmer;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::request_id::RequestId;
