@@ -11,7 +11,6 @@ import uuid
 from functools import reduce
 from pathlib import Path
 
-import pytest
 from support import FULL, Site
 
 HERE = Path(__file__).parent
@@ -129,7 +128,6 @@ class Session:
                 self.expect_used("--reason was not recorded" not in done.stderr, line, "reason", done)
 
 
-@pytest.mark.generates_rsa_keys
 def test_every_command_does_with_the_global_options_what_the_table_declares(site):
     site.cluster(extra=f'[notice]\nallow = ["{site.host}/32"]')
     (site.directory / "claims.json").write_text('{"sub": "ann"}')
@@ -168,11 +166,12 @@ def test_an_option_that_a_mode_ignores_causes_a_warning(site):
     for line, ignored in [
         ("operator snapshot verify absent --identity absent --s3-region north", ["--identity", "--s3-region"]),
         ("operator snapshot verify s3://bucket --identity absent --s3-region north", []),
-        ("operator retire --data-dir absent --s3-region north", ["the --s3 options"]),
+        ("operator retire --data-dir absent --yes --s3-region north", ["the --s3 options"]),
         ("operator drill --without-site north --identity absent", ["--identity"]),
         ("operator members add 4 --member 5f0c2a9e7b1d8c3f --witness", ["--witness"]),
         (f"key rotate --ring billing --request-id {uuid.uuid4()}", ["--request-id"]),
         ("key import --wrapped-file absent --params absent --passphrase-file absent", ["--passphrase-file"]),
+        ("data-key orders --bytes 16 --wrapped-out wrapped --public-out public", ["--public-out"]),
         ("--instance shop principal create app", ["--instance"]),
         ("bench --dir absent --keys 2000 --warm-up 1 --token-file absent", ["--token-file", "--warm-up"]),
     ]:

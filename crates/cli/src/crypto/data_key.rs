@@ -44,7 +44,10 @@ pub struct DataKeyArgs {
     public_out: Option<PathBuf>,
 }
 
-pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
+pub(crate) async fn run(mut args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
+    // clap drops the requirement for --algorithm if the conflicting --bytes is present.
+    args.public_out = args.public_out.filter(|_| args.algorithm.is_some());
+
     let client = args.aad.client(globals)?;
     let associated_data = args.aad.bytes()?;
     let outputs =

@@ -40,6 +40,12 @@ pub const MODES: &[Mode] = &[
         explanation: "without --key-file",
     },
     Mode {
+        commands: &["data-key"],
+        condition: Without(&["algorithm"]),
+        ignored: &["public_out"],
+        explanation: "without --algorithm: only a key pair has a public key",
+    },
+    Mode {
         commands: &["instance floor"],
         condition: Without(&["duration"]),
         ignored: &["request_id"],
