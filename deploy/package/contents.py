@@ -45,7 +45,7 @@ def install(release: Release, directory: Path, prefix: str) -> None:
     write(directory / "lib/sysusers.d/conclave.conf", (ROOT / "deploy/systemd/conclave.sysusers").read_text())
     for shell, path in COMPLETIONS.items():
         write(directory / path, run(program, "completions", shell))
-    run(program, "man-pages", "--dir", directory / "share/man/man1")
+    run(program, "manual", "--man-pages", directory / "share/man/man1")
     for page in list((directory / "share/man/man1").iterdir()):
         # groff cannot justify a synopsis with many long options, and warns.
         roff = re.sub(rb"(?m)^\.TH .*", rb"\g<0>\n.ad l", page.read_bytes())

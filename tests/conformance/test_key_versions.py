@@ -36,7 +36,7 @@ def test_the_command_line_decrypts_and_rewraps_format_2(sdk, kms, tmp_path):
     assert "may write earlier versions until" in kms.run("key", "rotate", key).stdout
     report = kms.json("rewrap", old, "--out", new, *bound)
     assert (report["from_version"], report["version"]) == (1, 2)
-    assert "conclave key version-enable" in kms.run("key", "version-disable", key, "1").stderr
+    assert "conclave key version enable" in kms.run("key", "version-disable", key, "1").stderr
 
     assert client.inspect(new.read_bytes()).kind == "local-2"
     assert local.decrypt(new.read_bytes(), AAD.encode(), b"17") == b"4111"

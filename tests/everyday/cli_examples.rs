@@ -65,7 +65,7 @@ const NOT_RUN: &[&str] = &[
     // They name an ID, a host or a file that only the reader has.
     "0198c0de-",
     "https://",
-    "conclave access-key revoke ",
+    "conclave token revoke CNCL",
     "conclave key import ",
     "conclave decrypt-asymmetric ",
     "conclave migrate data ",
@@ -75,13 +75,13 @@ const NOT_RUN: &[&str] = &[
     " fullchain.pem",
     " verify deletion.json",
     " verify receipts.json",
-    "conclave erasure wrapping-key ",
+    "conclave erasure show --wrapping-key ",
     // They need a second person, a mail server or hours of waiting.
     "conclave instance close ",
     "conclave instance reopen ",
     "conclave policy remove ",
     "conclave policy accept ",
-    "conclave policy unaccepted ",
+    "conclave policy list --unaccepted ",
     "conclave notify ",
     "conclave key purge ",
     // They would change the rules for the rest of the test.
@@ -95,8 +95,8 @@ const NOT_RUN: &[&str] = &[
 const RUN_ANYWAY: &[&str] = &[
     "nightly.backup",
     "operator drill --share-file ",
-    "operator recover status",
-    "operator auto-unseal status",
+    "operator status recover",
+    "operator status auto-unseal",
     "operator members list",
     "operator upcoming",
     "notify list",
@@ -156,12 +156,12 @@ fn the_program_shows_groups_examples_and_readable_choices() -> Result<()> {
     let shows =
         |text: String, part: &str| ensure(text.contains(part), || format!("no {part:?} in {text}"));
     shows(cli.ok(&["--help"])?.text(), "\nKey management commands:\n  key ")?;
-    let example = "conclave operator rekey status --wait";
-    shows(cli.ok(&["help", "operator", "rekey", "status"])?.text(), example)?;
-    let error = cli.run(&["key", "update", "orders"])?.stderr;
-    shows(error, "one of --description, --label, --remove-label, --ring\n")?;
-    cli.ok(&["man-pages", "--dir", "man1"])?;
-    let page = fs::read_to_string(work.path().join("man1/conclave-operator-rekey-status.1"))?;
+    let example = "conclave operator status rekey --wait";
+    shows(cli.ok(&["help", "operator", "status"])?.text(), example)?;
+    let error = cli.run(&["principal", "update", "app"])?.stderr;
+    shows(error, "one of --email, --home-ring, --no-home-ring\n")?;
+    cli.ok(&["manual", "--man-pages", "man1"])?;
+    let page = fs::read_to_string(work.path().join("man1/conclave-operator-status.1"))?;
     shows(page.replace("\\-", "-"), example)
 }
 

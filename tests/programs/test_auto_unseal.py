@@ -362,7 +362,7 @@ def test_no_number_of_checks_sends_a_wrong_pin_twice(site: Site) -> None:
     pin.write_text("wrong pin")
     for _ in range(3):
         assert "rejected the PIN" in hosts.reload()[0]["problem"]
-    assert "rejected the PIN" in site.run(*hosts.operator, "operator", "diagnose", check=False).stdout
+    assert "rejected the PIN" in str(site.json(*hosts.operator, "operator", "diagnose", check=False))
     vote = site.run("operator", "auto-unseal", "enable", "--pkcs11", "hsm", *OLD_SHARES, check=False)
     assert "rejected the PIN" in vote.stderr
     hosts.restart()
@@ -382,7 +382,7 @@ def test_warnings_are_no_failures_and_hide_none(site: Site) -> None:
     hosts = MockHsm(site)
     hosts.tool(1, "--keygen", "--key-type=aes:32", "--label=open")
     vote = site.run("operator", "auto-unseal", "enable", "--pkcs11=hsm", "--key-label=open", *OLD_SHARES)
-    diagnosis = site.run(*hosts.operator, "operator", "diagnose", check=False).stdout
+    diagnosis = " ".join(site.run(*hosts.operator, "operator", "diagnose", check=False).stdout.split())
     status = site.run("operator", "auto-unseal", "status").stdout
     assert "node 1: ready\n  last check: " in status
     for output in vote.stderr, status, diagnosis, read(site.directory / "node-1.log"):

@@ -15,8 +15,11 @@ LITERAL_DEFAULT = re.compile(r"[^ ,;]+(, [^ ,;]+)*(?=[,;]|$)")
 ENTRY_START = re.compile(r"^ {2,6}(?=[^ ])", re.MULTILINE)
 # Hidden flags of debug builds, which no release offers.
 TEST_SWITCH = "--test-"
-# Wide enough that no line is wrapped.
-WIDE = {"COLUMNS": "10000"}
+# Global flags that a release defined on single commands. The baseline has them under those commands.
+ONCE_LOCAL = ("--yes",)
+OLDER_NAMES = re.compile(r"\[older names: ([^\]]*)\]")
+# The help then wraps no line, and includes hidden commands, hidden flags and aliases.
+FULL_HELP = {"COLUMNS": "10000", "CONCLAVE_HELP": "all"}
 
 
 def observe(programs: dict[str, Path]) -> Facts:
@@ -33,7 +36,7 @@ def observe(programs: dict[str, Path]) -> Facts:
 
 def observe_command(facts: Facts, program: Path, words: list[str]) -> None:
     """Describes one command and, recursively, its subcommands."""
-    text = output([program, *words[1:], "--help"], variables=WIDE)
+    text = output([program, *words[1:], "--help"], variables=FULL_HELP)
     for verb in read_help(facts, " ".join(words), text):
         observe_command(facts, program, [*words, verb])
 
@@ -50,14 +53,24 @@ def read_help(facts: Facts, command: str, text: str) -> list[str]:
             facts.includes(f"{command} argument {position}", ["repeatable"] * entry.split()[0].endswith("..."))
             read_annotations(facts, f"{command} argument {position}", entry)
         elif (flag := FLAG.match(entry)) and is_own_flag(facts, command, flag["long"]):
-            item = f"{command} {flag['long']}"
-            value = (flag["value"] or "").strip()
-            facts.add(item, "optional value" if value.startswith("[") else "value" if value else "switch")
-            if flag["short"]:
-                facts.add(f"{item} short form", flag["short"])
-            read_annotations(facts, item, entry)
+            read_flag(facts, command, flag, entry)
     facts.at_most(f"{command} requires", requirements(text))
     return [verb for verb in verbs if verb != "help"]
+
+
+def read_flag(facts: Facts, command: str, flag: re.Match[str], entry: str) -> None:
+    """Notes a flag under each of its names."""
+    if flag["long"].startswith(TEST_SWITCH):
+        return
+
+    value = (flag["value"] or "").strip()
+    aliases = [f"--{name}" for names in OLDER_NAMES.findall(entry) for name in names.split(", ")]
+    for name in (flag["long"], *aliases):
+        item = f"{command} {name}"
+        facts.add(item, "optional value" if value.startswith("[") else "value" if value else "switch")
+        if flag["short"]:
+            facts.add(f"{item} short form", flag["short"])
+        read_annotations(facts, item, entry)
 
 
 def is_own_flag(facts: Facts, command: str, flag: str) -> bool:
@@ -127,7 +140,8 @@ def observe_completions(facts: Facts, script: str) -> None:
                 continue
             if not is_own_flag(facts, command, name):
                 facts.includes(f"{command} inherits", [name])
-                continue
+                if name not in ONCE_LOCAL:
+                    continue
             if f"{command} {name}" not in facts.items:
                 facts.add(f"{command} {name}", "value" if has_value else "switch")
             if repeatable:

@@ -53,6 +53,7 @@ class CommandsTest(unittest.TestCase):
             ("Do not ask\n", "Never ask\n      --force          Force\n"),
             ("text, binary", "text, hex, binary"),
             ("    --yes", "-y, --yes"),
+            ("--format <FORM>  Format", "--style <FORM>  Format [older names: form, format]"),
             (" --ring <RING> <NAME>", " [NAME]"),
             ("--ring <RING> <NAME>", "<--ring <RING>|--all> <NAME>"),
         ]:
@@ -61,6 +62,7 @@ class CommandsTest(unittest.TestCase):
     def test_removals_and_changes_fail(self):
         for old, new, message in [
             ("--yes", "--sure", "--yes: is missing"),
+            ("--yes    ", "--sure <A>  [older names: yes]", "--yes: was switch, is now value"),
             ("--yes    ", "--yes <A>", "--yes: was switch, is now value"),
             ("-f, ", "    ", "--format short form: is missing"),
             ("_FORMAT", "_FORM", "--format env: was CONCLAVE_FORMAT, is now CONCLAVE_FORM"),

@@ -15,6 +15,8 @@ pub enum CliCommand {
     /// The output says whether the cluster is sealed and how many node failures it can survive. It also lists the nodes
     /// and the alarms.
     Status(status::StatusArgs),
+    /// Show your name, your roles and when your credential expires
+    Whoami,
     /// Initialize and unseal the cluster, and manage its shares, nodes and backups
     ///
     /// Backups are under `conclave operator snapshot`. A ceremony is a procedure for which several custodians each use
@@ -39,10 +41,10 @@ pub enum CliCommand {
     /// Manage trusted OpenID Connect (OIDC) issuers
     #[command(subcommand)]
     Issuer(issuer::IssuerSubcommand),
-    /// Create, renew, list and revoke tokens
+    /// Create, renew, list and revoke tokens; also list and revoke access keys
     #[command(subcommand)]
     Token(token::TokenSubcommand),
-    /// Create, list and revoke access keys for the AWS KMS API
+    /// Create access keys for the AWS KMS API
     #[command(subcommand)]
     AccessKey(access_key::AccessKeySubcommand),
     /// Enroll KMIP clients, such as databases, hypervisors and storage systems
@@ -56,8 +58,7 @@ pub enum CliCommand {
     /// An approval policy makes an action, such as deleting a key, wait until enough people have approved it with
     /// `conclave approval approve`.
     ///
-    /// Two other commands have a similar name. `conclave key update` sets the rotation, limits, expiry and deletion
-    /// periods of one key. `conclave instance policy` sets the deletion periods that the new keys of an instance get.
+    /// To set the rotation, limits or deletion periods of keys, use `conclave key update` or `conclave instance update`.
     #[command(subcommand)]
     Policy(policy::PolicySubcommand),
     /// Review, approve or reject requests that wait for approval
@@ -83,6 +84,7 @@ pub enum CliCommand {
     Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell
     Completions(completions::CompletionsArgs),
-    /// Write a man page for each command
+    /// Older form of `manual --man-pages`
+    #[command(hide = true)]
     ManPages(man_pages::ManPagesArgs),
 }

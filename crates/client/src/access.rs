@@ -304,7 +304,7 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#common-errors).
     pub async fn list_bindings(&self) -> Result<Vec<v1::Binding>, Error> {
-        let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor };
+        let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor, own: false };
         let mut bindings = Vec::new();
         let take = |page: v1::ListBindingsAnswer| {
             bindings.extend(page.bindings);

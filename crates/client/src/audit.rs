@@ -20,9 +20,15 @@ impl Client {
     ) -> Result<v1::ListAuditAnswer, Error> {
         let filters = [&request.credential, &request.subject, &request.request];
         let selects_calls = filters.iter().any(|it| !it.is_empty());
+        let selects_outcome = request.verdict != 0;
+
         let answer = self.call_as::<rpc::ListAudit>(RetryKind::LongRead, request).await?;
         if selects_calls && !answer.filtered_by_call {
             let problem = "the node cannot search by credential, subject or request ID";
+            return Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"));
+        }
+        if selects_outcome && !answer.filtered_by_verdict {
+            let problem = "the node cannot search by outcome";
             return Err(Error::new(Reason::FeatureLevel, problem, "upgrade all nodes"));
         }
         Ok(answer)

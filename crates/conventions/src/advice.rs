@@ -50,7 +50,7 @@ const CLI_EQUIVALENTS: &[(&str, &str)] = &[
     ("SetSite", "conclave operator members site NODE NAME"),
     ("SetCacheAge", "conclave key update KEY --max-cache-age 5m"),
     ("UpdateObject", "conclave kmip reinstate KEY"),
-    ("SetQuota", "conclave instance update INSTANCE"),
+    ("SetQuota", "conclave instance update INSTANCE --calls-per-second N"),
     ("SetVersionEnabled", "conclave key version enable KEY VERSION"),
     ("SetVersionLimit", "conclave key update KEY --max-versions N"),
     ("Status", "conclave status"),

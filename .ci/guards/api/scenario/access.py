@@ -49,6 +49,8 @@ def principals(s: Session) -> None:
     for action in " ".join([ACTIONS, *later]).split():
         s.ok(f"role check mary {action}")
     s.ok("role list")
+    s.ok("role list --principal app")
+    s.ok("whoami")
     if s.offers("kmip enroll"):
         s.ok("kmip enroll mysql")
         created = s.ok("kmip create master-key --ring kmip-mysql")

@@ -37,6 +37,7 @@ def first_start(s: Session) -> None:
     """Sets up a cluster of one node by hand."""
     s.ok("completions bash")
     s.ok("man-pages --dir man")
+    s.ok("manual --man-pages man")
     s.ok("manual")
     s.ok("manual errors/SEALED")
     s.ok("manual --search unseal")
@@ -79,6 +80,7 @@ def backups(s: Session) -> None:
 def audit(s: Session) -> None:
     """Reads, exports and verifies audit records."""
     s.ok("audit list --since 1h --key orders")
+    s.ok("audit list --since 1h --outcome refused")
     s.ok("audit tail --key orders --lines 1000")
     s.ok("audit report --out report.html --since 1h")
     s.ok("audit export --out records --from 1h")
@@ -134,6 +136,7 @@ def auto_unseal(s: Session) -> None:
     s.ok(f"operator auto-unseal enable --tpm {share(1)}")
     s.ok(f"operator auto-unseal enable --pkcs11 hsm --key-label conclave {share(2)}")
     s.ok("operator auto-unseal status")
+    s.ok("operator status auto-unseal")
     s.ok("operator auto-unseal disable --yes")
 
 
@@ -155,6 +158,7 @@ def renewals(s: Session) -> None:
     s.ok(f"operator rekey share {share(1)} {share(2)} {share(3)} --shares-dir new-shares")
     s.ok(f"operator rekey prove {share(1, 'new-shares')} {share(2, 'new-shares')}")
     s.ok("operator rekey status")
+    s.ok("operator status rekey")
     s.ok("status")
     request = pick(s.fails("exit 4", "operator rekey finish"), "approval_request.id")
     s.ok("approval approve {id} --token-file max.token", id=request)
@@ -167,6 +171,7 @@ def recovery(s: Session) -> None:
     s.ok(f"operator recover start --admin --token-out recovery.token {share(1, 'new-shares')}")
     s.ok(f"operator recover prove {share(2, 'new-shares')}")
     s.ok("operator recover status")
+    s.ok("operator status recover")
     if s.offers("operator recover status --with-share"):
         s.ok(f"operator recover status {share(3, 'new-shares')}")
     s.ok("status")

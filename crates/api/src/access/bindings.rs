@@ -17,8 +17,8 @@ use conclave_proto::v1::bind_narrowed_role_request::Subject as NarrowedSubject;
 use conclave_proto::v1::bind_role_request::Subject as BindSubject;
 use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
 use conclave_proto::{rpc, v1};
-use conclave_service::access::render;
 use conclave_service::error::ApiError;
+use conclave_service::keys::visible_names::VisibleNames;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
@@ -157,13 +157,35 @@ impl AccessService {
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.ctx.fresh(call).await?;
-        point.judge(call, Action::ListAccess)?;
-        let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
+        let owner = if request.own {
+            Some(point.authenticate(call)?)
+        } else {
+            point.judge(call, Action::ListAccess)?;
+            None
+        };
+
+        let listed = point.view.bindings().filter(|binding| {
+            let Some(owner) = &owner else { return true };
+            let is_own = match &binding.grant.subject {
+                Subject::Principal(id) => *id == owner.caller().principal(),
+                Subject::Group(name) => owner.groups().contains(name),
+            };
+            is_own && binding.is_current(point.now.rights_ms())
+        });
+        let (bindings, next_cursor) = page.select(listed, |binding| binding.id);
+        let caller = owner.map(|owner| v1::CallerMembership {
+            groups: owner.groups().iter().cloned().collect(),
+            suspended: owner.is_suspended(),
+        });
+
         let snapshot = self.ctx.replica().state();
-        let shown = |binding| render::binding(&State(&*snapshot), &point.view, binding);
+        let state = State(&*snapshot);
+        let names = VisibleNames::new(call, &point, &state);
+        let shown = |binding| names.binding(binding);
         Ok(v1::ListBindingsAnswer {
             bindings: bindings.into_iter().map(shown).collect(),
             next_cursor,
+            caller,
         })
     }
 
@@ -185,10 +207,12 @@ impl AccessService {
                 && held.permit(Action::ListAccess, Resource::of_scope(&state, scope)).is_ok()
         });
         let (bindings, next_cursor) = page.select(listed, |binding| binding.id);
-        let shown = |binding| render::binding(&state, &point.view, binding);
+        let names = VisibleNames::new(call, &point, &state);
+        let shown = |binding| names.binding(binding);
         Ok(v1::ListBindingsAnswer {
             bindings: bindings.into_iter().map(shown).collect(),
             next_cursor,
+            caller: None,
         })
     }
 
@@ -209,6 +233,10 @@ impl AccessService {
             .principal(selector.resolve(&state)?)
             .ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
         let on = match &key {
+            None if request.on_instance => {
+                let found = point.place(call, &state, AccessTarget::Here);
+                found.ok_or_else(|| AccessTarget::Here.missing(call))?
+            }
             None => Resource::Cluster,
             Some(selector) => {
                 let found = point.key(call, &state, selector);
@@ -234,7 +262,11 @@ impl AccessService {
             });
             (allowed, because)
         };
-        Ok(v1::CheckRoleAnswer { allowed, because })
+        Ok(v1::CheckRoleAnswer {
+            allowed,
+            because,
+            on_instance: matches!(on, Resource::Instance(_)),
+        })
     }
 
     async fn binding_answer(
@@ -253,8 +285,11 @@ impl AccessService {
         let stored = State(&*snapshot).binding(&grant).filter(|stored| stored.id == id);
         let until_ms = stored.map_or(until_ms, |stored| stored.until_ms);
         let binding = BindingRecord { id, grant, until_ms, since: None, restriction };
+
+        let point = self.ctx.local();
+        let state = State(&*snapshot);
         Ok(v1::BindingAnswer {
-            binding: Some(render::binding(&State(&*snapshot), &self.ctx.view.load(), &binding)),
+            binding: Some(VisibleNames::new(call, &point, &state).binding(&binding)),
             log_index: done.index,
             replayed: done.replayed,
             loosened: false,

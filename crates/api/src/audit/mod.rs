@@ -9,6 +9,7 @@ use conclave_core::audit::actions;
 use conclave_core::audit::client_request::{
     ClientRequestId, MAX_CLIENT_OPERATION_BYTES, PROTOCOLS,
 };
+use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::call_filter::CallFilter;
 use conclave_core::audit::journal::search::{
     AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
@@ -128,6 +129,7 @@ impl AuditService {
             missing_nodes,
             damaged_nodes,
             filtered_by_call: search.call.is_some(),
+            filtered_by_verdict: request.verdict != 0,
         })
     }
 
@@ -255,7 +257,7 @@ fn wanted_action(given: &str) -> Result<String, ApiError> {
 fn is_for_verification(request: &v1::ListAuditRequest) -> bool {
     let v1::ListAuditRequest { key, principal, action, credential, subject, .. } = request;
     let filters = [key, principal, action, credential, subject, &request.request];
-    request.anchors && filters.iter().all(|it| it.is_empty())
+    request.anchors && request.verdict == 0 && filters.iter().all(|it| it.is_empty())
 }
 
 /// Parses the criteria that select calls. None is looked up, because records outlive their credentials.
@@ -282,12 +284,26 @@ fn call_filter(
             .map(|it| ClientRequestId::parse(it.as_bytes()).id),
         credential: credential.transpose()?,
         subject: given("subject", &request.subject)?,
+        outcome: wanted_outcome(point, request.verdict)?,
     };
     if filter == CallFilter::default() {
         return Ok(None);
     }
     point.check_level(feature_levels::CREDENTIALS_AUDITED)?;
     Ok(Some(filter))
+}
+
+fn wanted_outcome(point: &ViewAndTime, verdict: i32) -> Result<Option<AuditOutcome>, ApiError> {
+    let outcome = match v1::AuditVerdict::try_from(verdict) {
+        Ok(v1::AuditVerdict::Unspecified) => return Ok(None),
+        Ok(v1::AuditVerdict::Ok) => AuditOutcome::Ok,
+        Ok(v1::AuditVerdict::Refused) => AuditOutcome::Refused,
+        Ok(v1::AuditVerdict::Failed) => AuditOutcome::Failed,
+        Err(_) => return Err(ApiError::field("verdict", "expected a value of AuditVerdict")),
+    };
+
+    point.check_level(feature_levels::OUTCOME_SEARCH)?;
+    Ok(Some(outcome))
 }
 
 #[cfg(test)]

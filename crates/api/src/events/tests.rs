@@ -528,7 +528,9 @@ async fn a_deadline_is_announced_to_its_owner_once_a_week_by_whichever_node_deli
         for post in transport.posts.lock().drain(..) {
             let data = &serde_json::from_str::<Value>(&post.body).unwrap()["data"];
             assert_eq!(data["subject_id"], token.token.as_ref().unwrap().id);
-            assert!(data["next"].as_str().unwrap().starts_with("conclave token renew --ttl 90d"));
+            assert!(
+                data["next"].as_str().unwrap().starts_with("conclave token renew --expires 90d")
+            );
             names.push(post.url.rsplit('/').next().unwrap().to_owned());
         }
         names.sort();

@@ -3,17 +3,18 @@
 use super::saved_secret::{self, SavedSecret};
 use crate::approvals;
 use crate::globals::GlobalArgs;
+use crate::io::expiry::{Lifetime, parse_lifetime};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::table;
-use crate::io::value_formats::{parse_duration, time_json, time_or_empty};
+use crate::io::value_formats::{minute_or, time_json, time_or_empty};
+use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CreateToken;
 use conclave_formats::access_key::AccessKeyId;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::time::Duration;
 use zeroize::Zeroizing;
 
 /// Verbs of `access-key`.
@@ -21,14 +22,17 @@ use zeroize::Zeroizing;
 pub enum AccessKeySubcommand {
     /// Create an access key, and write it to an AWS credentials file
     ///
-    /// The access key works in the instance that --instance selects.
+    /// The access key works in the instance that --instance selects. It is a kind of token: see it with
+    /// `conclave token list --access-keys`, and end it with `conclave token revoke`.
     Create(CreateArgs),
-    /// List the access keys of one principal or of all principals, in all instances
+    /// Older form of `token list --access-keys`
+    #[command(hide = true)]
     List {
         /// Name or ID of a principal
         principal: Option<String>,
     },
-    /// Revoke an access key immediately
+    /// Older form of `token revoke`
+    #[command(hide = true)]
     Revoke {
         /// The access key ID, or the ID that `token list` shows
         access_key_id: String,
@@ -40,9 +44,9 @@ pub enum AccessKeySubcommand {
 pub struct CreateArgs {
     /// Name or ID of the principal
     principal: String,
-    /// Lifetime of the access key, at most a year
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "365d")]
-    ttl: Duration,
+    /// When the access key expires, at most a year ahead: a duration such as 90d, or a time such as 2027-03-01
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime, default_value = "365d")]
+    ttl: Lifetime,
     /// File to write the profile `default` to (mode 0600); it must not exist yet
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -52,38 +56,14 @@ pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliR
     let client = globals.client()?;
     match verb {
         AccessKeySubcommand::Create(args) => create(args, globals, &client).await,
-        AccessKeySubcommand::List { principal } => {
-            let mut keys = client.list_tokens(principal.as_deref()).await?;
-            keys.retain(|key| !key.access_key_id.is_empty());
-            keys.sort_by_key(|key| key.created_at.map(|at| (at.seconds, at.nanos)));
-            let rows = keys.iter().map(|key| {
-                let expires =
-                    if key.revoked { "revoked".to_owned() } else { time_or_empty(key.expires_at) };
-                [
-                    key.access_key_id.clone(),
-                    key.principal.clone(),
-                    key.instance.clone(),
-                    account(key),
-                    expires,
-                    super::token::last_use(key),
-                ]
-            });
-            let text = table::table(
-                ["ID", "PRINCIPAL", "INSTANCE", "ACCOUNT", "EXPIRES", "LAST USED"],
-                rows,
-            );
-            Ok(CommandOutput::new(
-                json!({"access_keys": keys.iter().map(key_json).collect::<Vec<_>>()}),
-                text,
-            ))
-        }
+        AccessKeySubcommand::List { principal } => list(principal, globals, &client).await,
         AccessKeySubcommand::Revoke { access_key_id } => {
             if AccessKeyId::parse(&access_key_id).is_none()
                 && uuid::Uuid::try_parse(&access_key_id).is_err()
             {
                 let (text, next) = (
                     "expected an access key ID, which starts with CNCL",
-                    "conclave access-key list",
+                    "conclave token list --access-keys",
                 );
                 return Err(Error::new(Reason::InvalidArgument, text, next).into());
             }
@@ -102,11 +82,42 @@ pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliR
     }
 }
 
+pub(super) async fn list(
+    principal: Option<String>,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
+    let mut keys = client.list_tokens(principal.as_deref()).await?;
+    keys.retain(|key| !key.access_key_id.is_empty());
+    if let Some(instance) = InstanceFilter::for_list(globals).await? {
+        keys.retain(|key| instance.is(&key.instance));
+    }
+    keys.sort_by_key(|key| key.created_at.map(|at| (at.seconds, at.nanos)));
+
+    let rows = keys.iter().map(|key| {
+        let expires =
+            if key.revoked { "revoked".to_owned() } else { minute_or(key.expires_at, "") };
+        [
+            key.access_key_id.clone(),
+            key.principal.clone(),
+            key.instance.clone(),
+            account(key),
+            expires,
+            minute_or(key.last_used_at, "none recorded"),
+        ]
+    });
+    let text =
+        table::table(["ID", "PRINCIPAL", "INSTANCE", "ACCOUNT", "EXPIRES", "LAST USED"], rows);
+    Ok(CommandOutput::new(
+        json!({"access_keys": keys.iter().map(key_json).collect::<Vec<_>>()}),
+        text,
+    ))
+}
+
 async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let instance = globals.instance.as_deref().unwrap_or(conclave_core::instances::DEFAULT);
-    let is_wanted = |saved: &CreateToken| {
-        saved.access_key.is_some() && saved.ttl_ms / 1_000 == args.ttl.as_secs()
-    };
+    let is_wanted =
+        |saved: &CreateToken| saved.access_key.is_some() && args.ttl.repeats(saved.ttl_ms);
     match saved_secret::find(&args.out, &args.principal, is_wanted, client).await? {
         Some(SavedSecret::Waiting(id)) => {
             return saved_secret::show_waiting("access key", &args.out, &id, globals).await;
@@ -132,9 +143,8 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         let text = format!(
             "this request already created access key {id}, and its secret is shown only once"
         );
-        let next = format!(
-            "if the secret is lost, run conclave access-key revoke {id}, then create another"
-        );
+        let next =
+            format!("if the secret is lost, run conclave token revoke {id}, then create another");
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
     if secret.is_empty() {

@@ -1,21 +1,21 @@
-//! `conclave principal home`.
+//! Shows and changes a principal's home ring.
 
 use crate::io::output::{CliResult, CommandOutput, change_json, warn};
 use clap::Args;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-/// Arguments of `principal home`.
+/// A principal, and the change to its home ring if there is one.
 #[derive(Debug, Args)]
 pub struct HomeRingArgs {
     /// Name or ID of the principal
-    name: String,
+    pub(super) name: String,
     /// Make this key ring of the selected instance the home ring
     #[arg(long, value_name = "RING", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    ring: Option<String>,
+    pub(super) ring: Option<String>,
     /// Remove the home ring, so that new keys go into the key ring `default`
     #[arg(long, conflicts_with = "ring")]
-    clear: bool,
+    pub(super) clear: bool,
 }
 
 pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client) -> CliResult {
@@ -36,7 +36,7 @@ pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client)
             "{name} has no home ring in this instance. Its new keys go into the key ring default.\n"
         ),
         Some(it) if it.deleted => format!(
-            "The home ring of {name} in instance {} was deleted. Set another one with --ring, or remove it with --clear.\n",
+            "The home ring of {name} in instance {} was deleted. Set another one with `conclave principal update {name} --home-ring RING`, or pass --no-home-ring.\n",
             it.instance
         ),
         Some(it) => {

@@ -8,6 +8,7 @@ use crate::io::value_formats::{text_json, time_json, time_text};
 use crate::io::{pagination, table};
 use conclave_client::v1::add_credential_request::Credential;
 use conclave_client::{Client, Error, v1};
+use conclave_formats::access_key::AccessKeyId;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -193,7 +194,10 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
             return Ok(CommandOutput::new(json!({ "credentials": json }), text));
         }
         PrincipalSubcommand::Credential(CredentialSubcommand::Revoke { credential_id }) => {
-            let request = v1::RevokeCredentialRequest { request_id, id: credential_id };
+            // An access key is stored as a token.
+            let token = AccessKeyId::parse(&credential_id).map(|id| id.token.to_string());
+            let id = token.unwrap_or(credential_id);
+            let request = v1::RevokeCredentialRequest { request_id, id };
             revoke(&connect()?, request).await?
         }
         PrincipalSubcommand::Group(GroupMemberSubcommand::Add(args)) => {

@@ -30,10 +30,10 @@ pub struct ExportArgs {
     out: PathBuf,
     /// Export only records since this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339) or this long ago
     /// (`30d`, `12h`) [default: all records]
-    #[arg(long, value_name = "WHEN", value_parser = parse_since)]
+    #[arg(long = "since", alias = "from", value_name = "WHEN", value_parser = parse_since)]
     from: Option<SinceArg>,
     /// Export only records before this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long = "until", alias = "to", value_name = "TIME", value_parser = parse_time)]
     to: Option<Timestamp>,
 }
 

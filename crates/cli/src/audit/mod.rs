@@ -1,22 +1,25 @@
 //! `conclave audit …`: lists, follows, exports and verifies the audit logs.
 
 mod export;
+mod instance;
 mod paging;
 mod report;
+mod rows;
 mod tail;
 
-use conclave_conventions::audit_json::{record_json, verdict};
-use conclave_formats::values::duration::{self, DurationError};
+use conclave_conventions::audit_json::record_json;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::choice;
+use crate::io::expiry::is_time;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::table;
 use crate::io::value_formats::{parse_seconds, parse_time, time_json, time_or_empty, time_text};
 use crate::offline::{OfflineRunner, OfflineTask};
-use clap::{Args, Subcommand};
+use crate::options::narrowing::InstanceFilter;
+use clap::{Args, Subcommand, ValueEnum};
 use conclave_client::v1;
 use conclave_conventions::exit;
 use prost_types::Timestamp;
@@ -24,8 +27,6 @@ use serde_json::json;
 
 /// Maximum number of audit records that a node returns in one response.
 const PAGE: usize = 1_000;
-/// The longest details that fit into the column `ABOUT`, in characters. Longer ones would widen every row of the table.
-const ABOUT_CHARS: usize = 60;
 
 /// Verbs of `audit`.
 #[derive(Debug, Subcommand)]
@@ -61,7 +62,7 @@ pub enum AuditSubcommand {
     },
 }
 
-/// Which records are wanted.
+/// Which records are wanted, and how much of each.
 #[derive(Debug, Args)]
 struct AuditFilterArgs {
     /// Show only records of this principal
@@ -73,7 +74,7 @@ struct AuditFilterArgs {
     /// Show only this command or operation, such as DisableKey, Decrypt or aws-kms:TagResource
     #[arg(long, value_name = "NAME")]
     action: Option<String>,
-    /// Show only calls with this credential: a token ID, an access key ID, or an ID from `principal credential list`
+    /// Show only calls with this credential: a token ID, an access key ID, or an ID from `principal show`
     #[arg(long, value_name = "ID")]
     credential: Option<String>,
     /// Show only calls whose JWT had this `sub` claim
@@ -82,6 +83,22 @@ struct AuditFilterArgs {
     /// Show only this request, by the request ID or correlation ID that its client saw
     #[arg(long, value_name = "ID")]
     request: Option<String>,
+    /// Show only records with this outcome
+    #[arg(long, value_parser = choice::variant::<Outcome>())]
+    outcome: Option<Outcome>,
+    /// Also show each record's key ID, node, source address, credential and request ID
+    #[arg(long)]
+    details: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Outcome {
+    /// The request succeeded
+    Ok,
+    /// The request was rejected, for example for a missing role
+    Refused,
+    /// The node could not complete the request
+    Failed,
 }
 
 impl AuditSubcommand {
@@ -92,9 +109,25 @@ impl AuditSubcommand {
 }
 
 impl AuditFilterArgs {
+    /// Returns the filter for `--instance`. With `--key`, that option only says where to look for the key.
+    async fn instance(&self, globals: &GlobalArgs) -> Result<Option<InstanceFilter>, CliError> {
+        match self.key {
+            Some(_) => Ok(None),
+            None => Ok(InstanceFilter::for_list(globals).await?),
+        }
+    }
+
     fn request(&self) -> v1::ListAuditRequest {
         let text = |given: &Option<String>| given.clone().unwrap_or_default();
+        let verdict = match self.outcome {
+            None => v1::AuditVerdict::Unspecified,
+            Some(Outcome::Ok) => v1::AuditVerdict::Ok,
+            Some(Outcome::Refused) => v1::AuditVerdict::Refused,
+            Some(Outcome::Failed) => v1::AuditVerdict::Failed,
+        };
+
         v1::ListAuditRequest {
+            verdict: verdict.into(),
             principal: text(&self.principal),
             key: text(&self.key),
             action: text(&self.action),
@@ -112,6 +145,9 @@ pub struct ListArgs {
     /// How far back to look: a duration (`7d`, `12h`) or a time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339)
     #[arg(long, value_name = "WHEN", value_parser = parse_since, default_value = "7d")]
     since: SinceArg,
+    /// Show only records before this time, or older than this duration
+    #[arg(long, value_name = "WHEN", value_parser = parse_since)]
+    until: Option<SinceArg>,
     #[command(flatten)]
     filter: AuditFilterArgs,
     /// Approximate maximum number of records to list
@@ -127,15 +163,10 @@ enum SinceArg {
 }
 
 fn parse_since(text: &str) -> Result<SinceArg, String> {
-    match duration::parse(text) {
-        // `7d ago` and eight digits are times.
-        Err(
-            DurationError::NoUnit(10_000_000..)
-            | DurationError::Negative
-            | DurationError::Syntax
-            | DurationError::Comma,
-        ) => parse_time(text).map(SinceArg::At),
-        _ => parse_seconds(text).map(SinceArg::Ago),
+    if is_time(text) {
+        parse_time(text).map(SinceArg::At)
+    } else {
+        parse_seconds(text).map(SinceArg::Ago)
     }
 }
 
@@ -180,8 +211,15 @@ fn nodes_text(nodes: &[u32]) -> String {
 async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let from = args.since.time();
-    let request = v1::ListAuditRequest { from: Some(from), ..args.filter.request() };
-    let found = paging::list_newest(&client, request, args.limit).await?;
+    let before = args.until.map(SinceArg::time);
+    if before.is_some_and(|end| end.seconds < from.seconds) {
+        let next = "give an earlier --since; the default is 7d";
+        return Err(CliError::usage("--until is earlier than --since", next));
+    }
+
+    let request = v1::ListAuditRequest { from: Some(from), before, ..args.filter.request() };
+    let mut instance = args.filter.instance(globals).await?;
+    let found = paging::list_newest(&client, request, instance.as_mut(), args.limit).await?;
     warn_damaged(&found.damaged_nodes);
 
     let back_to = found.looked_back_to.unwrap_or(from);
@@ -195,7 +233,10 @@ async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
         "missing_nodes": found.missing_nodes,
         "damaged_nodes": found.damaged_nodes,
     });
-    Ok(CommandOutput::new(json, text(&found.records, back_to, kept_since, &found.missing_nodes)))
+    Ok(CommandOutput::new(
+        json,
+        text(&found.records, args.filter.details, back_to, kept_since, &found.missing_nodes),
+    ))
 }
 
 /// Warns that damaged audit records on `nodes` were omitted from the output.
@@ -210,27 +251,14 @@ fn warn_damaged(nodes: &[u32]) {
 
 fn text(
     records: &[v1::AuditRecord],
+    with_details: bool,
     back_to: Timestamp,
     kept_since: Option<Timestamp>,
     missing: &[u32],
 ) -> String {
-    let rows = records.iter().map(line);
     let mut text = match records {
         [] => "no matching records\n".to_owned(),
-        _ => table::table(
-            [
-                "TIME",
-                "PRINCIPAL",
-                "ACTION",
-                "ABOUT",
-                "OUTCOME",
-                "NODE",
-                "SOURCE",
-                "CREDENTIAL",
-                "REQUEST",
-            ],
-            rows,
-        ),
+        _ => rows::table(records, with_details),
     };
     let back_to = time_or_empty(Some(back_to));
     text.push_str(&format!("\nShowing all matching records since {back_to}"));
@@ -247,45 +275,6 @@ fn text(
     text
 }
 
-/// Returns the table cells of an audit record: time, principal, action, object, outcome, node, source, credential and
-/// request ID. Long details follow the request ID, at the end of the line.
-fn line(record: &v1::AuditRecord) -> [String; 9] {
-    let mut outcome = match record.reason.as_str() {
-        "" => verdict(record).to_owned(),
-        reason => format!("{} {reason}", verdict(record)),
-    };
-    if !record.approved_by.is_empty() {
-        outcome.push_str(&format!(", approved by {}", record.approved_by.join(", ")));
-    }
-    let key = match record.key_aliases.first() {
-        Some(alias) => format!("{}/{alias} ({})", record.key_instance, record.key_id),
-        None => record.key_id.clone(),
-    };
-    let credential = match &record.credential {
-        _ if !record.access_key_id.is_empty() => record.access_key_id.clone(),
-        pattern if pattern.ends_with('*') => format!("{pattern} as {}", record.subject),
-        id => id.clone(),
-    };
-    let request =
-        if record.correlation_id.is_empty() { &record.request_id } else { &record.correlation_id };
-    let (details, last_cell) = match record.about_text.as_str() {
-        long if long.chars().count() > ABOUT_CHARS => ("...", format!("{request:36}  {long}")),
-        short => (short, request.clone()),
-    };
-
-    [
-        time_or_empty(record.at),
-        record.principal.clone(),
-        record.action.clone(),
-        [&key[..], details].join(" ").trim().to_owned(),
-        outcome,
-        if record.node == 0 { String::new() } else { record.node.to_string() },
-        record.source.clone(),
-        credential,
-        last_cell,
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -296,19 +285,6 @@ mod tests {
         let time = Timestamp { seconds: 1_795_255_200, nanos: 0 };
         assert_eq!(parse_since("2026-11-21T10:00:00Z"), Ok(SinceArg::At(time)));
         assert!(parse_since("last week").is_err());
-    }
-
-    #[test]
-    fn long_details_are_shown_in_full_without_widening_other_rows() {
-        let reason = format!("justification={}", "x".repeat(500));
-        let records = ["force=true", &reason].map(|details| v1::AuditRecord {
-            about_text: details.to_owned(),
-            ..Default::default()
-        });
-
-        let text = text(&records, Timestamp::default(), None, &[]);
-        let lines: Vec<_> = text.lines().collect();
-        assert!(lines[1].contains("force=true  ok") && lines[2].ends_with(&reason), "{text}");
     }
 
     #[test]
@@ -348,9 +324,9 @@ mod tests {
             })
         );
         assert_eq!(
-            text(&[disabled], time(0), Some(time(1)), &[2]),
-            "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE     CREDENTIAL                REQUEST\n\
-             2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7  jwt-pattern:k:a:* as a:b  r1\n\
+            text(&[disabled], false, time(0), Some(time(1)), &[2]),
+            "TIME                  PRINCIPAL  ACTION      KEY        OUTCOME  ABOUT\n\
+             2026-11-21T10:00:00Z  ann        DisableKey  shop/till  refused  KEY_STATE, approved by bob\n\
              \n\
              Showing all matching records since 2026-11-21T09:58:20Z, but some records before \
              2026-11-21T09:58:21Z were deleted to free space. Use records could not be fetched from node 2.\n"

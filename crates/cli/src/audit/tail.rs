@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::paging::list_newest;
-use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
+use super::{AuditFilterArgs, PAGE, nodes_text, record_json, rows};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
@@ -32,18 +32,20 @@ pub struct TailArgs {
 pub(super) async fn run(args: TailArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let filter = args.filter.request();
+    let mut instance = args.filter.instance(globals).await?;
+
     // Start following before listing, so no record is missed. Records returned by both are deduplicated.
     let mut reading =
         v1::ReadAuditRequest { filter: Some(filter.clone()), after: Vec::new(), only_new: true };
     if args.follow {
         reading.after = client.read_audit(reading.clone()).await?.next;
     }
-    let mut page = list_newest(&client, filter, args.lines as usize).await?;
+    let mut page = list_newest(&client, filter, instance.as_mut(), args.lines as usize).await?;
     page.records.reverse();
     let (mut missing, mut damaged) = (Vec::new(), page.damaged_nodes);
     super::warn_damaged(&damaged);
     warn_missing_nodes(&mut missing, page.missing_nodes);
-    print(&page.records, globals)?;
+    print(&page.records, args.filter.details, globals)?;
     let mut shown: BTreeSet<_> = page.records.into_iter().map(|record| record.hash).collect();
     if !args.follow {
         return Ok(CommandOutput::written());
@@ -51,8 +53,11 @@ pub(super) async fn run(args: TailArgs, globals: &GlobalArgs) -> CliResult {
     loop {
         let mut next = next(&client, &reading).await?;
         next.records.retain(|record| !shown.remove(&record.hash));
+        if let Some(instance) = &mut instance {
+            super::instance::retain(&mut next.records, instance).await;
+        }
         next.records.sort_by_key(|record| record.at.map(|at| (at.seconds, at.nanos)));
-        print(&next.records, globals)?;
+        print(&next.records, args.filter.details, globals)?;
         warn_missing_nodes(&mut missing, next.missing_nodes);
         if next.damaged_nodes.iter().any(|node| !damaged.contains(node)) {
             super::warn_damaged(&next.damaged_nodes);
@@ -95,17 +100,14 @@ fn warn_missing_nodes(known: &mut Vec<u32>, missing: Vec<u32>) {
     *known = missing;
 }
 
-fn print(records: &[v1::AuditRecord], globals: &GlobalArgs) -> Result<(), CliError> {
+fn print(
+    records: &[v1::AuditRecord],
+    with_details: bool,
+    globals: &GlobalArgs,
+) -> Result<(), CliError> {
     let lines = records.iter().map(|record| match globals.output {
         OutputFormat::Json => format!("{}\n", record_json(record)),
-        // Use typical column widths, because the widths of future records are unknown.
-        OutputFormat::Table => {
-            let [time, who, action, about, outcome, node, source, credential, request] = line(record);
-            let text = format!(
-                "{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}  {source}  {credential}  {request}"
-            );
-            format!("{}\n", output::escape_hidden_chars(text.trim_end()))
-        }
+        OutputFormat::Table => rows::streamed(record, with_details),
     });
     output::to_stdout(lines.collect::<String>().as_bytes())
         .map_err(|error| CliError::file(Path::new("stdout"), "written", &error))

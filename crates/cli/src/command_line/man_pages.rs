@@ -1,4 +1,4 @@
-//! `conclave man-pages`.
+//! `conclave manual --man-pages`.
 
 use crate::help::with_footers;
 use crate::io::output::{CliResult, CommandOutput};
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 pub struct ManPagesArgs {
     /// Directory to write the pages to, such as /usr/local/share/man/man1
     #[arg(long)]
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 pub(crate) fn run(ManPagesArgs { dir }: &ManPagesArgs, command: clap::Command) -> CliResult {

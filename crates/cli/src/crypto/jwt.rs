@@ -1,4 +1,4 @@
-//! `conclave jwt sign` and `conclave key jwks`.
+//! `conclave jwt sign` and `conclave key public-key KEY --format jwks`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,31 +14,31 @@ use super::OutputTarget;
 use super::public_key::open_output;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::expiry::{Lifetime, parse_lifetime};
 use crate::io::input::{name_of, read_whole};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::text_file;
-use crate::io::value_formats::parse_duration;
 
 /// Verbs of `jwt`.
 #[derive(Debug, Subcommand)]
 pub enum JwtSubcommand {
     /// Sign claims, and print the token
     ///
-    /// Verifiers need the key's JWK set, which `conclave key jwks` prints.
+    /// Verifiers need the key's JWK set, which `conclave key public-key KEY --format jwks` prints.
     Sign(SignJwtArgs),
 }
 
 /// Arguments of `jwt sign`.
 #[derive(Debug, Args)]
 pub struct SignJwtArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// File with the claims as a JSON object; omit it or use `-` for stdin
     #[arg(value_name = "CLAIMS_FILE")]
     file: Option<PathBuf>,
-    /// Add the claims `iat` and `exp`, so that the token expires after this time, such as 15m
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    ttl: Option<Duration>,
+    /// Add the claims `iat` and `exp`, so that the token expires after a duration such as 15m, or at a time
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime)]
+    ttl: Option<Lifetime>,
     /// The header parameter `typ`, such as at+jwt
     #[arg(long, value_name = "TYPE", default_value = conclave_formats::signature::jwt::DEFAULT_TYP)]
     typ: String,
@@ -50,25 +50,25 @@ pub struct SignJwtArgs {
     out: Option<PathBuf>,
 }
 
-/// Arguments of `key jwks`.
+/// Arguments of `key public-key KEY --format jwks`.
 #[derive(Debug, Args)]
 pub struct JwksArgs {
-    /// Key ID (UUID) or alias
-    key: String,
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
+    pub(super) key: String,
     /// Write the set to this file
     #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    pub(super) out: Option<PathBuf>,
 }
 
 pub(super) async fn sign(args: SignJwtArgs, globals: &GlobalArgs) -> CliResult {
     let (client, target) = (globals.client()?, OutputTarget::open(args.out.as_deref())?);
-    let claims = read_claims(args.file.as_deref(), args.ttl).await?;
+    let claims = read_claims(args.file.as_deref(), args.ttl.map(|ttl| ttl.duration)).await?;
     let version = args.version.unwrap_or_default();
     let signed =
         client.sign_jwt(v1::SignJwtRequest { key: args.key, claims, version, typ: args.typ }).await;
     let signed = signed.inspect_err(|error| {
         if args.ttl.is_some() && error.reason == conclave_client::Reason::ApprovalRequired {
-            output::warn("an approval covers exactly these claims, and --ttl changes them; put `exp` into the file instead");
+            output::warn("an approval covers exactly these claims, and --expires changes them; put `exp` into the file instead");
         }
     })?;
     for warning in &signed.warnings {
@@ -107,7 +107,7 @@ pub(crate) async fn read_claims(
     if names.contains_key("iat") || names.contains_key("exp") {
         return Err(CliError::usage(
             "the claims already have `iat` or `exp`",
-            "remove those claims, or omit --ttl",
+            "remove those claims, or omit --expires",
         ));
     }
     let now = jiff::Timestamp::now().as_second();

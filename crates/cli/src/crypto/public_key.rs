@@ -7,7 +7,7 @@ use conclave_client::{Client, Error, Reason, v1};
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 
-use super::OutputTarget;
+use super::{OutputTarget, jwt};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
@@ -17,7 +17,7 @@ use crate::io::{choice, text_file};
 /// Arguments of `key public-key`.
 #[derive(Debug, Args)]
 pub struct PublicKeyArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Key version [default: the newest version, unless it is still being published]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -38,6 +38,8 @@ enum Format {
     Der,
     /// JSON Web Key
     Jwk,
+    /// JSON Web Key set with all usable versions of a signing key
+    Jwks,
     /// A line for OpenSSH's authorized_keys. For allowed_signers, put the signer's name and a space in front of it
     Ssh,
 }
@@ -61,6 +63,14 @@ pub(super) fn open_output(out: Option<&Path>) -> Result<OutputTarget, CliError> 
 }
 
 pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    if args.format == Format::Jwks {
+        if args.version.is_some() {
+            let next = "omit --version, or use --format jwk for one version";
+            return Err(CliError::usage("a JWK set has all usable versions", next));
+        }
+        return jwt::jwks(jwt::JwksArgs { key: args.key, out: args.out }, globals, client).await;
+    }
+
     let target = open_output(args.out.as_deref())?;
     if args.format == Format::Der {
         target.check_not_terminal(globals)?;
@@ -82,7 +92,7 @@ pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Clie
     let bytes = match args.format {
         Format::Pem => line(&key.pem, "PEM")?,
         Format::Der => key.der.clone(),
-        Format::Jwk => line(&key.jwk, "JWK")?,
+        Format::Jwk | Format::Jwks => line(&key.jwk, "JWK")?,
         Format::Ssh => line(&key.openssh, "OpenSSH")?,
     };
     let json = json!({

@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::str::FromStr;
 
-const CREATE_ONE: &str = "create one: conclave key erasure KEY_ID --bundle FILE";
+const CREATE_ONE: &str = "create one: conclave erasure show KEY_ID --bundle FILE";
 
 /// How many ways to join the wrapped lines of a bundle are tried. Each takes one signature check.
 const UNWRAPPING_ATTEMPTS: usize = 4096;
 
-/// The file written by `key erasure --bundle`.
+/// The file written by `erasure show --bundle`.
 #[derive(Debug, Serialize, Deserialize)]
 struct ErasureBundle {
     statement: SignedLines,
@@ -147,7 +147,7 @@ impl SignedLines {
         if trusted.get(&key) != Some(&trusted_name(node)) {
             let text =
                 format!("the trust file does not list the key with which node {node} has signed");
-            let next = "compare the file with the output of `conclave erasure node-keys`";
+            let next = "compare the file with the output of `conclave erasure list --node-keys`";
             return Err(Error::new(Reason::InvalidArgument, text, next).into());
         }
         Ok(node)
@@ -176,7 +176,7 @@ pub(super) fn write(answer: &v1::ErasureAnswer, path: &Path) -> Result<(), CliEr
 pub(crate) fn verify(path: &Path, trust: &Path) -> CliResult {
     let ErasureBundle { statement, receipts } = ErasureBundle::parse(&text_file::read(path)?)
         .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
-    let trusted = trust_file::read(trust, "create it: conclave erasure node-keys >FILE")?;
+    let trusted = trust_file::read(trust, "create it: conclave erasure list --node-keys >FILE")?;
     statement.signer(STATEMENT_FORMAT, &trusted)?;
     let field = |name: &str| statement.value::<String>(name);
     let index = statement.value::<u64>("log_index").unwrap_or(u64::MAX);

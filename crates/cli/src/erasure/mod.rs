@@ -1,4 +1,4 @@
-//! `conclave erasure …` and `conclave key erasure`.
+//! `conclave erasure …`.
 
 pub(crate) mod bundle;
 pub(crate) mod render;
@@ -6,6 +6,7 @@ pub(crate) mod render;
 use crate::access::ed25519_key_file;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::json;
@@ -22,8 +23,26 @@ pub enum ErasureSubcommand {
         /// Continue an earlier list at this cursor
         #[arg(long)]
         cursor: Option<u64>,
+        /// List the public keys with which the nodes sign receipts instead, as a file for `erasure verify --trust`
+        #[arg(long, conflicts_with_all = ["limit", "cursor"])]
+        node_keys: bool,
     },
-    /// Show which nodes have erased an old wrapping key after its rotation
+    /// Show which nodes have erased a purged key or an old wrapping key from their files
+    ///
+    /// Each node signs a receipt for the erasure. The command also covers old versions that were removed (trimmed) from
+    /// a key.
+    Show {
+        /// Key ID (UUID) or alias; a purged key has no alias
+        #[arg(required_unless_present = "wrapping_key")]
+        key: Option<String>,
+        /// Generation of a wrapping key, as `erasure list` shows it
+        #[arg(long, value_name = "N", conflicts_with = "key", value_parser = clap::value_parser!(u32).range(1..))]
+        wrapping_key: Option<u32>,
+        #[command(flatten)]
+        bundle: BundleArg,
+    },
+    /// Older form of `erasure show --wrapping-key`
+    #[command(hide = true)]
     WrappingKey {
         /// Generation of the wrapping key, as `erasure list` shows it
         #[arg(value_parser = clap::value_parser!(u32).range(1..))]
@@ -31,15 +50,16 @@ pub enum ErasureSubcommand {
         #[command(flatten)]
         bundle: BundleArg,
     },
-    /// Print the public keys with which the nodes sign receipts, as a file for `erasure verify --trust`
+    /// Older form of `erasure list --node-keys`
+    #[command(hide = true)]
     NodeKeys,
     /// Verify a bundle of receipts offline
     ///
     /// Exits with 1 if a signature is invalid or untrusted, or if a node has not attested the erasure.
     Verify {
-        /// File written by `key erasure --bundle`
+        /// File written by `erasure show --bundle`
         bundle: PathBuf,
-        /// File of trusted node keys, as `erasure node-keys` prints it
+        /// File of trusted node keys, as `erasure list --node-keys` prints it
         #[arg(long, value_name = "FILE")]
         trust: PathBuf,
     },
@@ -55,15 +75,28 @@ pub struct BundleArg {
 
 pub(crate) async fn run(verb: ErasureSubcommand, globals: &GlobalArgs) -> CliResult {
     match verb {
-        ErasureSubcommand::List { limit, cursor } => {
+        ErasureSubcommand::List { limit, cursor, node_keys: false } => {
             let request = v1::ListErasuresRequest { limit, cursor };
-            Ok(render::list(&globals.client()?.list_erasures(request).await?))
+            let mut page = globals.client()?.list_erasures(request).await?;
+            if let Some(instance) = InstanceFilter::for_list(globals).await? {
+                page.erasures.retain(|erasure| instance.is(&erasure.instance));
+            }
+            Ok(render::list(&page))
+        }
+        ErasureSubcommand::Show { key, wrapping_key, bundle } => {
+            let request = v1::GetErasureRequest {
+                key: key.unwrap_or_default(),
+                wrapping_key: wrapping_key.unwrap_or_default(),
+            };
+            show(request, bundle, &globals.client()?).await
         }
         ErasureSubcommand::WrappingKey { generation, bundle } => {
             let request = v1::GetErasureRequest { key: String::new(), wrapping_key: generation };
             show(request, bundle, &globals.client()?).await
         }
-        ErasureSubcommand::NodeKeys => node_keys(&globals.client()?).await,
+        ErasureSubcommand::List { node_keys: true, .. } | ErasureSubcommand::NodeKeys => {
+            node_keys(&globals.client()?).await
+        }
         ErasureSubcommand::Verify { bundle, trust } => bundle::verify(&bundle, &trust),
     }
 }

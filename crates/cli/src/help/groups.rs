@@ -26,7 +26,7 @@ const fn group(heading: &'static str, names: &'static [&'static str]) -> Command
 }
 
 const TOP_LEVEL: &[CommandGroup] = &[
-    group("Introductory commands", &["dev", "status", "manual"]),
+    group("Introductory commands", &["dev", "status", "whoami", "manual"]),
     group("Key management commands", &["key", "key-ring", "instance"]),
     group("Encryption commands", &["encrypt", "decrypt", "rewrap", "data-key", "random"]),
     group("Signature commands", &["sign", "mac", "verify", "jwt"]),
@@ -40,21 +40,18 @@ const TOP_LEVEL: &[CommandGroup] = &[
     ),
     group("Approval and audit commands", &["policy", "approval", "audit", "erasure", "notify"]),
     group("Cluster commands", &["server", "operator", "pki", "kms-plugin", "migrate", "bench"]),
-    group("Shell commands", &["completions", "man-pages"]),
+    group("Shell commands", &["completions"]),
 ];
 
 const KEY: &[CommandGroup] = &[
     group("Creation and export commands", &["create", "import-params", "import", "export"]),
-    group("Public key commands", &["public-key", "jwks", "csr", "certificate"]),
-    group("Inspection commands", &["list", "show", "versions", "history", "usage", "impact"]),
-    group(
-        "Rotation and state commands",
-        &["rotate", "disable", "enable", "version-disable", "version-enable"],
-    ),
-    group("Settings commands", &["update", "alias", "policy", "register", "unregister"]),
+    group("Public key commands", &["public-key", "csr", "certificate"]),
+    group("Inspection commands", &["list", "show", "history", "usage", "impact"]),
+    group("Rotation and state commands", &["rotate", "disable", "enable", "version"]),
+    group("Settings commands", &["update", "alias", "register", "unregister"]),
     group(
         "Deletion commands",
-        &["delete", "cancel-deletion", "delete-now", "restore", "purge", "erasure"],
+        &["delete", "cancel-deletion", "delete-now", "restore", "purge", "trim"],
     ),
 ];
 
@@ -70,6 +67,7 @@ const OPERATOR: &[CommandGroup] = &[
             "rekey",
             "rotate-wrapping-key",
             "recover",
+            "status",
         ],
     ),
     group(

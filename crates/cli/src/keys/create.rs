@@ -7,9 +7,10 @@ use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::Algorithm;
 
-use super::policy::parse_version_limit;
+use super::settings::parse_version_limit;
 use crate::globals::GlobalArgs;
-use crate::io::value_formats::{parse_duration, parse_label, parse_time};
+use crate::io::expiry::parse_end;
+use crate::io::value_formats::{parse_duration, parse_label};
 
 /// Arguments of `key create`.
 #[derive(Debug, Args)]
@@ -27,11 +28,11 @@ pub struct CreateArgs {
 /// The attributes of a new key, whether generated or imported.
 #[derive(Debug, Args)]
 pub(super) struct KeyAttributeArgs {
-    /// Alias of the key: 2 to 90 characters from A-Z a-z 0-9 _ -; must not be a UUID
+    /// ALIAS or INSTANCE/ALIAS. An alias has 2 to 90 characters from A-Z a-z 0-9 _ -, and must not be a UUID
     pub(super) alias: Option<String>,
     #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]
     pub(super) algorithm: String,
-    /// Key ring of the new key. If you have a home ring (see `principal home`), the key goes there unless you name a
+    /// Key ring of the new key. If you have a home ring (see `principal update`), the key goes there unless you name a
     /// ring [default: default]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) ring: String,
@@ -41,9 +42,8 @@ pub(super) struct KeyAttributeArgs {
     /// Label to set; can be repeated
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     pub(super) labels: Vec<(String, String)>,
-    /// Expiry time, after which the key only decrypts or verifies: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339
-    /// time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    /// When the key expires, after which it only decrypts or verifies: a duration such as 90d, or a time such as 2027-03-01
+    #[arg(long, value_name = "WHEN", value_parser = parse_end)]
     pub(super) expires: Option<prost_types::Timestamp>,
     /// Allow `conclave key export` to return the key material; cannot be changed later
     #[arg(long)]

@@ -11,7 +11,9 @@ mod tests;
 use clap::Args;
 use conclave_formats::text::redact;
 use serde_json::json;
+use std::path::PathBuf;
 
+use crate::command_line::man_pages::{self, ManPagesArgs};
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput, OutputFormat};
 use crate::io::table::table;
@@ -21,7 +23,7 @@ use contents::Contents;
 pub type ManualFiles = &'static [(&'static str, &'static str)];
 
 /// Arguments of `manual`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct ManualArgs {
     /// Page to print, such as operations/backup, or one section of it, such as errors/SEALED#what-to-do. Without a
     /// page, the command lists all pages
@@ -29,11 +31,23 @@ pub struct ManualArgs {
     /// List the pages that have a section with all of these words, the best match first
     #[arg(long, value_name = "WORDS", num_args = 1.., conflicts_with = "page")]
     search: Vec<String>,
+    /// Write a man page for each command to this directory, such as /usr/local/share/man/man1
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["page", "search"])]
+    man_pages: Option<PathBuf>,
 }
 
-/// Runs the command, prints its result, and returns the exit code.
-pub fn run(args: &ManualArgs, files: ManualFiles, format: OutputFormat) -> u8 {
-    crate::run::finish(execute(args, files), format)
+/// Runs the command, prints its result, and returns the exit code. `define` builds the command line for the man pages.
+pub fn run(
+    args: &ManualArgs,
+    files: ManualFiles,
+    format: OutputFormat,
+    define: &dyn Fn() -> clap::Command,
+) -> u8 {
+    let outcome = match args.man_pages.clone() {
+        Some(dir) => man_pages::run(&ManPagesArgs { dir }, define()),
+        None => execute(args, files),
+    };
+    crate::run::finish(outcome, format)
 }
 
 fn execute(args: &ManualArgs, files: ManualFiles) -> CliResult {

@@ -21,16 +21,16 @@ const FILES: ManualFiles = &[
 ];
 
 fn page(reference: &str) -> CliResult {
-    execute(&ManualArgs { page: Some(reference.to_owned()), search: Vec::new() }, FILES)
+    execute(&ManualArgs { page: Some(reference.to_owned()), ..ManualArgs::default() }, FILES)
 }
 
 fn search_for(words: &str) -> CliResult {
-    execute(&ManualArgs { page: None, search: vec![words.to_owned()] }, FILES)
+    execute(&ManualArgs { search: vec![words.to_owned()], ..ManualArgs::default() }, FILES)
 }
 
 #[test]
 fn the_list_follows_the_table_of_contents() {
-    let listed = execute(&ManualArgs { page: None, search: Vec::new() }, FILES);
+    let listed = execute(&ManualArgs::default(), FILES);
     let (json, text) = listed.unwrap().into_forms();
     assert_eq!(json["pages"][1], json!({"page": "guide/keys", "title": "Keys", "part": "Use"}));
     let expected = "  README         Manual\n\nUse\n  guide/keys     Keys\n\nReference\n  \

@@ -140,22 +140,31 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
 
 fn next(renewal: &v1::Renewal) -> String {
     let verb = verb(&renewal.kind);
+    let wait = wait_command(&renewal.kind);
     match renewal.stage.as_str() {
         "collecting" => format!("custodians submit their shares: {verb} share --id {}", renewal.id),
         "proving" => format!(
             "each new custodian runs: {verb} prove\n  if the new shares were lost: {verb} share --again --id {}",
             renewal.id
         ),
-        _ if renewal.kind == REKEY => format!(
-            "wait for completion ({verb} status --wait), take a backup, then destroy the old shares"
-        ),
-        _ => format!("wait for completion: {verb} status --wait"),
+        _ if renewal.kind == REKEY => {
+            format!("wait for completion ({wait}), take a backup, then destroy the old shares")
+        }
+        _ => format!("wait for completion: {wait}"),
     }
 }
 
 /// Returns the CLI command for a kind of renewal: rekey or wrapping-key rotation.
 pub(crate) fn verb(kind: &str) -> &'static str {
     if kind == REKEY { "conclave operator rekey" } else { "conclave operator rotate-wrapping-key" }
+}
+
+/// Returns the command that waits for the end of a ceremony of this kind.
+pub(crate) fn wait_command(kind: &str) -> &'static str {
+    match kind {
+        REKEY => "conclave operator status rekey --wait",
+        _ => "conclave operator status rotate-wrapping-key --wait",
+    }
 }
 
 /// Describes the effect of the recovery that a custodian agrees to by signing.

@@ -172,7 +172,7 @@ fn nodes(nodes: &[v1::NodeStatus]) -> String {
             json::state(node).to_owned(),
             seal.to_owned(),
             number(node.applied_index),
-            digest.chars().take(16).collect(),
+            digest.chars().take(8).collect(),
             node.clock_skew_ms.map(|ms| format!("{ms} ms")).unwrap_or_default(),
             date(node.certificate_expires_at),
             node.version.clone().unwrap_or_default(),

@@ -21,6 +21,7 @@ fn help_names_what_exists_and_nothing_else() {
         names(&command),
         [
             "status",
+            "whoami",
             "operator",
             "instance",
             "key-ring",
@@ -65,6 +66,7 @@ fn help_names_what_exists_and_nothing_else() {
             "rekey",
             "rotate-wrapping-key",
             "recover",
+            "status",
             "seal",
             "members",
             "snapshot",
@@ -103,7 +105,10 @@ fn help_names_what_exists_and_nothing_else() {
     );
     assert_eq!(
         noun("instance"),
-        ["create", "list", "show", "policy", "quota", "close", "reopen", "delete", "floor"]
+        [
+            "create", "list", "show", "update", "policy", "quota", "close", "reopen", "delete",
+            "floor"
+        ]
     );
     assert_eq!(noun("key-ring"), ["create", "list", "delete"]);
     assert_eq!(
@@ -119,6 +124,7 @@ fn help_names_what_exists_and_nothing_else() {
             "certificate",
             "list",
             "show",
+            "version",
             "versions",
             "history",
             "usage",
@@ -128,6 +134,7 @@ fn help_names_what_exists_and_nothing_else() {
             "disable",
             "version-enable",
             "version-disable",
+            "trim",
             "update",
             "alias",
             "policy",
@@ -188,13 +195,14 @@ fn wrong_command_lines_are_refused() {
         "key version-disable orders one",
         "key alias",
         "key alias add orders",
-        "key policy orders",
+        "key trim orders",
+        "key trim orders --below 1",
         "key policy orders --rotate-every never",
         "key policy orders --rotate-every 0s",
         "key policy orders --grace 1.5s",
         "key policy orders --grace 1500ms",
         "key policy orders --delete-now yes",
-        "key policy orders --dual-auth --grace 10d",
+        "key trim orders --below 2 --cancel",
         "policy set cluster",
         "policy set cluster --preset dual",
         "policy set cluster --operations DeleteKey",

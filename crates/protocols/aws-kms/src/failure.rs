@@ -166,7 +166,7 @@ impl From<BodyError> for Failure {
 fn with_commands(advice: &str) -> String {
     let commands = [
         ("`BindRole`", "conclave role bind"),
-        ("`SetHomeRing`", "conclave principal home"),
+        ("`SetHomeRing`", "conclave principal update NAME --home-ring RING"),
         ("`SubmitShare`", "conclave operator unseal"),
     ];
     commands.iter().fold(advice.to_owned(), |text, (call, command)| text.replace(call, command))

@@ -227,7 +227,7 @@ impl Findings {
         };
         let since_ms = token.created_at.map_or(0, |at| milliseconds(at.seconds));
         let next = format!(
-            "conclave token create {} --ttl 365d --token-out new.token  # then replace the plugin's token file",
+            "conclave token create {} --expires 365d --token-out new.token  # then replace the plugin's token file",
             caller.principal
         );
         Some(Deadline::own(

@@ -83,11 +83,22 @@ fn every_command_names_a_page_of_the_manual() {
     // The help of these commands says all that there is to say.
     let mut without: Vec<_> = without.into_iter().map(Command::get_name).collect();
     without.sort_unstable();
-    assert_eq!(without, ["completions", "man-pages", "manual", "random"]);
+    assert_eq!(without, ["completions", "manual", "random"]);
     for command in with_page {
         let line = format!("\nManual: conclave manual {}\n", manual_page(path(command)).unwrap());
         assert!(command.clone().render_help().to_string().contains(&line), "{}", path(command));
     }
+}
+
+/// A new capability should extend a command, unless another command can go.
+#[test]
+fn the_help_lists_fewer_commands_than_release_0_2_0() {
+    const COMMANDS_OF_0_2_0: usize = 168;
+
+    let root = documented_command_line();
+    let leaves =
+        with_descendants(&root).into_iter().filter(|command| !command.has_subcommands()).count();
+    assert!(leaves < COMMANDS_OF_0_2_0, "the help lists {leaves} commands");
 }
 
 #[test]

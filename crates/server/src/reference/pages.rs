@@ -15,10 +15,8 @@ These pages describe every command of the `conclave` program, with its arguments
 In a usage line, `<NAME>` is required, `[NAME]` is optional, and `<--a|--b>` is a choice. IDs, names and files in the
 examples stand for your own. [Accepted input](../input.md) describes how to write durations, times and files.
 
-Three commands are called `policy`. [`conclave policy`](policy.md) sets which actions need the approval of several people.
-[`conclave key update`](key.md#conclave-key-policy) sets the rotation, limits, expiry and deletion periods of one key.
-[`conclave instance policy`](instance.md#conclave-instance-policy) sets the deletion periods that the new keys of an
-instance get. Backups are under [`conclave operator snapshot`](operator.md#conclave-operator-snapshot).
+Commands and options that a newer form has replaced still work, but are not listed. To see them, set `CONCLAVE_HELP=all`
+and run `conclave COMMAND --help`. Backups are under [`conclave operator snapshot`](operator.md#conclave-operator-snapshot).
 ";
 
 const GLOBAL_OPTIONS: &str = "\
@@ -26,6 +24,10 @@ const GLOBAL_OPTIONS: &str = "\
 
 You can write these options before or after the name of any command. An option takes precedence over its environment
 variable, and an empty variable counts as unset.
+
+Every command accepts all of them, so that a wrapper script can always pass them. If an option has no effect on a command
+and that could mislead you, the command prints a warning on stderr and continues.
+[Instances](../../guide/instances.md#limit-a-command-to-an-instance) describes what `--instance` does in each command.
 ";
 
 const EXIT_CODES: [(u8, &str); 6] = [

@@ -188,7 +188,7 @@ fn of_key(
         EventKind::VersionDisabled { version } => {
             said(format!("version {version} of {full} was disabled{by}"))
                 .meaning("Nothing can be decrypted or verified with this version until it is enabled again.")
-                .command(format!("conclave key version-enable {short} {version}"))
+                .command(format!("conclave key version enable {short} {version}"))
                 .fact("version", *version)
         }
         EventKind::MaterialErased => said(format!("the material of {full} was erased"))
@@ -369,7 +369,7 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
         EventKind::AutoUnseal { enabled: true } => {
             said("custodians have enabled auto-unseal".to_owned())
                 .meaning("Each node's host can now open the keys without custodians.")
-                .command("conclave operator auto-unseal status")
+                .command("conclave operator status auto-unseal")
         }
         EventKind::AutoUnseal { enabled: false } => said("auto-unseal was disabled".to_owned())
             .meaning("Custodians must unseal the nodes after a restart."),
@@ -385,7 +385,7 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
             .meaning(
                 "Custodians will be asked for their shares. Check who will receive the new shares.",
             )
-            .command("conclave operator rekey status"),
+            .command("conclave operator status rekey"),
         EventKind::Rekey { epoch: Some(epoch) } => {
             said(format!("only the shares of epoch {epoch} are valid now")).fact("epoch", *epoch)
         }
@@ -423,7 +423,7 @@ fn recovery(
                     "On {} the recovery will {what}, unless a Manager stops it.",
                     minute(due_at_ms)
                 ))
-                .command("conclave operator recover status")
+                .command("conclave operator status recover")
                 .command("conclave operator recover stop")
                 .fact("due_at", time(due_at_ms))
         }

@@ -40,6 +40,15 @@ impl RowRisk {
             Command::SetKeyPolicy(set) => {
                 Self::of_policy(set.rotation, set.usage_limit, set.transit)
             }
+            Command::ConfigureKey(configure) => {
+                let mut risks = Vec::new();
+                for risk in configure.parts().iter().flat_map(Self::of_command) {
+                    if !risks.contains(&risk) {
+                        risks.push(risk);
+                    }
+                }
+                risks
+            }
             Command::SetKeyExpiry(set) if set.expires_at_ms.is_some() => {
                 vec![Self::EndOfEncryption]
             }
@@ -116,7 +125,7 @@ impl RowRisk {
                 Some(format!(
                     "clients may write rows or index values under version {version} until {until}, and those are unusable \
                      while it is disabled; unless it has leaked, keep it enabled until you have re-encrypted after that time: \
-                     conclave key version-enable {id} {version}"
+                     conclave key version enable {id} {version}"
                 ))
             }
             Self::MinimumVersion(oldest) if is_local && oldest > 1 => {

@@ -1,4 +1,4 @@
-//! `conclave policy unaccepted` and `conclave policy accept`.
+//! `conclave policy list --unaccepted` and `conclave policy accept`.
 
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Args)]
 pub struct InstanceOrKeyArg {
     /// Where the policy applies: instance:NAME or key:NAME. An ID can replace the name
-    scope: String,
+    pub(super) scope: String,
 }
 
 /// Arguments of `policy accept`.
@@ -22,7 +22,7 @@ pub struct AcceptApproversArgs {
     /// Principals, by ID or name
     #[arg(required = true, value_name = "PRINCIPAL")]
     principals: Vec<String>,
-    /// Accept only the entries with these indexes in `policy unaccepted` [default: all entries of the principals]
+    /// Accept only the entries with these indexes in `policy list --unaccepted` [default: all entries of the principals]
     #[arg(long, value_name = "INDEX,…", value_delimiter = ',')]
     only: Vec<u64>,
 }

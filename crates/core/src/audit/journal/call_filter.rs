@@ -1,5 +1,6 @@
-//! The criteria of an audit search that select calls by their request ID, credential or subject.
+//! The criteria of an audit search that select calls by their request ID, credential, subject or outcome.
 
+use super::AuditOutcome;
 use super::optional_fields::truncated;
 use crate::access::credentials::jwt_id;
 use crate::audit::caller_credential::{CallerCredential, CredentialId};
@@ -18,6 +19,9 @@ pub struct CallFilter {
     /// The subject of a JWT.
     #[n(2)]
     pub subject: Option<String>,
+    /// How the call has ended. Members below [`crate::feature_levels::OUTCOME_SEARCH`] ignore it.
+    #[n(3)]
+    pub outcome: Option<AuditOutcome>,
 }
 
 impl CallFilter {

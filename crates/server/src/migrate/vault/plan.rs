@@ -13,7 +13,7 @@ use conclave_transit::portable::{self, PortableKey, PortableVersion};
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
 
-pub(super) const NO_ROOM: &str = "the instance has no room for another key; raise its quota with conclave instance quota, and run again";
+pub(super) const NO_ROOM: &str = "the instance has no room for another key; raise its quota with conclave instance update, and run again";
 
 /// The changes that make a key's copy equal to its source.
 pub(super) struct KeyPlan {

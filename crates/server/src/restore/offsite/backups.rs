@@ -24,7 +24,7 @@ pub(crate) struct ReadBackup {
     pub(crate) file: UnnamedFile,
     /// The header, with the index and the time of the last intact part.
     pub(crate) header: BackupHeader,
-    /// The description that `snapshot inspect` gives.
+    /// The description that `snapshot verify --quick` gives.
     pub(crate) json: Value,
     pub(crate) text: String,
 }

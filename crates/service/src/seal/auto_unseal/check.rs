@@ -93,7 +93,7 @@ impl CeremonyCoordinator {
                 Warning,
                 "the check of the device has not finished: the device is slow, or the node has had no quorum since it \
                  started",
-                "see the result later: conclave operator auto-unseal status",
+                "see the result later: conclave operator status auto-unseal",
             ),
             Some(CheckOutcome::Works) if self.can_auto_unseal() => {
                 finding(Passed, "the device decrypts the stored keys", "")

@@ -110,11 +110,11 @@ async fn assert_role_stays(node: &Node) {
 #[tokio::test]
 async fn a_standby_is_announced_with_its_kind_of_certificate_until_it_is_retired() {
     for (origin, rsa, options) in [
-        ("self-signed", false, "--days 3 --dir db-"),
-        ("self-signed", true, "--rsa --days 3 --dir db-"),
-        ("ca", false, "--pki pki --days 3 --dir db-"),
-        ("ca", true, "--rsa --pki pki --days 3 --dir db-"),
-        ("csr", true, "--csr FILE --pki pki --days 3 --dir db-"),
+        ("self-signed", false, "--expires 3d --dir db-"),
+        ("self-signed", true, "--rsa --expires 3d --dir db-"),
+        ("ca", false, "--pki pki --expires 3d --dir db-"),
+        ("ca", true, "--rsa --pki pki --expires 3d --dir db-"),
+        ("csr", true, "--csr FILE --pki pki --expires 3d --dir db-"),
         ("client", true, "--cert FILE  #"),
     ] {
         let node = Node::new().await;

@@ -104,7 +104,7 @@ impl Site {
                 line.require("out")?;
                 self.issue_access_key(&admin, name, ttl_s(&mut line)?).await?;
             }
-            ["token" | "access-key", "revoke", id] => {
+            ["token", "revoke", id] => {
                 let request = v1::RevokeTokenRequest { request_id, token_id: id.to_owned() };
                 self.change::<rpc::RevokeToken>(&admin, request).await?;
                 self.replaced.retain(|_, old| old.id != id);
@@ -113,7 +113,7 @@ impl Site {
             ["role", "bind", role] => {
                 let (name, scope) =
                     (line.require("principal")?, line.take("scope").unwrap_or_default());
-                let until_ms = line.take("until").map(|text| self.time_ms(&text)).transpose()?;
+                let until_ms = line.take("expires").map(|text| self.time_ms(&text)).transpose()?;
                 self.contract =
                     self.bind(&admin, (role, &scope), principal(&name), until_ms).await?;
             }
@@ -158,7 +158,8 @@ impl Site {
         line.require("dir")?;
         // The files of the old certificate are still in that directory.
         line.require("renew")?;
-        let days = line.take("days").map_or(Ok(365), |days| number(&days))?;
+        let days =
+            line.take("expires").map_or(Ok(365), |days| number(days.trim_end_matches('d')))?;
         if let Some(name) = line.take("principal") {
             self.install(&name, Credential::certificate(&self.cluster, &name, days));
         } else {
@@ -215,9 +216,9 @@ fn is_same_step(one: &v1::Deadline, other: &v1::Deadline) -> bool {
     is_same(one, other) && one.next.starts_with(SWITCH) == other.next.starts_with(SWITCH)
 }
 
-/// Returns the value of `--ttl` in seconds, or 0 for the default.
+/// Returns the value of `--expires` in seconds, or 0 for the default.
 fn ttl_s(line: &mut CommandLine) -> Result<u64, String> {
-    let Some(text) = line.take("ttl") else { return Ok(0) };
+    let Some(text) = line.take("expires") else { return Ok(0) };
     duration::parse(&text).map(|ttl| ttl.as_secs()).map_err(|error| error.to_string())
 }
 

@@ -90,7 +90,9 @@ impl Site {
         let kind = CertificateKind {
             is_rsa: line.take("rsa").is_some(),
             is_from_ca: line.take("pki").is_some(),
-            days: line.take("days").map_or(365, |days| days.parse().unwrap()),
+            days: line
+                .take("expires")
+                .map_or(365, |days| days.trim_end_matches('d').parse().unwrap()),
         };
         if kind != self.silent.installed[name].kind {
             return Err(format!("the client needs another certificate than {kind:?}"));

@@ -4,6 +4,7 @@ mod newest;
 mod read_page;
 mod record;
 
+use super::AuditOutcome;
 use super::call_filter::CallFilter;
 use super::{DataPlaneRecord, DecodedDataAuditRecord};
 use crate::audit::ANCHOR;
@@ -97,6 +98,7 @@ impl AuditSearchQuery {
     pub fn wants_change(&self, record: &AuditRecord) -> bool {
         let action = self.compared_name(&record.action, client_operation(record.about.as_ref()));
         self.wants(record.at_ms, record.principal, record.key, action)
+            && self.wants_outcome(record::outcome_of_change(record))
             && self.wants_call(Some(record.request), record.about.as_ref())
     }
 
@@ -105,6 +107,7 @@ impl AuditSearchQuery {
         let DataPlaneRecord { at_ms, principal, key, request, ref details, .. } = frame.recorded;
         let action = self.compared_name(frame.action(), details.client_operation.as_deref());
         self.wants(at_ms, principal, key, action)
+            && self.wants_outcome(frame.recorded.verdict)
             && self.call.as_ref().is_none_or(|it| it.wants(request, details.credential.as_ref()))
     }
 
@@ -112,6 +115,7 @@ impl AuditSearchQuery {
     pub fn wants_record(&self, record: &AuditSearchRecord) -> bool {
         let action = self.compared_name(&record.action, client_operation(record.about.as_ref()));
         self.wants(record.at_ms, record.principal, record.key, action)
+            && self.wants_outcome(record.verdict)
             && self.wants_call(record.request, record.about.as_ref())
     }
 
@@ -119,6 +123,10 @@ impl AuditSearchQuery {
     fn compared_name<'a>(&self, action: &'a str, client_operation: Option<&'a str>) -> &'a str {
         let wants_operation = self.action.as_ref().is_some_and(|it| it.contains(':'));
         client_operation.filter(|_| wants_operation).unwrap_or(action)
+    }
+
+    fn wants_outcome(&self, outcome: AuditOutcome) -> bool {
+        self.call.as_ref().and_then(|call| call.outcome).is_none_or(|wanted| wanted == outcome)
     }
 
     fn wants_call(&self, request: Option<RequestId>, about: Option<&AuditFacts>) -> bool {

@@ -181,6 +181,10 @@ impl AuditSearchRecord {
     }
 }
 
+pub(super) fn outcome_of_change(record: &AuditRecord) -> AuditOutcome {
+    if record.refused.is_some() { AuditOutcome::Refused } else { AuditOutcome::Ok }
+}
+
 impl From<AuditRecord> for AuditSearchRecord {
     fn from(record: AuditRecord) -> Self {
         Self {
@@ -188,17 +192,13 @@ impl From<AuditRecord> for AuditSearchRecord {
             seq: record.seq,
             prev: record.prev,
             hash: record.hash(),
+            verdict: outcome_of_change(&record),
             at_ms: record.at_ms,
             index: record.index,
             principal: record.principal,
             action: record.action,
             key: record.key,
             version: None,
-            verdict: if record.refused.is_some() {
-                AuditOutcome::Refused
-            } else {
-                AuditOutcome::Ok
-            },
             reason: record.refused,
             request: Some(record.request).filter(|request| *request != RequestId::NONE),
             bytes: None,

@@ -91,7 +91,7 @@ async fn an_aws_client_creates_keys_in_its_home_ring_and_learns_what_is_missing(
         .await
         .has("AccessDeniedException")
         .has("you have no home ring")
-        .has("conclave principal home");
+        .has("conclave principal update NAME --home-ring RING");
     admin.ring("other").await;
     set_home(admin, "app", "other").await.unwrap();
     send("CreateKey", json!({}))

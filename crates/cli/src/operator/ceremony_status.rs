@@ -1,0 +1,69 @@
+//! `conclave operator status`.
+
+use clap::{Args, ValueEnum};
+
+use super::auto_unseal::{self, AutoUnsealSubcommand};
+use super::custodian_recovery::{self, RecoverSubcommand};
+use super::rekey_and_rotate::{self, RekeySubcommand, RotateWrappingKeySubcommand};
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::choice;
+use crate::io::output::CliResult;
+use crate::offline::OfflineRunner;
+
+/// Arguments of `operator status`.
+#[derive(Debug, Args)]
+pub struct CeremonyStatusArgs {
+    /// The ceremony
+    #[arg(value_parser = choice::variant::<Ceremony>())]
+    ceremony: Ceremony,
+    /// Wait and show progress until a rekey or a rotation finishes
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    recovery: custodian_recovery::StatusArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Ceremony {
+    /// The plan and the progress of a rekey
+    Rekey,
+    /// The progress of a rotation of the wrapping key
+    RotateWrappingKey,
+    /// The recoveries in progress. Showing the details with your share does not count as a signature
+    Recover,
+    /// The custodians' votes, which nodes can unseal themselves, and when each last checked its device
+    AutoUnseal,
+}
+
+pub(super) async fn run(
+    CeremonyStatusArgs { ceremony, wait, recovery }: CeremonyStatusArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    if wait && !matches!(ceremony, Ceremony::Rekey | Ceremony::RotateWrappingKey) {
+        let problem = "--wait applies only to rekey and rotate-wrapping-key";
+        return Err(CliError::usage(problem, "omit the option"));
+    }
+    if recovery.offers_share() && ceremony != Ceremony::Recover {
+        let problem = "--with-share, --share-file and --id apply only to recover";
+        return Err(CliError::usage(problem, "omit these options"));
+    }
+
+    let renewal = rekey_and_rotate::StatusArgs { wait };
+    match ceremony {
+        Ceremony::Rekey => {
+            rekey_and_rotate::rekey(RekeySubcommand::Status(renewal), globals, offline).await
+        }
+        Ceremony::RotateWrappingKey => {
+            let status = RotateWrappingKeySubcommand::Status(renewal);
+            rekey_and_rotate::rotate(status, globals, offline).await
+        }
+        Ceremony::Recover => {
+            custodian_recovery::run(RecoverSubcommand::Status(recovery), globals, offline).await
+        }
+        Ceremony::AutoUnseal => {
+            auto_unseal::run(AutoUnsealSubcommand::Status, globals, offline).await
+        }
+    }
+}
