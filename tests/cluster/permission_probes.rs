@@ -282,6 +282,11 @@ rules! { |client, world|
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
     SetPublication => client.set_publication(of_orders!(SetPublicationRequest));
     SetCacheAge => client.set_cache_age(of_orders!(SetCacheAgeRequest));
+    ConfigureKey => client.configure_key(v1::ConfigureKeyRequest {
+        message_format: Some(1),
+        max_cache_age_s: Some(0),
+        ..of_orders!(ConfigureKeyRequest)
+    });
     SetMessageFormat => client.set_message_format(v1::SetMessageFormatRequest {
         message_format: 1,
         ..of_orders!(SetMessageFormatRequest)

@@ -168,6 +168,21 @@ def test_the_sdks_work_at_every_stage_of_an_upgrade(site, sdks, old_sdk):
     assert all(cipher.decrypt_many(stored) == [TEXT] * len(stored) for cipher in new)
 
 
+@uses_the_release
+def test_key_update_and_key_trim_do_nothing_by_halves_on_released_nodes(site):
+    site.server_program = [OLD_PROGRAM]
+    site.cluster()
+    site.run("key", "rotate", "orders")
+
+    combined = site.run("key", "update", "orders", "--rotate-every=30d", "--max-versions=200", check=False)
+    assert "a command of its own" in combined.stderr
+    assert site.json("key", "show", "orders")["key"]["rotation"] is None
+
+    trim = ["key", "trim", "orders", "--below=2", "--yes"]
+    site.run(*site.run(*trim, check=False).stderr.split("run: conclave ")[1].split())
+    assert "will be erased" in site.run(*trim).stdout
+
+
 def check_new_methods_before_the_upgrade(site, client):
     local = client.local(site.key())
     local.load([b"a", b"b"])

@@ -515,7 +515,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 37] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 38] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -593,6 +593,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 37] {
         Command::LockKeyExport(LockKeyExport { key }),
         Command::SetVersionLimit(SetVersionLimit { key, max_versions: 500 }),
         Command::SetCacheAge(SetCacheAge { key, max_age_s: 300 }),
+        Command::ConfigureKey(ConfigureKey { lock_export: true, ..ConfigureKey::unchanged(key) }),
         Command::SetMessageFormat(SetMessageFormat {
             key,
             format: conclave_core::keys::client_cache::MessageFormat::Derived,

@@ -3,10 +3,12 @@
 use super::KeysService;
 use conclave_core::feature_levels::AWS_METADATA;
 use conclave_core::keys::metadata::MetadataLimits;
+use conclave_formats::Reason;
 use conclave_formats::names::{self, NameError};
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::ViewAndTime;
+use conclave_service::request::selector::RingSelector;
 
 /// Validates a key's description. AWS KMS allows any character in it, and its clients expect to read the same text back.
 pub(super) fn validate_description(call: &CallContext, text: &str) -> Result<(), ApiError> {
@@ -19,6 +21,17 @@ pub(super) fn validate_description(call: &CallContext, text: &str) -> Result<(),
 /// Refuses hidden characters while a member of an earlier release would show them to approvers unescaped.
 pub(super) fn check_description_level(point: &ViewAndTime, text: &str) -> Result<(), ApiError> {
     if text.contains(names::is_hidden) { Ok(point.check_level(AWS_METADATA)?) } else { Ok(()) }
+}
+
+/// Adds the name of the destination to the error of a move. Only the state machine rejects a key ring that the caller may
+/// not see, and it does not know that name.
+pub(super) fn name_missing_ring(error: ApiError, ring: Option<&RingSelector>) -> ApiError {
+    match (ring, error.reason()) {
+        (Some(ring), Some(Reason::NotFound)) if !error.metadata().contains_key("name") => {
+            error.naming(ring)
+        }
+        _ => error,
+    }
 }
 
 impl KeysService {

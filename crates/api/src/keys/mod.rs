@@ -2,6 +2,7 @@
 
 mod certificates;
 mod check_changes;
+mod configure;
 mod create_and_rotate;
 mod erasure;
 mod home_ring;
@@ -15,6 +16,7 @@ mod new_material;
 mod objects;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
+mod parse_settings;
 mod publication;
 mod read;
 mod renewal;

@@ -1,15 +1,13 @@
 //! RPCs that bring the public keys of a signing key to its verifiers.
 
 use super::KeysService;
+use super::parse_settings::{jwt_algorithm, publish_ahead_ms};
 use super::read::AuthorizedKeyRead;
 use super::state_and_metadata::KeyChangeRequest;
 use conclave_core::access::roles::Action;
-use conclave_core::limits::{DAY_MS, MAX_PUBLISH_AHEAD_MS};
-use conclave_core::machine::command::{Algorithm, Command, SetPublication};
-use conclave_formats::signature::jws_algorithms;
+use conclave_core::machine::command::{Command, SetPublication};
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
-use conclave_service::keyring::wrong_kind;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
 
@@ -21,11 +19,8 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetPublication>(&request)?;
         let selector = validate::key(&request.key)?;
-        let ahead_ms = request.publish_ahead_s.map(|seconds| seconds.saturating_mul(1_000));
-        if ahead_ms > Some(MAX_PUBLISH_AHEAD_MS) {
-            let days = MAX_PUBLISH_AHEAD_MS / DAY_MS;
-            return Err(ApiError::field("publish_ahead_s", format!("must be at most {days} days")));
-        }
+        let ahead_ms = request.publish_ahead_s.map(publish_ahead_ms).transpose()?;
+
         let change = KeyChangeRequest { asked, key: &selector, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|basis, key| {
             let jwt_algorithm =
@@ -52,18 +47,5 @@ impl KeysService {
             jwks: self.key_use.jwks(&point, &key).await?,
             key_id: key.id.to_string(),
         })
-    }
-}
-
-fn jwt_algorithm(name: &str, algorithm: Algorithm) -> Result<Option<String>, ApiError> {
-    let possible = jws_algorithms(algorithm);
-    match possible.iter().find(|it| it.eq_ignore_ascii_case(name)) {
-        Some(name) => Ok(Some((*name).to_owned())),
-        None if name.is_empty() => Ok(None),
-        None if possible.is_empty() => Err(wrong_kind()),
-        None => Err(ApiError::field(
-            "jwt_algorithm",
-            format!("{algorithm} keys sign only with {}", possible.join(", ")),
-        )),
     }
 }

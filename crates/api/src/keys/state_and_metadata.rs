@@ -1,15 +1,14 @@
 //! RPCs that change a key's state or metadata and need no new key material.
 
-use super::{KeysService, metadata, parse_deletion_policy, parse_options};
+use super::{KeysService, metadata, parse_deletion_policy, parse_options, parse_settings};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
-use conclave_core::keys::client_cache::MessageFormat;
 use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey,
-    LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, RotationChange, SetAlias,
-    SetCacheAge, SetKeyExpiry, SetKeyPolicy, SetMessageFormat, SetVersionEnabled, SetVersionLimit,
-    SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
+    LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, SetAlias, SetCacheAge,
+    SetKeyExpiry, SetKeyPolicy, SetMessageFormat, SetVersionEnabled, SetVersionLimit, SyncKey,
+    TrimKey, UnregisterResource, UpdateKey,
 };
 use conclave_core::machine::outcome::Refusal;
 use conclave_formats::Reason;
@@ -242,12 +241,7 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetCacheAge>(&request)?;
         let key = validate::key(&request.key)?;
-        let max_age_s = validate::number(
-            "max_cache_age_s",
-            request.max_cache_age_s,
-            0,
-            &(0..=conclave_core::limits::MAX_CACHE_AGE_S),
-        )?;
+        let max_age_s = parse_settings::cache_age_s(request.max_cache_age_s)?;
         let risk = (max_age_s > 0).then_some(RowRisk::LocalEncryption);
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
@@ -264,8 +258,7 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetMessageFormat>(&request)?;
         let key = validate::key(&request.key)?;
-        let format = MessageFormat::from_number(request.message_format)
-            .ok_or_else(|| ApiError::field("message_format", "must be 1 or 2"))?;
+        let format = parse_settings::message_format(request.message_format)?;
 
         let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
         self.change_key(call, change, &|_, key| {
@@ -362,23 +355,18 @@ impl KeysService {
         let done = self
             .change_key(call, change, &|basis, key| {
                 metadata::check_description_level(basis.point, text)?;
-                // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
-                let ring = ring.as_ref().map(|ring| basis.ring(ring)).transpose()?;
+                let ring = ring.as_ref().map(|ring| basis.ring_for_key(key, ring)).transpose()?;
                 Ok(Command::UpdateKey(UpdateKey {
                     key,
                     description: description.clone(),
                     set_labels: set_labels.clone(),
                     remove_labels: remove_labels.clone(),
-                    ring: ring.map(|(_, ring)| ring),
+                    ring,
                 }))
             })
             .await;
-        // Only the state machine rejects a ring that the caller may not see, and its error lacks the name. Add it.
-        done.map_err(|error| match (&ring, error.reason()) {
-            (Some(ring), Some(Reason::NotFound)) if !error.metadata().contains_key("name") => {
-                error.naming(ring)
-            }
-            _ => self.explain_earlier_limit(error),
+        done.map_err(|error| {
+            self.explain_earlier_limit(metadata::name_missing_ring(error, ring.as_ref()))
         })
     }
 
@@ -408,7 +396,8 @@ impl KeysService {
         present: bool,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let key = validate::key(&request.key)?;
-        let alias = validate::some_alias(&request.alias)?;
+        let (named, alias) = call.split_instance("alias", &request.alias)?;
+        let alias = validate::some_alias(alias)?;
         let release = alias_release(request.force, "move_to", &request.move_to)?;
         if present && release.is_some() {
             return Err(ApiError::field(
@@ -420,7 +409,12 @@ impl KeysService {
         let risk = (!present).then_some(RowRisk::LostAlias);
         let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
-            .change_key(call, change, &|_, key| {
+            .change_key(call, change, &|basis, key| {
+                let own = basis.key(&KeySelector::Resolved(key))?.instance;
+                if named.is_some() && basis.point.instance(named.as_ref()) != Some(own) {
+                    return Err(ApiError::field("alias", "must be in the instance of its key"));
+                }
+
                 Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present, release }))
             })
             .await;
@@ -439,15 +433,8 @@ impl KeysService {
         let asked = call.asked::<rpc::SetKeyPolicy>(&request)?;
         let key = validate::key(&request.key)?;
         let windows = parse_deletion_policy::policy_change(request.windows.as_ref())?;
-        let every_s = request.rotate_every_s;
-        let every_ms =
-            every_s.map(|s| parse_deletion_policy::millis("rotate_every_s", s)).transpose()?;
-        let rotation = every_ms.map(|every_ms| match every_ms {
-            0 => RotationChange::Off,
-            _ => RotationChange::Every(every_ms),
-        });
-        let usage_limit =
-            request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
+        let rotation = request.rotate_every_s.map(parse_settings::rotation).transpose()?;
+        let usage_limit = request.usage_limit.map(parse_settings::usage_limit);
         let extras = request.extras.map(parse_options::extras).transpose()?;
         let transit = request.transit.map(parse_options::transit_change);
         let action = Action::SetKeyPolicy;

@@ -153,6 +153,12 @@ impl Client {
         /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is no cipher, or a [common error](crate#common-errors).
         fn set_message_format(SetMessageFormatRequest) -> KeyAnswer = change(SetMessageFormat);
 
+        /// Changes any combination of a key's settings, all or none.
+        ///
+        /// # Errors
+        /// Those of the calls that make each change alone, or a [common error](crate#common-errors).
+        fn configure_key(ConfigureKeyRequest) -> KeyAnswer = change(ConfigureKey);
+
         /// Deletes a key's oldest versions, after the key's grace period and restore window.
         ///
         /// # Errors

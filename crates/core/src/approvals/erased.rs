@@ -32,7 +32,7 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
             | Command::SetCertificate(_)
             | Command::RegisterResource(_)
             | Command::UnregisterResource(_)
-    );
+    ) || matches!(&command, Command::ConfigureKey(configure) if configure.metadata().is_some());
     let is_the_purge = request.state == ApprovalState::Executed { index: tombstone.index };
     version.is_some() || has_metadata || (tombstone.drops_history() && !is_the_purge)
 }

@@ -7,7 +7,9 @@
 use super::{ApprovalRecord, ApprovalState, unchanged};
 use crate::access::{self, Authenticated};
 use crate::ids::{ApprovalId, PrincipalId, RequestId};
-use crate::machine::command::{Algorithm, ChangeSites, Command, CreateKey, WrappedMaterial};
+use crate::machine::command::{
+    Algorithm, ChangeSites, Command, ConfigureKey, CreateKey, NewExpiry, WrappedMaterial,
+};
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{Effect, Outcome};
 use crate::seal::rewrap;
@@ -195,6 +197,9 @@ fn expiry_ms(command: &mut Command) -> Option<&mut u64> {
         Command::BindRole(bind) => bind.until_ms.as_mut(),
         Command::CreateKey(create) => create.expires_at_ms.as_mut(),
         Command::SetKeyExpiry(change) => change.expires_at_ms.as_mut(),
+        Command::ConfigureKey(ConfigureKey { expiry: Some(NewExpiry::At(at_ms)), .. }) => {
+            Some(at_ms)
+        }
         Command::RotateKey(rotate) => rotate.terms.as_mut()?.expires_at_ms.as_mut(),
         _ => None,
     }

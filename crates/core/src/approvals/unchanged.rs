@@ -25,6 +25,14 @@ pub(super) fn effect(
     who: &Authenticated,
     command: &Command,
 ) -> Option<Effect> {
+    // The whole always writes the audit records of its parts.
+    if let Command::ConfigureKey(configure) = command {
+        let has_no_effect = |part: &Command| effect(step, who, part).is_some();
+        let is_unchanged = configure.parts().iter().all(has_no_effect)
+            && super::dry_run_command(step, who, configure).is_ok();
+        return step.key.as_ref().filter(|_| is_unchanged).map(keys::effect);
+    }
+
     let run = super::dry_run::run(step, who, command.rules()).ok()?;
 
     // The machine record counts events, so a notification is a change too.

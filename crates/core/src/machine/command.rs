@@ -178,6 +178,7 @@ commands! {
     106 = OnboardPrincipal since 15,
     107 = SetMessageFormat since 15,
     108 = AcknowledgeDeletions since 15,
+    109 = ConfigureKey since 15,
 }
 
 encodable_compiled_once!(Command);

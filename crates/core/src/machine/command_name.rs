@@ -156,6 +156,7 @@ command_names! {
     SetPublication
     SetVersionEnabled
     SetVersionLimit
+    ConfigureKey
     ActivateObject
     HideObject
     ReinstateObject

@@ -77,7 +77,7 @@ fn of_command(command: CommandName, change: &Change) -> Class {
             class_if(Class::Override, change.flag("force"))
         }
 
-        OnboardPrincipal | ChangeKeys | HideObject => Class::Composite,
+        OnboardPrincipal | ConfigureKey | ChangeKeys | HideObject => Class::Composite,
 
         InitializeSeal => Class::Ceremony(CeremonyKind::Init),
         Seal => Class::Ceremony(CeremonyKind::Seal),

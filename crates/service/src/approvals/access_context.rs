@@ -3,7 +3,7 @@
 //! These facts come from the current state, so they are not part of the signed command.
 
 use super::local_encryption;
-use crate::access::render::{name_of, scope_text};
+use crate::access::render::{key_scope_name, name_of, scope_text};
 use crate::keys::move_warnings;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::Resource;
@@ -89,6 +89,11 @@ impl AccessContext<'_> {
             }
             Command::OnboardPrincipal(onboard) => {
                 for part in onboard.parts() {
+                    self.add_command(&part);
+                }
+            }
+            Command::ConfigureKey(configure) => {
+                for part in configure.parts() {
                     self.add_command(&part);
                 }
             }
@@ -295,13 +300,9 @@ impl AccessContext<'_> {
     }
 
     fn scope_name(&self, scope: Scope) -> String {
-        if let Scope::Key(id) = scope
-            && let Some(key) = self.state.key(id)
-            && let Some(alias) = key.aliases.first()
-        {
-            return format!("key:{alias}");
-        }
-        scope_text(self.state, &self.point.view, scope)
+        let view = &self.point.view;
+        key_scope_name(self.state, view, scope)
+            .unwrap_or_else(|| scope_text(self.state, view, scope))
     }
 
     fn add(&mut self, heading: String, items: Vec<String>) {

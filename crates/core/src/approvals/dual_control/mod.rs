@@ -77,6 +77,12 @@ pub(crate) fn takes_two(step: &ApplyContext, who: &Authenticated, command: &Comm
             keys::substitutes_material(step, rotate) || has_guarded_effect()
         }
         Command::ChangeKeys(_) => has_guarded_effect(),
+        Command::ConfigureKey(configure) => {
+            let mut is_guarded = false;
+            configure
+                .inspect_parts(step, &mut |step, part| is_guarded |= takes_two(step, who, part));
+            is_guarded
+        }
         Command::SetAlias(set) => !set.present,
         Command::UpdateKey(update) => keys::moves(step, update),
         Command::SetKeyPolicy(set) => keys::loosens_transit(step, set) || has_guarded_effect(),

@@ -3,6 +3,8 @@
 mod acknowledge_deletions;
 mod authorize_key_use;
 mod cancel_deletion;
+mod configuration_parts;
+mod configure_key;
 mod count_uses;
 mod create_import_params;
 mod create_key;
@@ -36,6 +38,8 @@ mod unregister_resource;
 mod update_key;
 mod update_object;
 mod use_declaration;
+
+pub use configuration_parts::{ConfigureKey, NewExpiry, VersionTrim};
 
 use super::client_cache::MessageFormat;
 use super::lifecycle::DeletionPolicyChange;

@@ -28,6 +28,9 @@ pub fn actions_of(name: &str) -> &'static [Action] {
         AddAlias | RemoveAlias => &[Action::ManageAliases],
         SetKeyPolicy | SetKeyExpiry | LockKeyExport | SetVersionLimit | SetCacheAge
         | SetMessageFormat | SetPublication => &[Action::SetKeyPolicy],
+        ConfigureKey => {
+            &[Action::UpdateKey, Action::SetKeyPolicy, Action::DeleteKey, Action::SetApprovalPolicy]
+        }
         RegisterResource | UnregisterResource => &[Action::RegisterResource],
         SyncKey => &[Action::SyncKey],
         CreateRing | DeleteRing => &[Action::ManageRings],

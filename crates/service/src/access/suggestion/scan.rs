@@ -136,7 +136,9 @@ fn note_audit_record(state: &State<'_>, evidence: &mut Evidence, record: &AuditR
         // The ring in which the principal has created and first used the key is unknown now.
         evidence.note_whole(Action::CreateKey, None);
     }
-    if record.principal != principal {
+    // The records of the parts say exactly which actions the whole has needed.
+    let has_parts = name == CommandName::ConfigureKey.as_str() && record.refused.is_none();
+    if record.principal != principal || has_parts {
         return;
     }
     evidence.has_voted |= is_vote(name);

@@ -8,7 +8,7 @@ use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, Ke
 use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
     CeremonyProblem, KeyKindProblem, ObjectKind, PreconditionProblem, Refusal, RestrictionProblem,
-    VersionToggleRefusal, join_with_or,
+    TransitProblem, VersionToggleRefusal, join_with_or,
 };
 use conclave_formats::values::shell;
 use std::borrow::Cow;
@@ -199,6 +199,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::VersionDisabled { .. } => "enable the version first: `SetVersionEnabled`",
         Refusal::VersionTooOld { .. } => {
             "use a newer version, or lower the minimum in the key's transit configuration: `min_version`"
+        }
+        Refusal::Transit(TransitProblem::Trimmed) => {
+            "the older versions are trimmed; unless they are erased, cancel the trim first: `TrimKey`"
         }
         Refusal::Transit(_) => "read the key's versions and transit settings: `GetKey`",
         Refusal::VersionLimit { limit: Some(conclave_core::limits::MAX_VERSIONS_PER_KEY) } => {

@@ -80,6 +80,7 @@ fn logs_with_every_command() -> Vec<TestLog> {
         (CommandKind::DropHistory, erasure::log()),
         (CommandKind::ChangeKeys, bulk_requests::log()),
         (CommandKind::ContinueKeyChanges, bulk_requests::log()),
+        (CommandKind::ConfigureKey, crate::core::key_configuration::log()),
         (CommandKind::SetMessageFormat, crate::core::client_caches::log()),
         (
             CommandKind::ScheduledRotation,

@@ -321,6 +321,7 @@ pub fn commands() -> Vec<Command> {
             keys: vec![key_id("orders")],
             instances: vec![home()],
         }),
+        Command::ConfigureKey(crate::core::key_configuration::routine()),
     ]
 }
 
@@ -502,6 +503,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::OnboardPrincipal(_) => 106,
         Command::SetMessageFormat(_) => 107,
         Command::AcknowledgeDeletions(_) => 108,
+        Command::ConfigureKey(_) => 109,
     }
 }
 

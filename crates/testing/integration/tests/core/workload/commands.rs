@@ -36,6 +36,7 @@ pub(super) fn row(kind: CommandKind) -> Row {
         K::SetPublication => (8, Workload::set_publication),
         K::SetCacheAge => (8, Workload::set_cache_age),
         K::SetMessageFormat => (8, Workload::set_message_format),
+        K::ConfigureKey => (8, Workload::configure_key),
         K::UpdateObject => (22, Workload::update_object),
         K::SetCertificate => (8, Workload::set_certificate),
         K::LockKeyExport => (8, Workload::lock_key_export),

@@ -396,6 +396,36 @@ impl Workload {
         self.by_staff(Command::SetMessageFormat(SetMessageFormat { key: key.id, format }))
     }
 
+    pub(super) fn configure_key(&mut self) -> (Caller, Command) {
+        let key = with_key!(self, self.key_for(KeyAction::SetPolicy));
+        let jwt_algorithm = key.jwt_algorithm().filter(|_| self.flip());
+        let new_expiry =
+            |this: &mut Self| this.maybe(75, Self::expiry).map_or(NewExpiry::Never, NewExpiry::At);
+
+        let command = ConfigureKey {
+            key: key.id,
+            trim: self.maybe(20, |_| VersionTrim::of(&key, key.primary_version)),
+            max_versions: self.maybe(40, |this| *this.rng.pick(&[key.version_count(), 500])),
+            rotation: self.maybe(15, Self::period).map(RotationChange::Every),
+            windows: Box::new(self.maybe(15, Self::windows).unwrap_or_default()),
+            usage_limit: self.maybe(20, |this| UsageLimitChange { uses: 2, rotates: this.flip() }),
+            min_version: self.maybe(15, |this| this.any_version(&key)),
+            expiry: self.maybe(20, new_expiry),
+            max_cache_age_s: self.maybe(15, |this| *this.rng.pick(&[0, 60])),
+            message_format: self.maybe(10, |_| MessageFormat::Derived),
+            publish_ahead_ms: jwt_algorithm.map(|_| HOUR),
+            public_jwks: jwt_algorithm.map(|_| self.flip()),
+            jwt_algorithm: jwt_algorithm.map(str::to_owned),
+            lock_export: self.rng.chance(10),
+            description: Some(self.text()),
+            set_labels: self.labels(),
+            remove_labels: key.labels.keys().filter(|_| self.flip()).cloned().collect(),
+            ring: self.maybe(20, |this| this.ring_in(key.instance)),
+            dual_auth: self.rng.chance(10),
+        };
+        self.by_staff(Command::ConfigureKey(command))
+    }
+
     pub(super) fn set_publication(&mut self) -> (Caller, Command) {
         let key = with_key!(
             self,

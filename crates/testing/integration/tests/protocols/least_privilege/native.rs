@@ -197,6 +197,13 @@ fn keys() -> Vec<Row> {
         on_key("SetPublication", "SetKeyPolicy", Signing, json!({"publishAheadS": 60})),
         on_key("SetCacheAge", "SetKeyPolicy", Cipher, json!({"maxCacheAgeS": 0})),
         on_key("SetMessageFormat", "SetKeyPolicy", Cipher, json!({"messageFormat": 1})),
+        on_key(
+            "ConfigureKey",
+            "SetKeyPolicy UpdateKey",
+            Cipher,
+            json!({"maxVersions": 500, "description": "x"}),
+        ),
+        on_key("ConfigureKey", "DeleteKey", Trimmable, json!({"trimBelow": 2})),
         on_key("SetCertificate", "UpdateKey", Signing, json!({"chain": "$CHAIN"})),
         plain("GetJwks", "Verify | Sign | Decrypt", Signing),
         plain("DescribeKeyPair", "Verify | Sign | Decrypt", RsaOaep),

@@ -181,6 +181,7 @@ SetPublication => json!({
             let chain = data_encoding::BASE64.encode(w.node.admin.certificate(&key, 0, "shop", "ca").await.as_bytes());
             json!({"key": key, "chain": chain, "version": w.rarely(2)})
         }
+        ConfigureKey => json!({"key": w.key().await.id, "maxVersions": 500, "messageFormat": w.pick(&[0, 1, 2]), "description": "x"}),
         TrimKey => json!({"key": trimmable_key(w).await, "minAvailableVersion": w.pick(&[2, 2, 3])}),
         RegisterResource => json!({"key": w.key().await.id, "resource": "bucket", "preventDeletion": w.chance(30)}),
         UnregisterResource => {

@@ -55,6 +55,7 @@ pub(super) fn row(call: Call) -> Row {
         }
         SetPublication | GetJwks | SignJwt => generated!(keys::publication),
         CreateCsr | SetCertificate | DescribeKeyPair => generated!(keys::certificate),
+        ConfigureKey => generated!(keys::configuration),
         UseTransitKey | SetKeyPolicy | TrimKey => generated!(keys::transit),
         DeleteKey | ListUpcoming | PurgeKey | GetErasure | ListErasures => {
             generated!(keys::erasure)

@@ -110,6 +110,20 @@ pub async fn transit(client: &mut CallClient) -> Step {
     Ok(())
 }
 
+pub async fn configuration(client: &mut CallClient) -> Step {
+    let key = create_key(client, json!({})).await?;
+    client.send(Manager, RotateKey, json!({"key": key})).await?;
+
+    let request = json!({"key": key, "trimBelow": 2, "maxVersions": 200, "description": "trimmed"});
+    client.send(Manager, ConfigureKey, request).await?;
+
+    let read = client.send(Manager, GetKey, json!({"key": key})).await?;
+    client.check("the oldest version", &read["key"]["transit"]["minAvailableVersion"], 2);
+    client.check("the version limit", &read["key"]["maxVersions"], 200);
+    client.check("the description", &read["key"]["description"], "trimmed");
+    Ok(())
+}
+
 pub async fn erasure(client: &mut CallClient) -> Step {
     let key = create_key(client, json!({})).await?;
     client.send(Manager, DeleteKey, json!({"key": key})).await?;
