@@ -1,10 +1,12 @@
 """Says for each kind of deadline and alarm which test follows its advice, and runs that advice as a person would."""
 
+import functools
 import re
 import shlex
 import subprocess
 
-from support import Site, wait
+import support
+from support import Site
 
 # The tests of `test_remedies.py` check that they have followed exactly these kinds.
 CERTIFICATES = {"node_certificate", "certificate_expires", "ca_certificate", "client_certificate", "kmip_certificate"}
@@ -42,6 +44,8 @@ MANUAL = {
 }
 
 AWAITS_APPROVAL = 4
+# Nodes check their certificates only every ten seconds, and each poll starts a process.
+wait = functools.partial(support.wait, interval_s=1)
 
 
 def commands(advice: str) -> list[list[str]]:

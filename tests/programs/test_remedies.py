@@ -14,8 +14,8 @@ import kmip_support
 import pytest
 import remedies
 from cryptography import x509
-from remedies import Follower, commands
-from support import FULL, LIBFAKETIME, Site, wait
+from remedies import Follower, commands, wait
+from support import FULL, LIBFAKETIME, Site
 
 ROOT = Path(__file__).resolve().parents[2]
 BALANCER = "kms.example.org"
@@ -96,6 +96,7 @@ def test_a_renewal_changes_only_what_its_options_name(site):
     assert certificate(site, "pki/node-1.pem")[1] in (49, 50)
 
 
+@pytest.mark.slow
 def test_renewed_certificates_keep_their_clients(site):
     follower = Follower(site)
     kmip_cert, kmip_key = site.issue(9, site.ip(1))
@@ -210,7 +211,9 @@ def test_following_all_advice_after_half_a_year_clears_every_alarm(site):
     raised = follower.alarms()
     follow_access(site, follower)
     follow_key_dates(site, follower)
-    follower.follow("share", "share 3", SHARES[2])
+    for item in follower.items("share"):
+        follower.run(*commands(item["next"]), SHARES[int(item["subject_id"]) - 1])
+        follower.expect_postponed(item)
     [schedule] = commands(raised["backup_missing"]["next"])
     follower.run(schedule[:-1], str(site.directory / "backups"), by="olga")
     follower.expect_cleared(*raised.values())
@@ -326,23 +329,24 @@ def follow_access(site: Site, follower: Follower) -> None:
 
 
 def follow_key_dates(site: Site, follower: Follower) -> None:
-    follower.follow("key_expiry", "orders", by="mia")
+    site.environment["CONCLAVE_TOKEN_FILE"] = "mia.token"
+    follower.follow("key_expiry", "orders")
     assert follower.items("key_expiry", "orders"), "the key must still have an expiry"
 
     # An expired key cannot be revived, and its item stays for a week unless it is deleted.
     [create] = commands(follower.item("key_expiry", "campaign")["next"])
-    old = site.json("--token-file=mia.token", "key", "show", "campaign")["key"]
-    new = json.loads(follower.run(create, "--output=json", by="mia"))["key"]
+    old = site.json("key", "show", "campaign")["key"]
+    new = json.loads(follower.run(create, "--output=json"))["key"]
     for setting in "ring", "algorithm", "labels", "max_versions", "exportable":
         assert new[setting] == old[setting]
     assert new["expires_at"] > old["expires_at"]
-    assert follower.run(["decrypt", "advert"], by="mia") == "advert"
-    follower.run(["key", "delete", "campaign", "--yes"], by="mia")
+    assert follower.run(["decrypt", "advert"]) == "advert"
+    follower.run(["key", "delete", "campaign", "--yes"])
 
     certify_signer(site)
-    follower.follow("key_certificate", "signer", by="mia", FILE="signer.pem")
-    follower.follow("object_end", "", by="mia")
-    follower.follow("version_limit", "full", by="mia")
+    follower.follow("key_certificate", "signer", FILE="signer.pem")
+    follower.follow("object_end", "")
+    follower.follow("version_limit", "full")
 
 
 @pytest.mark.skipif(not FULL, reason="waits for two recoveries")

@@ -20,13 +20,15 @@ Process = subprocess.Popen[bytes]
 T = TypeVar("T")
 
 
-def wait(what: str, condition: Callable[[], T | None], seconds: float = WAIT_TIMEOUT_S) -> T:
+def wait(
+    what: str, condition: Callable[[], T | None], seconds: float = WAIT_TIMEOUT_S, interval_s: float = POLL_INTERVAL_S
+) -> T:
     """Polls until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
     while not (found := condition()):
         if time.monotonic() > deadline:
             raise HarnessError(f"not within {seconds} s: {what}")
-        time.sleep(POLL_INTERVAL_S)
+        time.sleep(interval_s)
     return found
 
 

@@ -14,6 +14,8 @@ use conclave_formats::values::shell::options;
 const MAX_EXTENSION_MS: u64 = 365 * DAY_MS;
 /// The factor by which a suggested command raises a version limit.
 const VERSION_LIMIT_FACTOR: u32 = 10;
+/// A raised version limit lasts at least this long, so that the warning ends for a low limit too.
+const MIN_ROTATION_ROOM_MS: u64 = 90 * DAY_MS;
 /// The factor by which a suggested command raises a usage limit.
 const USAGE_LIMIT_FACTOR: u64 = 2;
 
@@ -52,7 +54,11 @@ pub(super) fn next(
 }
 
 fn more_versions(key: &KeyRecord) -> Option<String> {
-    let limit = key.version_limit().saturating_mul(VERSION_LIMIT_FACTOR).min(MAX_VERSIONS_PER_KEY);
+    let every_ms = key.rotation.map_or(DAY_MS, |rotation| rotation.every_ms.max(1));
+    let room = u32::try_from(MIN_ROTATION_ROOM_MS / every_ms).unwrap_or(u32::MAX);
+    let raised = key.version_limit().saturating_mul(VERSION_LIMIT_FACTOR);
+    let limit = raised.max(key.version_count().saturating_add(room)).min(MAX_VERSIONS_PER_KEY);
+
     (limit > key.version_limit())
         .then(|| format!("conclave key update {} --max-versions {limit}", key.id))
 }
