@@ -1,7 +1,7 @@
 //! RPCs that list and search keys. Keys are shown with all due lifecycle timers applied.
 
 use super::KeysService;
-use super::scan::{KeyListFilter, by_alias, by_id};
+use super::scan::{KeyListFilter, by_alias, by_id, count};
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::feature_levels;
@@ -15,7 +15,6 @@ use conclave_service::error::ApiError;
 use conclave_service::keys::render;
 use conclave_service::limits::{LIST_BYTES_SCANNED, LIST_SCANNED};
 use conclave_service::request::call_context::CallContext;
-use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::visibility::Visibility;
 use conclave_service::request::{selector, validate};
 use std::collections::BTreeSet;
@@ -37,25 +36,32 @@ impl KeysService {
         let state = State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
         let sight = Visibility::of(&held, Action::ListKeys, &state);
-        let instance = point.listed(call, Action::ListKeys, &state, &sight)?;
-        let ring = match &ring {
-            None => None,
+        let (instance, ring) = match &ring {
+            None => (point.listed(call, Action::ListKeys, &state, &sight)?, None),
             Some(name) => {
-                let found = point.ring(call, &state, name);
-                let seen = found.filter(|(instance, ring)| sight.has_ring(*instance, *ring));
-                Some(seen.ok_or_else(|| AccessTarget::Ring(name).missing(call))?.1)
+                let (instance, ring) =
+                    point.listed_ring(call, Action::ListKeys, &state, &sight, name)?;
+                (instance, Some(ring))
             }
         };
-        let (wanted, text) = (request.search.clone(), request.text.to_lowercase());
-        let now_ms = point.now.at_ms;
-        let only_duplicates = request.duplicate_names;
-        if only_duplicates {
+        if request.duplicate_names {
             point.check_level(feature_levels::UNIQUE_NAMES)?;
         }
 
-        let listed =
-            KeyListFilter { instance, ring, states, wanted, text, only_duplicates, held, now_ms };
-        let (is_whole, cursor) = (sight.has_whole(instance), request.cursor.as_str());
+        let is_whole = sight.has_whole(instance);
+        let listed = KeyListFilter {
+            instance,
+            ring,
+            states,
+            wanted: request.search.clone(),
+            text: request.text.to_lowercase(),
+            labels: request.labels.clone(),
+            only_duplicates: request.duplicate_names,
+            held,
+            now_ms: point.now.at_ms,
+            scan_limit: scan_limit(&request, is_whole),
+        };
+        let cursor = request.cursor.as_str();
         let (records, next_cursor) = match order(&request, is_whole)? {
             KeyOrder::Alias => by_alias(&state, cursor, limit, &listed)?,
             order => {
@@ -64,7 +70,17 @@ impl KeysService {
                 (records, next.map(|id| id.to_string()))
             }
         };
+
+        let (total, total_is_lower_bound) = if !request.count {
+            (0, false)
+        } else if cursor.is_empty() && next_cursor.is_none() {
+            (records.len() as u64, false)
+        } else {
+            count(&state, &listed)
+        };
         Ok(v1::ListKeysAnswer {
+            total,
+            total_is_lower_bound,
             keys: records.into_iter().map(|record| self.shown(&state, &point, record)).collect(),
             next_cursor: next_cursor.unwrap_or_default(),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
@@ -121,6 +137,14 @@ fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
         let names = KeyState::ALL.map(|state| render::key_state(state).as_str_name());
         ApiError::field("states", format!("expected one of {}", names.join(", ")))
     })
+}
+
+/// Returns how many keys a call may read. With short scans, the cursors would reveal the keys that the caller cannot list.
+fn scan_limit(request: &v1::ListKeysRequest, sees_all: bool) -> usize {
+    match request.scan_limit {
+        asked @ 1.. if sees_all => LIST_SCANNED.min(asked as usize),
+        _ => LIST_SCANNED,
+    }
 }
 
 /// Returns the order to list keys in. Only a caller who sees the whole instance gets them by alias, because the cursor

@@ -4,6 +4,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::list_order::{UNNAMED, contains, listed_alias};
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::state::{AliasEntry, State};
@@ -14,14 +15,16 @@ use conclave_service::limits::{
     ALIASES_SEARCHED, LIST_BYTES_SCANNED, LIST_PAGE_BYTES, LIST_REGISTRATIONS, LIST_SCANNED,
 };
 use conclave_service::request::validate;
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Number of key ids read from the state per batch.
 const PAGE: usize = 256;
+/// Reading backwards needs batches of several ids.
+const MIN_BATCH: usize = 8;
 /// Number of aliases read from the state per batch.
 const ALIASES: usize = 4_096;
-/// Starts a cursor that has passed all aliases, and continues with the keys that no alias has found. No alias contains it.
-const UNNAMED: &str = "~";
 
 /// The criteria that a key must meet to appear in a listing.
 pub(super) struct KeyListFilter {
@@ -32,19 +35,37 @@ pub(super) struct KeyListFilter {
     pub(super) wanted: String,
     /// A substring of the description, a label or an object's name, in lower case.
     pub(super) text: String,
+    /// Labels that a key must have, with exactly these values.
+    pub(super) labels: BTreeMap<String, String>,
     /// Whether only objects with a duplicate name match.
     pub(super) only_duplicates: bool,
     pub(super) held: HeldRoles,
     pub(super) now_ms: u64,
+    /// The number of keys after which a scan stops, at the end of a batch. At least 1.
+    pub(super) scan_limit: usize,
 }
 
 impl KeyListFilter {
+    fn batch(&self) -> usize {
+        self.scan_limit.clamp(MIN_BATCH, PAGE)
+    }
+
+    /// Whether the filter selects all keys of the instance that are in one of its states.
+    fn has_only_states(&self) -> bool {
+        self.ring.is_none()
+            && self.wanted.is_empty()
+            && self.text.is_empty()
+            && self.labels.is_empty()
+            && !self.only_duplicates
+            && self.held.permit(Action::ListKeys, Resource::Instance(self.instance)).is_ok()
+    }
+
     /// Returns the next batch of key ids after `after`, in ascending order.
     fn ids(&self, state: &State<'_>, after: Option<KeyId>) -> Vec<KeyId> {
         match self.ring {
-            _ if self.only_duplicates => state.duplicates_of(self.instance, after, PAGE),
-            Some(ring) => state.keys_in(ring, after, PAGE),
-            None => state.keys_of(self.instance, after, PAGE),
+            _ if self.only_duplicates => state.duplicates_of(self.instance, after, self.batch()),
+            Some(ring) => state.keys_in(ring, after, self.batch()),
+            None => state.keys_of(self.instance, after, self.batch()),
         }
     }
 
@@ -57,7 +78,7 @@ impl KeyListFilter {
             let mut ids = self.ids(state, Some(KeyId(Uuid::from_u128(start))));
             ids.retain(|id| id.0.as_u128() < before);
             match ids.len() {
-                PAGE => low = start,
+                full if full == self.batch() => low = start,
                 0 if start > 0 => high = start,
                 _ => return ids.into_iter().rev().collect(),
             }
@@ -100,6 +121,7 @@ impl KeyListFilter {
     /// Returns the key with due timers applied, if the caller may list it and it matches the filter.
     fn select(&self, state: &State<'_>, key: &KeyRecord) -> Option<KeyRecord> {
         (!self.only_duplicates || state.is_listed_as_duplicate(key)).then_some(())?;
+        self.labels.iter().all(|(name, value)| key.labels.get(name) == Some(value)).then_some(())?;
         self.has_text(key).then_some(())?;
         self.held.permit(Action::ListKeys, Resource::of_key(key)).ok()?;
         let key = timers::as_of(key, self.now_ms)?;
@@ -156,7 +178,7 @@ pub(super) fn by_id(
         KeyOrder::NewestFirst => listed.ids_below(state, after),
         _ => listed.ids(state, after),
     };
-    page(state, &ids, after, limit, &|key| listed.select(state, key))
+    page(state, &ids, after, limit, listed.scan_limit, &|key| listed.select(state, key))
 }
 
 /// Like [`by_id`], but in alias order, followed by the keys that no alias has found.
@@ -183,10 +205,28 @@ pub(super) fn by_alias(
         listed.select(state, Some(key).filter(|key| !listed.has_wanted_alias(key))?)
     };
     let start = after.or(Some(KeyId(Uuid::nil())));
-    let (rest, next) =
-        page(state, &|after| listed.ids(state, after), start, limit - found.len(), &unnamed);
+    let ids = |after| listed.ids(state, after);
+    let (rest, next) = page(state, &ids, start, limit - found.len(), listed.scan_limit, &unnamed);
     found.extend(rest);
     Ok((found, next.map(|id| format!("{UNNAMED}{id}"))))
+}
+
+/// Returns the number of matching keys, and whether the scan has stopped early, so that there may be more.
+pub(super) fn count(state: &State<'_>, listed: &KeyListFilter) -> (u64, bool) {
+    if listed.has_only_states() {
+        let counts = KeyState::ALL.into_iter().zip(state.counts(listed.instance).keys);
+        let wanted = counts.filter(|(key_state, _)| listed.states.contains(key_state));
+        return (wanted.map(|(_, keys)| keys).sum(), false);
+    }
+
+    let total = Cell::new(0);
+    let count_only = |key: &KeyRecord| {
+        total.set(total.get() + u64::from(listed.select(state, key).is_some()));
+        None
+    };
+    let ids = |after| listed.ids(state, after);
+    let (_, stopped_at) = page(state, &ids, None, usize::MAX, listed.scan_limit, &count_only);
+    (total.get(), stopped_at.is_some() && !ids(stopped_at).is_empty())
 }
 
 fn page(
@@ -194,11 +234,12 @@ fn page(
     ids: &dyn Fn(Option<KeyId>) -> Vec<KeyId>,
     mut after: Option<KeyId>,
     limit: usize,
+    scan_limit: usize,
     select: &Selection<'_>,
 ) -> (Vec<KeyRecord>, Option<KeyId>) {
     let mut found = Vec::new();
     let (mut scanned, mut cost) = (0, PageCost::default());
-    while scanned < LIST_SCANNED {
+    while scanned < scan_limit {
         let ids = ids(after);
         if ids.is_empty() {
             return (found, None);
@@ -226,22 +267,22 @@ fn search(
 ) -> (Vec<KeyRecord>, Option<String>) {
     let (mut found, mut read, mut cost) = (Vec::new(), 0, PageCost::default());
     let mut after = after.to_owned();
+    let batch = ALIASES.min(listed.scan_limit);
     for _ in 0..ALIASES_SEARCHED / ALIASES {
-        let aliases = state.aliases(listed.instance, &after, ALIASES);
-        let is_last = aliases.len() < ALIASES;
+        let aliases = state.aliases(listed.instance, &after, batch);
+        let is_last = aliases.len() < batch;
         let mut last = None;
         for entry in aliases {
             if contains(entry.name(), text) {
-                if found.len() >= limit || read == LIST_SCANNED || cost.is_at_limit() {
+                if found.len() >= limit || read == listed.scan_limit || cost.is_at_limit() {
                     return (
                         found,
                         last.map_or(Some(after), |it: AliasEntry| Some(it.name().to_owned())),
                     );
                 }
                 read += 1;
-                // A key with several matching aliases is listed once, under the first of them.
                 let select = |key: &KeyRecord| {
-                    let first = key.aliases.iter().filter(|it| contains(it, text)).min()?;
+                    let first = listed_alias(&key.aliases, text)?;
                     (first == entry.name()).then(|| listed.select(state, key))?
                 };
                 found.extend(cost.read(state, entry.key(), &select));
@@ -254,12 +295,6 @@ fn search(
         }
     }
     (found, Some(after))
-}
-
-/// Returns whether `name` contains `text`, ignoring ASCII case.
-fn contains(name: &str, text: &str) -> bool {
-    let mut parts = name.as_bytes().windows(text.len().max(1));
-    text.is_empty() || parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
 }
 
 #[cfg(test)]
@@ -296,6 +331,8 @@ mod tests {
             states: vec![KeyState::Enabled],
             wanted: String::new(),
             text: String::new(),
+            labels: BTreeMap::new(),
+            scan_limit: LIST_SCANNED,
             only_duplicates: false,
             held: HeldRoles::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
             now_ms,

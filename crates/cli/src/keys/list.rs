@@ -1,12 +1,13 @@
 //! `conclave key list`.
 
 use super::json::key as key_json;
+use super::label_filter;
 use super::state_names::{KeyStateArg, STATES};
 use super::text;
 use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::value_formats::text_json;
+use crate::io::value_formats::{parse_label, text_json};
 use clap::Args;
 use conclave_client::{Client, v1};
 use conclave_formats::names::pkcs11;
@@ -18,6 +19,9 @@ pub struct ListArgs {
     /// Only keys in this key ring
     #[arg(long, default_value = "", hide_default_value = true)]
     ring: String,
+    /// Only keys with exactly this label. With several labels, a key must have all
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_label)]
+    label: Vec<(String, String)>,
     /// Only keys in one of these states [default: all but Destroyed]
     #[arg(long = "state", value_name = "STATE[,…]", value_delimiter = ',', value_parser = choice::variant::<KeyStateArg>())]
     states: Vec<KeyStateArg>,
@@ -50,10 +54,10 @@ pub(super) async fn run(args: ListArgs, client: &Client) -> CliResult {
     };
 
     // A node reads a bounded number of keys for each page, so an empty page does not mean that nothing matches.
-    let mut page = client.list_keys(request.clone()).await?;
+    let mut page = label_filter::list_keys(client, request.clone(), &args.label).await?;
     while page.keys.is_empty() && !page.next_cursor.is_empty() {
         request.cursor = page.next_cursor;
-        page = client.list_keys(request.clone()).await?;
+        page = label_filter::list_keys(client, request.clone(), &args.label).await?;
     }
     Ok(CommandOutput::new(list_json(&page), list_text(&page)))
 }
@@ -128,7 +132,7 @@ mod tests {
                 v1::Key { id: "k2".to_owned(), ..full() },
             ],
             next_cursor: "c2".to_owned(),
-            log_index: 3,
+            ..Default::default()
         };
         assert_eq!(
             list_text(&page),

@@ -74,6 +74,23 @@ async fn lists_are_by_ring_and_state() {
 }
 
 #[tokio::test]
+async fn labels_filter_the_list_even_if_the_node_ignores_them() {
+    let world = CliTestEnv::new().await;
+    world.run("key create a --label team=x").await;
+    world.run("key create b --label team=x --label env=prod").await;
+    world.run("key create c --label team=xy").await;
+
+    for (labels, expected) in
+        [("team=x", "ab"), ("team=x --label env=prod", "b"), ("team=x --label team=xy", "")]
+    {
+        let json = world.run(&format!("key list --label {labels} -o json")).await.json();
+        let keys = json["keys"].as_array().unwrap();
+        let aliases: String = keys.iter().filter_map(|key| key["aliases"][0].as_str()).collect();
+        assert_eq!(aliases, expected, "{labels}");
+    }
+}
+
+#[tokio::test]
 async fn versions_are_switched_and_shown() {
     let world = CliTestEnv::new().await;
     world.run("key create orders").await;

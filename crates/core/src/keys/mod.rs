@@ -10,6 +10,7 @@ mod export_lock;
 pub mod fetches;
 pub mod history;
 pub mod lifecycle;
+pub mod list_order;
 pub mod lost_versions;
 pub mod material_expiry;
 pub mod metadata;

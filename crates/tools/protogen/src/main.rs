@@ -37,7 +37,8 @@ const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
 /// or a list of messages.
-const HASHABLE: [&str; 12] = [
+const HASHABLE: [&str; 13] = [
+    "ListKeysRequest",
     "CreateInstanceRequest",
     "SetInstancePolicyRequest",
     "SetKeyPolicyRequest",

@@ -244,3 +244,57 @@ async fn a_role_on_one_ring_shows_no_alias_and_no_binding_beyond_it() {
     assert_eq!(subjects(&manager, "bills").await.unwrap(), ["principal:mary"]);
     assert_eq!(reason(&subjects(&manager, "orders").await.unwrap_err()), "NOT_FOUND");
 }
+
+#[tokio::test]
+async fn labels_must_all_match_exactly() {
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
+    let labels = |text: &str| {
+        let pairs = text.split(' ').map(|pair| pair.split_once('=').unwrap());
+        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    };
+    for (alias, text) in [("one", "team=a"), ("two", "team=a env=prod"), ("three", "team=ab")] {
+        let request = v1::CreateKeyRequest {
+            alias: alias.into(),
+            labels: labels(text),
+            ..Default::default()
+        };
+        admin.key_with(request).await.unwrap();
+    }
+
+    for (text, expected) in [("team=a", "one two"), ("team=a env=prod", "two"), ("team=A", "")] {
+        let found = names(&admin, v1::ListKeysRequest { labels: labels(text), ..list() }).await;
+        assert_eq!(found.join(" "), expected, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_total_is_bounded_and_has_only_what_the_caller_can_list() {
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
+    admin.ring("team").await;
+    for number in 0..20 {
+        admin.key_in(if number < 8 { "team" } else { "default" }, &format!("key-{number}")).await;
+    }
+    let member = admin.colleague_in("ring:team", "member", "Viewer").await;
+    let search = |text: &str| v1::ListKeysRequest { search: text.to_owned(), ..list() };
+
+    for (actor, request, scan_limit, expected) in [
+        (&admin, list(), 8, (20, false)),
+        (&admin, in_states(&[v1::KeyState::Disabled]), 8, (0, false)),
+        (&admin, in_ring("team"), 8, (8, false)),
+        (&admin, search("key-1"), 0, (11, false)),
+        (&admin, search("key"), 8, (8, true)),
+        (&member, list(), 8, (8, false)),
+    ] {
+        let request = v1::ListKeysRequest { count: true, limit: 1, scan_limit, ..request };
+        let page = actor.list_keys(request.clone()).await.unwrap();
+        assert_eq!((page.total, page.total_is_lower_bound), expected, "{request:?}");
+    }
+
+    let all = names(&admin, search("key-1")).await;
+    for order in [v1::KeyOrder::OldestFirst, v1::KeyOrder::NewestFirst, v1::KeyOrder::Alias] {
+        let request = v1::ListKeysRequest { order: order.into(), scan_limit: 1, ..search("key-1") };
+        let (found, page_count) = pages(&admin, request).await;
+        assert_eq!(found, all, "{order:?}");
+        assert!(page_count > 2, "{order:?}");
+    }
+}

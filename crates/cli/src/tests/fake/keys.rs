@@ -87,7 +87,7 @@ impl FakeGrpcNode {
                 }
         };
         let keys = self.called().keys.iter().filter(wanted).cloned().collect();
-        Ok(Response::new(v1::ListKeysAnswer { keys, next_cursor: String::new(), log_index: 9 }))
+        Ok(Response::new(v1::ListKeysAnswer { keys, log_index: 9, ..Default::default() }))
     }
     async fn rotate_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.change(&r.into_inner().key, |key| key.primary_version += 1)
