@@ -15,9 +15,12 @@ const LOOKS = [
 /** Together, these pages have every colour. The default scale checks only them in the dark. */
 const COLOURFUL = ["overview", "key", "approval", "erasure", "disable-principal"];
 
-/** Checks the page that is open, with the first of its confirmations unfolded. With a `name`, saves pictures of it. */
+/** Checks the page that is open, with the first folded part of each kind unfolded. With a `name`, saves pictures of it. */
 export async function checkAccessibility(page, name) {
-    await page.evaluate(`${axe}; document.querySelector("main details")?.setAttribute("open", "")`);
+    await page.evaluate(`${axe}; undefined`);
+    await page.evaluate(() => {
+        for (const kind of ["main details", ".sure", ".report", ".clip details"]) document.querySelector(kind)?.setAttribute("open", "");
+    });
     for (const { look, colorScheme, viewport, runOnly } of LOOKS) {
         if (look === "dark" && !isFullScale && !COLOURFUL.includes(name)) continue;
         // Reduced motion turns off the transitions, during which colours have less contrast.

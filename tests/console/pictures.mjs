@@ -1,6 +1,8 @@
 // Makes the pictures of docs/guide/console*.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
 import { admin, asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
 
+const WIDTH = 1366;
+
 cli("key", "create", "orders", "--description", "Orders of the web shop", "--rotate-every", "90d");
 cli("key", "create", "payments", "--description", "Card data", "--rotate-every", "30d");
 cli("key", "create", "newsletter");
@@ -16,14 +18,14 @@ asks("key", "delete", "old-backups", "--yes");
 
 /** A picture without an end of the menu in it. */
 async function show(name) {
-    await page.setViewportSize({ width: 1120, height: 560 });
+    await page.setViewportSize({ width: WIDTH, height: 560 });
     const height = await page.evaluate("document.querySelector('main').scrollHeight");
-    await page.setViewportSize({ width: 1120, height });
+    await page.setViewportSize({ width: WIDTH, height });
     await picture(page, name);
 }
 
 await start();
-const page = await visitor({ viewport: { width: 1120, height: 640 }, deviceScaleFactor: 1.5 });
+const page = await visitor({ viewport: { width: WIDTH, height: 640 }, deviceScaleFactor: 1 });
 await signIn(page, rita);
 await show("overview");
 const open = () => page.goto(`${here}/console/keys?search=orders`).then(() => press(page, "orders"));
@@ -33,6 +35,9 @@ await show("key");
 await press(page, "Disable…");
 await page.getByLabel("Type orders to confirm").waitFor();
 await show("disable");
+await page.goto(`${here}/console/keys`);
+for (const name of ["orders", "payments"]) await page.getByLabel(`Select default/${name}`).check();
+await show("keys");
 await page.goto(`${here}/console/audit?key=old-backups`);
 await show("audit");
 await page.goto(`${here}/console/policies/edit?scope=instance:default`);

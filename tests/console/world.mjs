@@ -119,7 +119,8 @@ export const press = (page, name) =>
 
 /** Where pictures go, for people to look at. */
 const pictures = process.env.PICTURES ?? "target/console";
-export async function picture(page, name) {
+export async function picture(page, name, { fullPage = true } = {}) {
     mkdirSync(pictures, { recursive: true });
-    await page.screenshot({ path: `${pictures}/${name}.png`, fullPage: true });
+    // Hiding the caret leaves style attributes behind, which violate the content security policy when htmx copies them.
+    await page.screenshot({ path: `${pictures}/${name}.png`, fullPage, caret: "initial" });
 }

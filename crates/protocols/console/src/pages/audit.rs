@@ -12,6 +12,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
 use conclave_formats::Reason;
 use conclave_front::InProcessClient;
+use conclave_proto::v1::AuditVerdict;
 use conclave_proto::{rpc, v1};
 use futures::future::try_join_all;
 use prost_types::Timestamp;
@@ -20,6 +21,14 @@ use uuid::Uuid;
 
 /// Number of audit records per page.
 const PAGE: u32 = 50;
+/// The outcomes by which records can be filtered: parameter, label and meaning.
+const OUTCOMES: &[(&str, &str, AuditVerdict)] = &[
+    ("ok", "Succeeded", AuditVerdict::Ok),
+    ("refused", "Refused", AuditVerdict::Refused),
+    ("failed", "Failed", AuditVerdict::Failed),
+];
+/// The filters that are folded away while they are empty.
+const FURTHER_FILTERS: [&str; 3] = ["credential", "subject", "request"];
 
 #[derive(Template)]
 #[template(path = "audit.html")]
@@ -27,6 +36,7 @@ struct AuditLogPage<'a> {
     frame: PageLayout,
     /// Has the filter values, which are shown again in the form.
     visit: &'a ConsoleRequest,
+    has_further_filters: bool,
     rows: Vec<AuditRow>,
     older: Option<String>,
     /// The filter as a query string, for the exports; `None` if it is invalid.
@@ -59,6 +69,7 @@ struct AuditRow {
     request: String,
     /// Details of the action's target other than the key.
     about: String,
+    /// The outcome with its reason, unless the request has succeeded or waits.
     refused: String,
     /// Whether the action was deferred because it required approval.
     waits: bool,
@@ -90,10 +101,22 @@ pub(super) async fn filter(
         credential: given("credential").to_owned(),
         subject: given("subject").to_owned(),
         request: given("request").to_owned(),
+        verdict: verdict(given("outcome"))?.into(),
         limit,
         anchors: false,
     };
     Ok((caller, request))
+}
+
+fn verdict(outcome: &str) -> Result<AuditVerdict, PageError> {
+    match OUTCOMES.iter().find(|(name, ..)| *name == outcome) {
+        Some((.., verdict)) => Ok(*verdict),
+        None if outcome.is_empty() => Ok(AuditVerdict::Unspecified),
+        None => {
+            let names: Vec<_> = OUTCOMES.iter().map(|(name, ..)| *name).collect();
+            Err(PageError::field(&format!("outcome: use one of {}.", names.join(", "))))
+        }
+    }
 }
 
 /// Reads a key that is given as an ID, as `INSTANCE/ALIAS`, or as an alias that only one instance has. Returns the ID or
@@ -161,7 +184,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         }
         found => found?,
     };
-    let names = ["who", "key", "action", "credential", "subject", "request", "from", "until"];
+    let names =
+        ["who", "key", "action", "outcome", "credential", "subject", "request", "from", "until"];
     let given = query_string(&names.map(|name| (name, visit.query(name))));
     let older = found.looked_back_to.filter(|to| to.seconds > start_s).map(|to| {
         let ms = to.seconds * 1_000 + i64::from(to.nanos / 1_000_000);
@@ -173,6 +197,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         export: frame.refused.is_none().then_some(given),
         frame,
         visit,
+        has_further_filters: FURTHER_FILTERS.iter().any(|name| !visit.query(name).is_empty()),
         rows: found.records.iter().map(|it| row(it, key_url(&viewer, &erased, it))).collect(),
         older,
         missing: ids(&found.missing_nodes),
@@ -235,7 +260,11 @@ fn row(record: &v1::AuditRecord, key_url: Option<String>) -> AuditRow {
         },
         request: either(&record.correlation_id, &record.request_id),
         about: record.about_text.clone(),
-        refused: if waits { String::new() } else { record.reason.clone() },
+        refused: match record.verdict() {
+            AuditVerdict::Refused if !waits => format!("refused: {}", record.reason),
+            AuditVerdict::Failed => format!("failed: {}", record.reason),
+            _ => String::new(),
+        },
         waits,
         node: if record.node == 0 { String::new() } else { record.node.to_string() },
     }

@@ -11,9 +11,18 @@ const POSITIONS: [&str; 3] = ["before", "cursor", "skip"];
 pub(super) fn check(visit: &ConsoleRequest, path: &[&str]) -> Result<(), PageError> {
     let supported: &[&str] = match path {
         ["keys"] => &["search", "text", "state", "instance", "ring", "order", "counted", "after"],
-        ["audit"] | ["audit", "records.jsonl" | "records.csv"] => {
-            &["who", "key", "action", "credential", "subject", "request", "from", "until", "before"]
-        }
+        ["audit"] | ["audit", "records.jsonl" | "records.csv"] => &[
+            "who",
+            "key",
+            "action",
+            "outcome",
+            "credential",
+            "subject",
+            "request",
+            "from",
+            "until",
+            "before",
+        ],
         ["audit", "report.html" | "report.json"] => &["instance", "from", "until"],
         ["access"] | ["access", "roles"] => &["search", "skip"],
         ["access", "tokens"] => &["skip"],

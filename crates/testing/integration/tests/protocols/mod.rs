@@ -14,6 +14,8 @@ mod browser;
 mod client_operations;
 mod connect;
 mod console;
+mod console_key_facts;
+mod console_lists;
 mod console_roles;
 pub mod fixture;
 mod in_process_client;

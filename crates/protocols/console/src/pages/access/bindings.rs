@@ -19,6 +19,7 @@ use uuid::Uuid;
 struct BindingListPage<'a> {
     frame: PageLayout,
     bindings: Vec<BindingRow>,
+    total: usize,
     next: Option<String>,
     search: &'a str,
     grants_roles: bool,
@@ -42,8 +43,9 @@ impl BindingRow {
         key: Option<&v1::Key>,
         now_ms: u64,
     ) -> Vec<BindingRow> {
-        bindings
-            .sort_by(|a, b| (&a.subject, &a.scope, &a.role).cmp(&(&b.subject, &b.scope, &b.role)));
+        bindings.sort_by(|a, b| {
+            (&a.subject, a.shown_scope(), &a.role).cmp(&(&b.subject, b.shown_scope(), &b.role))
+        });
         let opens_principals = viewer.may(Action::ListAccess, Place::Cluster);
         let row = |binding: v1::Binding| {
             let place = match (Place::of_scope(&binding.scope), key) {
@@ -75,22 +77,25 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let search = visit.query("search").trim();
     let wanted = search.to_lowercase();
     bindings.retain(|it| {
-        let text = format!("{} {} {} {}", it.subject, it.role, it.scope, it.source).to_lowercase();
+        let text =
+            format!("{} {} {} {} {}", it.subject, it.role, it.scope, it.scope_name, it.source)
+                .to_lowercase();
         wanted.split_whitespace().all(|word| text.contains(word))
     });
     let rows = BindingRow::all(&viewer, bindings, None, visit.clock.wall_ms());
+    let total = rows.len();
     let (bindings, next) = page_of(visit, rows);
     Ok(ConsoleResponse::page(&BindingListPage {
         frame: PageLayout::new(visit, &viewer, "/access"),
         bindings,
+        total,
         next,
         search,
         grants_roles: viewer.may_anywhere(Action::BindRole),
     }))
 }
 
-/// Returns the caller and scope for the form's role binding. A key ring or an alias includes its instance, as in
-/// `ring:shop/billing`.
+/// Returns the caller and scope for the form's role binding.
 pub(super) fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleError> {
     let scope = visit.form("scope");
     // The API would read an empty scope as the whole cluster.
@@ -99,13 +104,7 @@ pub(super) fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String),
             PageError::field("Nothing was changed: enter a scope, such as instance:shop.").into()
         );
     }
-    let named = scope.split_once(':').filter(|(kind, _)| matches!(*kind, "ring" | "key"));
-    let inside = named.and_then(|(kind, path)| Some((kind, path.split_once('/')?)));
-    let (caller, scope) = match inside {
-        Some((kind, (instance, name))) => (visit.within(instance)?, format!("{kind}:{name}")),
-        None => (visit.caller.clone(), scope.to_owned()),
-    };
-    Ok((visit.with_reason(caller)?, scope))
+    Ok((visit.with_reason(visit.caller.clone())?, scope.to_owned()))
 }
 
 /// Returns the form's subject without its prefix, and whether it is a group.

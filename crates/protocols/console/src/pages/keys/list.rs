@@ -1,6 +1,7 @@
 //! The list of keys in one instance or in all, with its filters and its order.
 
-use super::rings;
+use super::merged_page::{MergedPage, Total};
+use super::{rings, selected};
 use crate::display::{KeyStateLabel, labels_of, name_of, query_string, some_names, time};
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
@@ -9,16 +10,13 @@ use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, Viewer};
 use askama::Template;
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::bulk::model::BulkAction;
 use conclave_core::instances::DEFAULT;
+use conclave_core::keys::list_order::listed_alias;
 use conclave_proto::v1::{KeyOrder, KeyState};
 use conclave_proto::{rpc, v1};
+use prost_types::Timestamp;
 
-/// Number of keys per page.
-const PAGE: usize = 25;
-/// A call reads only so many keys. A page makes up to this many such calls to fill up, and then offers to go on.
-const FULL_CALLS_PER_PAGE: usize = 3;
-/// How many instances a page searches before it offers to go on.
-const INSTANCES_PER_PAGE: usize = 50;
 /// The orders: parameter, label and meaning. The last needs a role on the whole instance.
 const ORDERS: [(&str, &str, KeyOrder); 3] = [
     ("oldest", "Oldest first", KeyOrder::OldestFirst),
@@ -36,8 +34,10 @@ struct KeyListPage<'a> {
     /// The key rings to choose from: the value of the option, the name, and whether it is selected.
     rings: Vec<(String, String, bool)>,
     orders: &'static [(&'static str, &'static str, KeyOrder)],
-    /// Each key, with whether the user can open its page.
-    keys: Vec<(v1::Key, bool)>,
+    keys: Vec<KeyRow>,
+    total: Total,
+    /// The buttons for the selected keys: value and label.
+    changes: Vec<(&'static str, &'static str)>,
     has_several_instances: bool,
     /// The names of the searched instances, and of those among them in which the user sees only some keys.
     searched: String,
@@ -47,6 +47,38 @@ struct KeyListPage<'a> {
     /// The URL of the form for a new key, if the user can create one here.
     new_key: Option<String>,
     is_filtered: bool,
+}
+
+impl KeyListPage<'_> {
+    fn age(&self, at: Option<&Timestamp>) -> String {
+        time(at).map_or_else(|| "not recorded".to_owned(), |at| at.from(self.visit.clock.wall_ms()))
+    }
+}
+
+struct KeyRow {
+    key: v1::Key,
+    /// In a list by name, this is the alias by which the key is sorted.
+    name: String,
+    other_names: Vec<String>,
+    /// Whether the user can open the key's page.
+    opens: bool,
+    changes: Vec<BulkAction>,
+}
+
+impl KeyRow {
+    fn new(key: v1::Key, viewer: &Viewer, request: &v1::ListKeysRequest) -> KeyRow {
+        let is_by_name = request.order() == KeyOrder::Alias;
+        let alias = listed_alias(&key.aliases, &request.search).filter(|_| is_by_name);
+        let name = alias.unwrap_or(name_of(&key)).to_owned();
+
+        KeyRow {
+            other_names: key.aliases.iter().filter(|alias| **alias != name).cloned().collect(),
+            name,
+            opens: viewer.opens_key(Place::of_key(&key)),
+            changes: selected::permitted_changes(viewer, &key),
+            key,
+        }
+    }
 }
 
 /// Where the query string asks to search, and for which name.
@@ -100,31 +132,36 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let selection = Selection::of(visit, &viewer, &listable)?;
     let mut partly_visible = selection.instances.clone();
     partly_visible.retain(|it| !viewer.may(Action::ListKeys, Place::Instance(it)));
+
     let orders = if partly_visible.is_empty() { &ORDERS[..] } else { &ORDERS[..2] };
     let order = orders.iter().find(|(name, ..)| *name == visit.query("order"));
+    let searches_aliases = partly_visible.is_empty() && !selection.name.is_empty();
+    let default_order = if searches_aliases { KeyOrder::Alias } else { KeyOrder::OldestFirst };
     let request = v1::ListKeysRequest {
+        cursor: visit.query("after").to_owned(),
         states: states(visit.query("state"))?.into_iter().map(Into::into).collect(),
         ring: selection.ring.to_owned(),
         search: selection.name.to_owned(),
         text: visit.query("text").trim().to_owned(),
-        order: order.map_or(KeyOrder::Unspecified, |(.., order)| *order).into(),
+        order: order.map_or(default_order, |(.., order)| *order).into(),
         ..Default::default()
     };
+
     let instances = with_such_keys(visit, &selection.instances, &request).await?;
-    let (keys, after) = page(visit, &instances, request).await?;
+    let page = MergedPage::read(visit, &instances, &request).await?;
+    let keys: Vec<_> =
+        page.keys.into_iter().map(|key| KeyRow::new(key, &viewer, &request)).collect();
+
     let mut rings = Vec::new();
     if let Some(instance) = selection.only_instance() {
         let names = rings::with_action(visit, &viewer, instance, Action::ListKeys).await?;
         let option = |it: String| (format!("{instance}/{it}"), it.clone(), it == selection.ring);
         rings.extend(names.into_iter().map(option));
     }
+
     let here = selection.only_instance();
     let creates = selection.instances.iter().any(|it| viewer.creates_keys_in(it));
     let place = query_string(&[("instance", here.unwrap_or_default()), ("ring", selection.ring)]);
-    let with_link = |key: v1::Key| {
-        let opens = viewer.opens_key(Place::of_key(&key));
-        (key, opens)
-    };
     let applied_ring = if selection.ring.is_empty() { "" } else { visit.query("ring") };
     let filters = ["ring", "search", "text", "state", "after"];
     Ok(ConsoleResponse::page(&KeyListPage {
@@ -133,14 +170,22 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         instances: listable.iter().map(|it| (*it, Some(*it) == here)).collect(),
         rings,
         orders,
-        keys: keys.into_iter().map(with_link).collect(),
+        changes: offered_changes(&keys),
+        keys,
+        total: page.total,
         has_several_instances: listable.len() > 1,
         searched: some_names(&selection.instances),
         partly_visible: some_names(&partly_visible),
-        next: after.map(|after| visit.url_with(&[("ring", applied_ring), ("after", &after)])),
+        next: page.next.map(|after| visit.url_with(&[("ring", applied_ring), ("after", &after)])),
         new_key: creates.then(|| format!("{ROOT}/keys/new?{place}")),
         is_filtered: filters.iter().any(|it| !visit.query(it).is_empty()),
     }))
+}
+
+fn offered_changes(keys: &[KeyRow]) -> Vec<(&'static str, &'static str)> {
+    let is_offered = |change: &BulkAction| keys.iter().any(|row| row.changes.contains(change));
+    let offered = BulkAction::ALL.into_iter().filter(is_offered);
+    offered.map(|change| (change.verb(), selected::title(change))).collect()
 }
 
 /// Returns the states that the query parameter `state` selects.
@@ -180,33 +225,4 @@ async fn with_such_keys<'a>(
         }
     }
     Ok(instances)
-}
-
-/// Returns the keys of one page, instance by instance, and the position of the next page as `INSTANCE/CURSOR`.
-async fn page(
-    visit: &ConsoleRequest,
-    instances: &[&str],
-    mut request: v1::ListKeysRequest,
-) -> Result<(Vec<v1::Key>, Option<String>), ConsoleError> {
-    let (start, cursor) = visit.query("after").split_once('/').unwrap_or_default();
-    let first = instances.partition_point(|name| *name < start);
-    if instances.get(first) == Some(&start) {
-        cursor.clone_into(&mut request.cursor);
-    }
-    let (mut keys, mut at, mut full_calls) = (Vec::new(), first, 0);
-    while let Some(instance) = instances.get(at) {
-        let has_done_enough = full_calls == FULL_CALLS_PER_PAGE || at - first == INSTANCES_PER_PAGE;
-        if keys.len() >= PAGE || has_done_enough {
-            return Ok((keys, Some(format!("{instance}/{}", request.cursor))));
-        }
-        request.limit = (PAGE - keys.len()) as u32;
-        let found = visit.within(instance)?.call::<rpc::ListKeys>(request.clone()).await?;
-        keys.extend(found.keys);
-        request.cursor = found.next_cursor;
-        match request.cursor.is_empty() {
-            true => at += 1,
-            false => full_calls += 1,
-        }
-    }
-    Ok((keys, None))
 }

@@ -6,8 +6,10 @@ mod detail;
 mod edit;
 mod encryption;
 mod list;
+mod merged_page;
 mod public_key;
 mod rings;
+pub(super) mod selected;
 mod signatures;
 mod usage_chart;
 

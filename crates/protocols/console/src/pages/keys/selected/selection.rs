@@ -1,0 +1,160 @@
+//! Reads which keys are selected, and which of them a change leaves out.
+
+use crate::display::{KeyStateLabel, counted};
+use crate::error::{ConsoleError, PageError};
+use crate::pages::sign_in::within_console;
+use crate::request::ConsoleRequest;
+use crate::response::ROOT;
+use crate::viewer::{Place, Viewer};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
+use conclave_core::approvals::bulk::model::BulkAction;
+use conclave_formats::names::qualified;
+use conclave_proto::v1::{self, KeyState};
+use futures::future::try_join_all;
+use uuid::Uuid;
+
+/// Each key takes a call of its own, and all of them run within one request.
+const MAX_KEYS: usize = 100;
+
+pub(super) struct Selection {
+    pub(super) change: BulkAction,
+    pub(super) keys: Vec<SelectedKey>,
+    /// The URL of the list in which the keys were selected.
+    pub(super) back: String,
+}
+
+pub(super) struct SelectedKey {
+    pub(super) id: Uuid,
+    pub(super) name: String,
+    /// Empty if the user cannot list the key.
+    pub(super) key: v1::Key,
+    pub(super) result: KeyResult,
+}
+
+#[derive(Clone)]
+pub(super) enum KeyResult {
+    Planned,
+    LeftOut(String),
+    Changed,
+    /// Has the ID of the approval request.
+    Waiting(String),
+    Failed(PageError),
+}
+
+impl Selection {
+    pub(super) async fn read(
+        visit: &ConsoleRequest,
+        viewer: &Viewer,
+    ) -> Result<Selection, ConsoleError> {
+        let change = BulkAction::ALL.into_iter().find(|change| change.verb() == visit.given("do"));
+        let change = change.ok_or_else(|| {
+            PageError::field("Select keys in the list, and choose Rotate, Disable or Enable.")
+        })?;
+        let keys = ids(visit)?.into_iter().map(|id| SelectedKey::read(visit, viewer, change, id));
+
+        let back = match visit.given("back") {
+            "" => format!("{ROOT}/keys"),
+            url => within_console(url).to_owned(),
+        };
+        Ok(Selection { change, keys: try_join_all(keys).await?, back })
+    }
+
+    /// Whether the change cuts off the keys' users, so that the user must type the number of keys.
+    pub(super) fn is_dangerous(&self) -> bool {
+        self.change == BulkAction::Disable
+    }
+}
+
+impl SelectedKey {
+    async fn read(
+        visit: &ConsoleRequest,
+        viewer: &Viewer,
+        change: BulkAction,
+        id: Uuid,
+    ) -> Result<SelectedKey, ConsoleError> {
+        let purpose = LookupPurpose::optional([Action::ListKeys]);
+        let Some(key) = visit.caller.look_up_key(purpose, &id.to_string()).await? else {
+            let result = KeyResult::LeftOut("it does not exist, or you cannot list it".to_owned());
+            return Ok(SelectedKey { id, name: id.to_string(), key: v1::Key::default(), result });
+        };
+
+        let result = exclusion(viewer, change, &key).map_or(KeyResult::Planned, KeyResult::LeftOut);
+        let name = qualified::key(&key.instance, &key.aliases, &key.id);
+        Ok(SelectedKey { id, name, key, result })
+    }
+
+    pub(super) fn is_planned(&self) -> bool {
+        matches!(self.result, KeyResult::Planned)
+    }
+}
+
+/// Returns the changes that the user's roles permit on a key.
+pub(in crate::pages::keys) fn permitted_changes(viewer: &Viewer, key: &v1::Key) -> Vec<BulkAction> {
+    let is_permitted = |change: &BulkAction| viewer.may(change.action(), Place::of_key(key));
+    BulkAction::ALL.into_iter().filter(is_permitted).collect()
+}
+
+/// Returns the label of a change's button.
+pub(in crate::pages::keys) fn title(change: BulkAction) -> &'static str {
+    match change {
+        BulkAction::Enable => "Enable",
+        BulkAction::Disable => "Disable",
+        BulkAction::Rotate => "Rotate",
+    }
+}
+
+pub(super) fn key_count(count: usize) -> String {
+    counted(count as u64, "key")
+}
+
+/// Returns why the change leaves the key out, if it does.
+fn exclusion(viewer: &Viewer, change: BulkAction, key: &v1::Key) -> Option<String> {
+    if !permitted_changes(viewer, key).contains(&change) {
+        return Some("your roles do not permit this change".to_owned());
+    }
+
+    match (change, key.state()) {
+        (BulkAction::Rotate, _) if key.object.is_some() => {
+            Some("a KMIP object never rotates".to_owned())
+        }
+        (BulkAction::Enable, _) if key.object.as_ref().is_some_and(|object| object.hidden) => {
+            Some("it is a deleted KMIP object; enable it on its own page".to_owned())
+        }
+        // An expired key still decrypts.
+        (BulkAction::Disable, KeyState::Enabled | KeyState::Deactivated)
+        | (BulkAction::Enable, KeyState::Disabled)
+        | (BulkAction::Rotate, KeyState::Enabled) => None,
+        (_, state) => Some(format!("its state is {}", KeyStateLabel(state))),
+    }
+}
+
+/// Returns the IDs from the confirmation's field `keys`, or else from the list's checkboxes.
+fn ids(visit: &ConsoleRequest) -> Result<Vec<Uuid>, PageError> {
+    let given: Vec<String> = match visit.form("keys") {
+        "" => form_urlencoded::parse(visit.raw_query().as_bytes())
+            .filter(|(name, _)| name == "key")
+            .map(|(_, id)| id.into_owned())
+            .collect(),
+        keys => keys.split(',').take(MAX_KEYS + 1).map(str::to_owned).collect(),
+    };
+    if given.is_empty() {
+        return Err(PageError::field("No key is selected. Go back and select keys in the list."));
+    }
+    if given.len() > MAX_KEYS {
+        return Err(PageError::field(&format!(
+            "More than {MAX_KEYS} keys are selected. Select fewer, or use the command line."
+        )));
+    }
+
+    let mut ids = Vec::new();
+    for text in given {
+        let id = Uuid::try_parse(&text).map_err(|_| {
+            PageError::field("The selection has an invalid key ID. Select the keys again.")
+        })?;
+        if !ids.contains(&id) {
+            ids.push(id);
+        }
+    }
+    Ok(ids)
+}
