@@ -10,7 +10,7 @@ const ID_PREFIX: &str = "CNCL";
 const ACCOUNT_DIGITS: usize = 12;
 
 /// An AWS account ID: twelve decimal digits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Account(pub u64);
 
 impl Account {
@@ -33,7 +33,7 @@ impl fmt::Display for Account {
 }
 
 /// The public name of an access key. It contains the account, so that a response needs no lookup for its ARNs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AccessKeyId {
     /// The account of the key's instance.
     pub account: Account,

@@ -36,7 +36,14 @@ impl<'a> Search<'a> {
     }
 
     pub(crate) fn by_label(&self, label: &str) -> Result<Option<v1::KeyPairAnswer>> {
-        self.first_of(vec![naming::parse_label(label)])
+        let (key, version) = naming::parse_label(label);
+        // A label that is too long for an ID stays as it is, and a node would read its slash as that of `INSTANCE/ALIAS`.
+        if key.contains('/') {
+            self.log(&format!("key {key:.300}: no key can have this label"));
+            return Ok(None);
+        }
+
+        self.first_of(vec![(key, version)])
     }
 
     pub(crate) fn by_id(&self, id: &[u8]) -> Result<Option<v1::KeyPairAnswer>> {

@@ -26,6 +26,7 @@ pub mod codec;
 #[cfg(feature = "server")]
 pub mod dispatch;
 pub mod rpc;
+mod shown_scope;
 
 #[cfg(feature = "server")]
 pub use buffered_body::{BufferedBody, BufferingUnit, MemoryBudget};

@@ -32,16 +32,20 @@ impl AccessService {
         let principal = validate::principal(&request.principal)?;
 
         let mut warning = None;
-        let done = match request.ring.as_str() {
-            "" => self.clear_home(call, asked, &principal, &mut warning).await,
+        let changed = match request.ring.as_str() {
+            "" => {
+                let cleared = self.clear_home(call, asked, &principal, &mut warning).await;
+                cleared.map(|done| (done, None))
+            }
             ring => {
                 self.set_home(call, asked, &principal, &selector::ring(ring)?, &mut warning).await
             }
         };
-        let done = done.map_err(explain_denial)?;
+        let (done, instance) = changed.map_err(explain_denial)?;
         let Effect::Principal(id) = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
-        let shown = answer(&State(&*snapshot), id, self.ctx.local().within(call)?)?;
+        let instance = instance.map_or_else(|| self.ctx.local().within(call), Ok)?;
+        let shown = answer(&State(&*snapshot), id, instance)?;
         Ok(v1::HomeRingAnswer {
             log_index: done.index,
             replayed: done.replayed,
@@ -70,6 +74,7 @@ impl AccessService {
         Ok(v1::HomeRingAnswer { log_index, ..answer(&state, id, instance)? })
     }
 
+    /// Also returns the ring's instance, unless this is a retry and the ring has been deleted.
     async fn set_home(
         &self,
         call: &CallContext,
@@ -77,17 +82,21 @@ impl AccessService {
         principal: &PrincipalSelector,
         ring: &RingSelector,
         warning: &mut Option<String>,
-    ) -> Result<AppliedMutation, ApiError> {
+    ) -> Result<(AppliedMutation, Option<InstanceId>), ApiError> {
         let (action, on) = (Action::BindRole, AccessTarget::Ring(ring));
-        self.mutations
+        let mut changed_in = None;
+        let done = self
+            .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let ((instance, ring), principal) =
                     (basis.ring(ring)?, principal.resolve(&basis.state)?);
                 let change = SetHomeRing { principal, instance, ring, is_home: true };
+                changed_in = Some(instance);
                 *warning = move_warnings::of_client(&basis.state, &change);
                 Ok(Command::SetHomeRing(change))
             })
-            .await
+            .await?;
+        Ok((done, changed_in))
     }
 
     /// Clears a home ring. The permission on that ring suffices; without such a ring, it is needed in the instance.

@@ -147,12 +147,12 @@ fn home(
     }
 
     let selector = selector::ring(&request.home_ring)?;
-    if let RingSelector::Name(name) = &selector
+    if let (named, RingSelector::Name(name)) = selector.split()
         && request.create_home_ring
         && basis.ring(&selector).is_err()
     {
-        authorize(basis, Action::ManageRings, AccessTarget::Here)?;
-        return Ok(Some(NewHome::New(basis.point.within(basis.call)?, name.clone())));
+        authorize(basis, Action::ManageRings, AccessTarget::instance_or_here(named))?;
+        return Ok(Some(NewHome::New(basis.point.within_named(basis.call, named)?, name.clone())));
     }
 
     authorize(basis, Action::BindRole, AccessTarget::Ring(&selector))?;
@@ -181,13 +181,10 @@ fn role(
 
 fn is_new_home(basis: &PrepareContext<'_>, scope: &ScopeSelector, home: Option<&NewHome>) -> bool {
     let Some(NewHome::New(instance, name)) = home else { return false };
-    match scope {
-        ScopeSelector::Ring(RingSelector::Name(ring)) => ring == name,
-        ScopeSelector::RingIn(within, RingSelector::Name(ring)) => {
-            ring == name && basis.point.instance(Some(within)) == Some(*instance)
-        }
-        _ => false,
-    }
+    let ScopeSelector::Ring(ring) = scope else { return false };
+    let (named, RingSelector::Name(ring)) = ring.split() else { return false };
+
+    ring == name && basis.point.instance_of_name(basis.call, named) == Some(*instance)
 }
 
 /// Makes the checks of a part's own call. The state machine repeats the permission, but cannot check an instance's networks.

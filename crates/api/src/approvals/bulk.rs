@@ -20,6 +20,7 @@ use conclave_service::error::ApiError;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::unexpected_effect;
 use conclave_service::request::read_point::ViewAndTime;
+use conclave_service::request::selector::InstanceSelector;
 use conclave_service::request::validate::{self, KeySelector};
 use conclave_service::request::visibility::Visibility;
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,8 +127,8 @@ impl ApprovalsService {
         let (instance, earlier) = {
             let snapshot = self.ctx.replica().state();
             let state = State(&*snapshot);
-            let instance =
-                point.listed(call, action, &state, &Visibility::of(&held, action, &state))?;
+            let sight = Visibility::of(&held, action, &state);
+            let instance = point.listed_in(call, shared_instance(keys)?, action, &state, &sight)?;
             point.check_level(feature_levels::BULK_REQUESTS)?;
 
             let caller = who.caller().principal();
@@ -198,6 +199,15 @@ fn selectors(keys: &str) -> Result<Vec<KeySelector>, ApiError> {
         return Err(ApiError::new(Reason::InvalidArgument, message, next).with("field", "keys"));
     }
     keys.split(',').map(|key| validate::key(key.trim())).collect()
+}
+
+/// Returns the instance that the names include. A request covers one instance, so all of them must agree.
+fn shared_instance(keys: &[KeySelector]) -> Result<Option<&InstanceSelector>, ApiError> {
+    let first = keys.first().and_then(|key| key.split().0);
+    if keys.iter().any(|key| key.split().0 != first) {
+        return Err(ApiError::field("keys", "must all name the same instance, or none"));
+    }
+    Ok(first)
 }
 
 fn requested_keys<'a>(

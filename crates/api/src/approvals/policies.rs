@@ -16,6 +16,7 @@ use conclave_proto::v1;
 use conclave_service::access::render;
 use conclave_service::approvals;
 use conclave_service::error::ApiError;
+use conclave_service::keys::visible_names::VisibleNames;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
@@ -41,7 +42,7 @@ impl ApprovalsService {
         let of_cluster =
             state.approval_policy().map(|policy| PolicyInForce::of(Scope::Cluster, policy));
         Ok(v1::ListApprovalPoliciesAnswer {
-            policies: listed(&point, &state, of_cluster.into_iter().chain(of_instances)),
+            policies: listed(call, &point, &state, of_cluster.into_iter().chain(of_instances)),
             log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
@@ -70,7 +71,7 @@ impl ApprovalsService {
         let needs =
             page.into_iter().map(|entry| PolicyInForce::of(Scope::Key(entry.key), entry.policy));
         Ok(v1::ListKeyApprovalPoliciesAnswer {
-            policies: listed(&point, &state, needs),
+            policies: listed(call, &point, &state, needs),
             next_cursor,
         })
     }
@@ -87,7 +88,7 @@ impl ApprovalsService {
         let (action, on) = match &selector {
             ScopeSelector::Cluster => (Action::Status, AccessTarget::Cluster),
             ScopeSelector::Key(key) => (Action::GetKey, AccessTarget::Key(key)),
-            ScopeSelector::Instance(_) | ScopeSelector::Ring(_) | ScopeSelector::RingIn(..) => {
+            ScopeSelector::Instance(_) | ScopeSelector::Ring(_) => {
                 (Action::GetInstance, AccessTarget::Scope(&selector))
             }
         };
@@ -95,7 +96,7 @@ impl ApprovalsService {
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         Ok(v1::ApprovalPolicyAnswer {
             log_index: AppliedStateRecords::applied_index(&*snapshot),
-            ..answer(&point, &state, scope)
+            ..answer(call, &point, &state, scope)
         })
     }
 
@@ -172,12 +173,17 @@ impl ApprovalsService {
             log_index: done.index,
             replayed: done.replayed,
             uncovered_keys,
-            ..answer(&point, &state, scope)
+            ..answer(call, &point, &state, scope)
         })
     }
 }
 
-fn answer(point: &ViewAndTime, state: &State<'_>, scope: Scope) -> v1::ApprovalPolicyAnswer {
+fn answer(
+    call: &CallContext,
+    point: &ViewAndTime,
+    state: &State<'_>,
+    scope: Scope,
+) -> v1::ApprovalPolicyAnswer {
     let (found, has_objects) = (stored(state, scope), state.serves_objects(scope));
     let warning = found.as_ref().and_then(|it| it.covered.object_warning()).filter(|_| has_objects);
     let of_branch_keys = found
@@ -186,7 +192,10 @@ fn answer(point: &ViewAndTime, state: &State<'_>, scope: Scope) -> v1::ApprovalP
     let warnings: Vec<_> = warning.into_iter().chain(of_branch_keys).collect();
 
     v1::ApprovalPolicyAnswer {
-        policy: found.map(|it| approvals::render::policy(state, &point.view, scope, &it)),
+        policy: found.map(|policy| v1::ApprovalPolicy {
+            scope_name: VisibleNames::new(call, point, state).scope(scope),
+            ..approvals::render::policy(state, &point.view, scope, &policy)
+        }),
         has_objects,
         warning: warnings.join("\n"),
         ..Default::default()
@@ -222,6 +231,7 @@ fn own_policies<'a>(
 
 /// Renders approval policies, each with the number of approvers that it lacks.
 fn listed(
+    call: &CallContext,
     point: &ViewAndTime,
     state: &State<'_>,
     needs: impl Iterator<Item = PolicyInForce>,
@@ -232,7 +242,9 @@ fn listed(
         let instance = Resource::of_scope(state, need.place).instance();
         PolicyInForce { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
     };
+    let names = VisibleNames::new(call, point, state);
     let shown = |need: PolicyInForce| v1::ApprovalPolicy {
+        scope_name: names.scope(need.place),
         missing_approvers: roster.shortfall(&widened(&need)) as u32,
         ..conclave_service::approvals::render::policy(state, &point.view, need.place, &need.policy)
     };

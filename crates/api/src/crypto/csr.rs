@@ -32,7 +32,7 @@ impl CryptoService {
             content.to_sign(key.algorithm, &self.key_use.public_key(&point, &key, &record)?);
         let wanted =
             wanted.ok_or_else(|| ApiError::field("template", "cannot be encoded in DER"))?;
-        let (by_id, data) = (KeySelector::Id(key.id), wanted.data.clone());
+        let (by_id, data) = (KeySelector::Resolved(key.id), wanted.data.clone());
         let target = version_of(&by_id, version);
         let decision =
             self.key_use.decide(call, &SignPurpose(&wanted), &target, point, draft).await?;

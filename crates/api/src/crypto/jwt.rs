@@ -51,7 +51,7 @@ impl CryptoService {
         let (hash, padding) = rsa.map(|(_, hash, padding)| (hash, padding)).unzip();
         let wanted =
             SignatureRequest { data: input.clone().into(), hash, padding, ..Default::default() };
-        let by_id = KeySelector::Id(key.id);
+        let by_id = KeySelector::Resolved(key.id);
         let target = version_of(&by_id, version);
         let decision =
             self.key_use.decide(call, &SignPurpose(&wanted), &target, point, draft).await?;

@@ -25,13 +25,14 @@ impl InstancesService {
         request: &v1::KeyRingRequest,
     ) -> Result<v1::KeyRingAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateKeyRing>(request)?;
-        let name = selector::ring_name(&request.name)?;
+        let (named, name) = call.split_instance("name", &request.name)?;
+        let name = selector::ring_name(name)?;
         let id = RingId(random_uuid(&*self.entropy));
-        let (action, on) = (Action::ManageRings, AccessTarget::Here);
+        let (action, on) = (Action::ManageRings, AccessTarget::instance_or_here(named.as_ref()));
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
-                let instance = basis.point.within(call)?;
+                let instance = basis.point.within_named(call, named.as_ref())?;
                 Ok(Command::CreateRing(CreateRing { id, instance, name: name.clone() }))
             })
             .await?;

@@ -43,14 +43,15 @@ impl KeysService {
         request: v1::CreateKeyRequest,
         given: Option<ImportedMaterial>,
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let alias = validate::alias(&request.alias)?;
+        let (instance, alias) = call.split_instance("alias", &request.alias)?;
+        let alias = validate::alias(alias)?;
         let algorithm = validate::algorithm(&request.algorithm)?;
         metadata::validate_description(call, &request.description)?;
         let labels = validate::labels("labels", request.labels)?;
         let policy = request.options.as_ref().and_then(|it| it.access_policy.as_ref());
         let policy = policy.map(NewDocument::policy).transpose()?;
         let mut options = parse_options::key_options(request.options)?;
-        let ring = selector::ring_of_new_key(&request.ring)?;
+        let ring = selector::ring_of_new_key(&request.ring)?.within(instance)?;
         let expires_at_ms = validate::time("expires_at", request.expires_at)?;
         let rotate_every_ms = match request.rotate_every_s {
             0 => None,
@@ -99,7 +100,7 @@ impl KeysService {
                     basis.point.authorize_purpose(call, purpose, &basis.state, on)?;
                 }
                 metadata::check_description_level(basis.point, &request.description)?;
-                let in_home_ring = ring == RingSelector::Home
+                let in_home_ring = *ring.split().1 == RingSelector::Home
                     && basis.point.check_level(feature_levels::HOME_RINGS).is_ok();
                 let (instance, ring) = basis.ring(&ring)?;
                 let features = transit.map(|it| it.features).filter(|_| given.is_none());

@@ -179,13 +179,14 @@ fn erasure_of_key(
     selector: &KeySelector,
 ) -> Result<Erasure, ApiError> {
     let (on, existing) = (AccessTarget::Key(selector), point.key(call, state, selector));
-    let id = match selector {
+    let (named, name) = selector.split();
+    let id = match name {
         KeySelector::Id(id) => Some(*id),
-        KeySelector::Alias(_) | KeySelector::Object(_) => existing.as_ref().map(|key| key.id),
+        _ => existing.as_ref().map(|key| key.id),
     };
     let is_here = |erasure: &Erasure| {
-        call.instance.is_none()
-            || point.instance(call.instance.as_ref()) == erasure.resource.instance()
+        (named.is_none() && call.instance.is_none())
+            || point.instance_of_name(call, named) == erasure.resource.instance()
     };
     let erasure = id.and_then(|id| Erasure::of_key(state, id)).filter(is_here);
     let place = erasure.map(|it| it.resource).or(existing.as_ref().map(Resource::of_key));

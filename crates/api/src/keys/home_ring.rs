@@ -10,7 +10,7 @@ use conclave_formats::Reason;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
-use conclave_service::request::selector::{RingSelector, ScopeSelector};
+use conclave_service::request::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use conclave_service::request::validate::KeySelector;
 use conclave_service::request::visibility::Visibility;
 
@@ -31,12 +31,14 @@ impl KeysService {
             Some(Reason::PermissionDenied) => has("action", "CreateKey"),
             _ => false,
         };
+        let (named, ring) = ring.split();
         if *ring != RingSelector::Home || !is_about_ring {
             return error;
         }
         let snapshot = self.ctx.replica().state();
         let is_hidden = error.reason() == Some(Reason::NotFound);
-        home_ring_denial(&self.ctx.local(), call, &State(&*snapshot), is_hidden).unwrap_or(error)
+        home_ring_denial(&self.ctx.local(), call, named, &State(&*snapshot), is_hidden)
+            .unwrap_or(error)
     }
 }
 
@@ -44,11 +46,12 @@ impl KeysService {
 fn home_ring_denial(
     point: &ViewAndTime,
     call: &CallContext,
+    named: Option<&InstanceSelector>,
     state: &State<'_>,
     is_hidden: bool,
 ) -> Option<ApiError> {
     let who = point.authenticate(call).ok()?;
-    let (held, instance) = (point.held(&who), point.instance(call.instance.as_ref())?);
+    let (held, instance) = (point.held(&who), point.instance_of_name(call, named)?);
     let has_ring = held.scopes(ACTION).any(|it| matches!(it, Scope::Ring(of, _) if of == instance));
     if !Visibility::of_any_role(&held, state).has_instance(instance) || !(is_hidden || has_ring) {
         return None;
@@ -89,28 +92,33 @@ pub(super) struct ImportParamsOwner {
 
 impl ImportParamsOwner {
     /// Chooses where the caller may create keys: the instance, or else its home ring, another ring or a key.
+    /// `named` is the instance in the name of the imported key.
     pub(super) fn of(
         point: &ViewAndTime,
         call: &CallContext,
+        named: Option<&InstanceSelector>,
         state: &State<'_>,
     ) -> Result<Self, ApiError> {
         let held = point.held(&point.authenticate(call)?);
-        let instance = point.instance(call.instance.as_ref());
+        let instance = point.instance_of_name(call, named);
+        let of_instance = named.cloned().map(ScopeSelector::Instance);
         let Some(instance) =
             instance.filter(|it| held.permit(ACTION, Resource::Instance(*it)).is_err())
         else {
-            return Ok(Self { scope: None, selector: None });
+            return Ok(Self { scope: None, selector: of_instance });
         };
         let home = point
-            .ring(call, state, &RingSelector::Home)
+            .ring(call, state, &RingSelector::Home.within(named.cloned())?)
             .map(|(_, ring)| Scope::Ring(instance, ring));
         let scopes =
             held.scopes(ACTION).filter(|it| state.instance_containing(*it) == Some(instance));
         let scope = scopes.min_by_key(|scope| (Some(*scope) != home, *scope));
         let selector = match scope {
-            Some(Scope::Ring(_, ring)) => Some(ScopeSelector::Ring(RingSelector::Id(ring))),
+            Some(Scope::Ring(_, ring)) => {
+                Some(ScopeSelector::Ring(RingSelector::Id(ring).within(named.cloned())?))
+            }
             Some(Scope::Key(key)) => Some(ScopeSelector::Key(KeySelector::Id(key))),
-            _ => None,
+            _ => of_instance,
         };
         // Such a caller knows that the instance exists, although its roles do not cover it.
         let sight = Visibility::of_any_role(&held, state);

@@ -26,6 +26,7 @@ use conclave_service::keys::render;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
+use conclave_service::request::selector::InstanceSelector;
 use conclave_service::request::validate;
 use std::ops::RangeInclusive;
 use uuid::Uuid;
@@ -183,7 +184,9 @@ impl KeysService {
             let state = self.ctx.replica().state();
             let state = State(&*state);
             point.authorize_to_request(call, action, &state, on)?;
-            (point.within(call)?, usable_params(&point, call, &state, &wrapped.params)?)
+            let named = on.named_instance();
+            let candidates = usable_params(&point, call, named, &state, &wrapped.params)?;
+            (point.within_named(call, named)?, candidates)
         };
         for params in candidates.iter().filter(|params| is_valid(&point, params)) {
             let opened = self.try_unwrap(&point, instance, params, scheme, &wrapped.material);
@@ -268,7 +271,8 @@ impl KeysService {
             most => Some(validate::number("retrievals", most, most, &RETRIEVALS)?),
         };
         let point = self.ctx.fresh(call).await?;
-        let owner = ImportParamsOwner::of(&point, call, &State(&*self.ctx.replica().state()))?;
+        let owner =
+            ImportParamsOwner::of(&point, call, None, &State(&*self.ctx.replica().state()))?;
         let (action, on) = (Action::CreateKey, owner.target());
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
         let pair = self.key_use.generation.run(point.within(call)?, new_pair).await?;
@@ -306,7 +310,8 @@ impl KeysService {
     ) -> Result<v1::ImportParamsAnswer, ApiError> {
         let asked = call.asked::<rpc::GetImportParams>(&request)?;
         let point = self.ctx.fresh(call).await?;
-        let owner = ImportParamsOwner::of(&point, call, &State(&*self.ctx.replica().state()))?;
+        let owner =
+            ImportParamsOwner::of(&point, call, None, &State(&*self.ctx.replica().state()))?;
         let (action, on, scope) = (Action::CreateKey, owner.target(), owner.scope);
         let done = self
             .mutations
@@ -416,13 +421,14 @@ fn check_length(length: usize, min: u32, max: u32) -> Result<(), ApiError> {
 fn usable_params(
     point: &ViewAndTime,
     call: &CallContext,
+    named: Option<&InstanceSelector>,
     state: &State<'_>,
     id: &str,
 ) -> Result<Vec<ImportParams>, ApiError> {
-    let owner = ImportParamsOwner::of(point, call, state)?;
+    let owner = ImportParamsOwner::of(point, call, named, state)?;
     let held =
         point.held(&point.authorize_to_request(call, Action::CreateKey, state, owner.target())?);
-    let instance = point.within(call)?;
+    let instance = point.within_named(call, named)?;
     if id.is_empty() {
         let all = state.import_params_of(instance).into_iter().rev();
         return Ok(all.filter(|params| params.scope == owner.scope).collect());

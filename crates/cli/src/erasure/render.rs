@@ -4,6 +4,7 @@ use crate::io::output::CommandOutput;
 use crate::io::table;
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
 use conclave_client::v1;
+use conclave_formats::names::qualified;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 
@@ -16,6 +17,8 @@ pub(super) fn erasure(erasure: &v1::Erasure, passes: &[v1::ErasurePass]) -> Comm
     let total = erasure.attested.len() + erasure.open.len();
     let mut text = table::fields(&[
         ("erasure of", subject(erasure)),
+        // Only the ID outlives a purge.
+        ("key id", if erasure.key_aliases.is_empty() { "" } else { &erasure.key_id }.to_owned()),
         ("cause", cause(&erasure.kind).to_owned()),
         ("at", format!("{} (log index {})", time_or_empty(erasure.at), erasure.log_index)),
         ("attested by", format!("{} of {}", erasure.attested.len(), counted(total as u64, "node"))),
@@ -112,7 +115,8 @@ pub(super) fn trimmed_versions(key: &str, below: u32) -> String {
 }
 
 fn subject(erasure: &v1::Erasure) -> String {
-    match (erasure.key_id.as_str(), erasure.wrapping_key) {
+    let key = qualified::key(&erasure.instance, &erasure.key_aliases, &erasure.key_id);
+    match (key.as_str(), erasure.wrapping_key) {
         ("", 0) => "all that earlier releases purged".to_owned(),
         ("", generation) => format!("wrapping key {generation}"),
         (key, _) if erasure.versions_below > 0 => trimmed_versions(key, erasure.versions_below),

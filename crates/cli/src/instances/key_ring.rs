@@ -14,14 +14,14 @@ use serde_json::{Value, json};
 pub enum KeyRingSubcommand {
     /// Create a key ring
     Create {
-        /// Name of the key ring: 2 to 100 characters from A-Z a-z 0-9 _ -; must not be a UUID
+        /// NAME or INSTANCE/NAME. A name has 2 to 100 characters from A-Z a-z 0-9 _ -, and must not be a UUID
         name: String,
     },
     /// List the key rings
     List,
     /// Delete an empty key ring
     Delete {
-        /// Name or ID
+        /// Name, INSTANCE/NAME or ID
         name: String,
         /// Move Destroyed keys to the key ring `default` first
         #[arg(long)]

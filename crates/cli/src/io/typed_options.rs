@@ -102,9 +102,13 @@ impl TypedOptions {
             return is_for_user && !is_for_others && !CREDENTIALS.into_iter().any(has);
         }
 
-        // An ID or `INSTANCE/NAME` says the place itself, and that may be another instance.
+        // An ID or `INSTANCE/NAME` says the place itself, and that may be another instance. However, an ID does not
+        // override the instance of the environment.
+        let variable = std::env::var_os(conclave_client::environment::INSTANCE);
+        let finds_any_id = variable.is_none_or(|instance| instance.is_empty());
         let is_complete = |word: &str| {
-            word.contains('/') || Uuid::try_parse(word.trim_start_matches("key:")).is_ok()
+            let is_id = Uuid::try_parse(word.trim_start_matches("key:")).is_ok();
+            word.contains('/') || (is_id && finds_any_id)
         };
         option != "instance" || !command.split(' ').any(is_complete)
     }

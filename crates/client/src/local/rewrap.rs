@@ -2,6 +2,7 @@
 
 use conclave_formats::ciphertext::inspect::CiphertextKind;
 use conclave_formats::ciphertext::local::LocalMessage;
+use conclave_formats::names::qualified;
 use conclave_proto::{rpc, v1};
 
 use super::LocalCipher;
@@ -80,9 +81,11 @@ impl Client {
             key: request.key.clone(),
             context: request.context.clone(),
         };
+        let instance = qualified::split_key(&request.key).0.map(|instance| format!("{instance}/"));
         let mut answer = self.call::<rpc::Rewrap>(request).await?;
+        let pinned = instance.unwrap_or_default() + &answer.key_id;
 
-        self.local(&answer.key_id).verify_replacements(&[envelope]).await?;
+        self.local(&pinned).verify_replacements(&[envelope]).await?;
         answer.ciphertext = self.replace_envelope(&row, answer.ciphertext);
         Ok(Some(answer))
     }

@@ -62,6 +62,10 @@ impl LookupPurpose {
 #[derive(Clone, Copy, Debug)]
 pub struct OpaqueAssociatedData;
 
+/// Says that a protocol has no names of the form `INSTANCE/NAME`, so that a request cannot leave its instance.
+#[derive(Clone, Copy, Debug)]
+pub struct FixedInstance;
+
 /// The reasons for which a front end expects a read or a key use to be refused, and then goes on in another way. Such a
 /// refusal is audited only if the request fails. For a key use, a node must find them before it touches the key.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 
 use crate::error::RestError;
 use crate::limits::{MAX_JSON_VALUES, MAX_PAGE_SIZE};
-use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
+use conclave_core::access::front_end_calls::{FixedInstance, LookupPurpose, OpaqueAssociatedData};
 use conclave_core::access::roles::Action;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
@@ -92,6 +92,7 @@ impl RestRequest {
         if let Some(instance) = headers.get(INSTANCE) {
             caller = caller.in_instance(instance.clone());
         }
+        caller.attach(FixedInstance);
         // The list `aad` has no names.
         caller.attach(OpaqueAssociatedData);
         let host = || headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());

@@ -10,7 +10,7 @@ use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::restriction::{ContextCondition, Restriction};
 use conclave_core::access::roles::Action;
 pub use conclave_core::codec::hex;
-use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
 use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
@@ -144,6 +144,7 @@ pub fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v
             Subject::Group(group) => format!("group:{group}"),
         },
         scope: scope_text(state, view, *scope),
+        scope_name: String::new(),
         until: record.until_ms.map(timestamp),
         restriction: record.restriction.as_deref().map(restriction),
         source: source.map_or_else(String::new, |it| it.document.to_string()),
@@ -191,6 +192,18 @@ pub(crate) fn scope_text(state: &State<'_>, view: &StateView, scope: Scope) -> S
         }
         Scope::Key(key) => format!("key:{key}"),
     }
+}
+
+/// Returns `INSTANCE/ALIAS`, if the key exists and has an alias. Does not check who may know that name.
+pub(crate) fn key_name(state: &State<'_>, view: &StateView, id: KeyId) -> Option<String> {
+    let key = state.key(id)?;
+    Some(format!("{}/{}", view.instance(key.instance)?.name, key.aliases.first()?))
+}
+
+/// Returns `key:INSTANCE/ALIAS`, if the scope is a key that has a [`key_name`].
+pub(crate) fn key_scope_name(state: &State<'_>, view: &StateView, scope: Scope) -> Option<String> {
+    let Scope::Key(id) = scope else { return None };
+    Some(format!("key:{}", key_name(state, view, id)?))
 }
 
 /// Returns a principal's name, or its id if the principal no longer exists.

@@ -37,6 +37,7 @@ pub fn policy(
     };
     v1::ApprovalPolicy {
         scope: scope_text(state, view, scope),
+        scope_name: String::new(),
         preset,
         actions,
         approvers: policy.quorum.get().into(),
@@ -194,6 +195,7 @@ fn bulk_progress(record: &ApprovalRecord) -> Option<v1::BulkProgress> {
     Some(v1::BulkProgress { total, changed: progress.changed, skipped: progress.skipped })
 }
 
-fn key_id(record: &ApprovalRecord) -> Option<KeyId> {
+/// Returns the key that a request is about, if there is one.
+pub fn key_id(record: &ApprovalRecord) -> Option<KeyId> {
     if let Scope::Key(id) = record.scope { Some(id) } else { None }
 }

@@ -1,6 +1,6 @@
 //! Converts audit records to API messages. Records store ids; names are looked up when a record is read.
 
-use crate::access::render::scope_text;
+use crate::access::render::{key_name, scope_text};
 use crate::keys::render::{approver, name_of};
 use crate::time::timestamp;
 use conclave_core::approvals::description::quoted;
@@ -10,7 +10,7 @@ use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::audit::model::WorkerAuditLogHead;
 use conclave_core::audit::removal::RUNS_FACT;
-use conclave_core::ids::{InstanceId, KeyId, PrincipalId, TokenId};
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
 use conclave_core::state::view::{EmptyRecordStore, StateView};
@@ -132,9 +132,12 @@ fn facts_text(
     facts: &AuditFacts,
     has_key_name: bool,
 ) -> String {
-    let key_name = |id: &str| {
-        let (instance, aliases) = key_names(state, view, KeyId(id.parse().ok()?));
-        Some(format!("{instance}/{}", aliases.first()?))
+    let key_name = |id: &str| key_name(state, view, KeyId(id.parse().ok()?));
+    let ring_name = |id: &str| {
+        let instance =
+            view.instance(InstanceId(facts.0.get(AuditFacts::INSTANCE)?.parse().ok()?))?;
+        let ring = state.ring(instance.id, RingId(id.parse().ok()?))?;
+        Some(format!("{}/{}", instance.name, ring.name))
     };
     let named = |name: &str, value: &str| match (name, value.split_once(':')) {
         ("principal" | REQUESTED_BY, _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
@@ -142,6 +145,8 @@ fn facts_text(
         ("scope", Some(("instance", id))) => {
             Some(scope_text(state, view, Scope::Instance(InstanceId(id.parse().ok()?))))
         }
+        ("scope", Some(("ring", id))) => Some(format!("ring:{}", ring_name(id)?)),
+        ("ring", _) => ring_name(value),
         ("scope", Some(("key", id))) => Some(format!("key:{}", key_name(id)?)),
         (AuditFacts::REQUEST_KEY, _) => key_name(value),
         _ => None,

@@ -126,7 +126,10 @@ impl KeyUseAuthorizer {
             let decryption = if Mutant::DerivesWithoutDecrypt.active() {
                 decision.clone()
             } else {
-                decide(Operation::Decrypt, KeyVersionSelector::Primary(&KeySelector::Id(key.id)))?
+                decide(
+                    Operation::Decrypt,
+                    KeyVersionSelector::Primary(&KeySelector::Resolved(key.id)),
+                )?
             };
             if !key.derives_branch_keys() {
                 return Err(has_not_opted_in().into());

@@ -32,7 +32,7 @@ impl KeyUseAuthorizer {
         draft: &mut AuditDraft,
     ) -> Result<(KeyUseAuthorization, Unaudited<SecretBytes>), ApiError> {
         let (key, point) = self.authorized_key(call, Action::Decrypt, key, draft).await?;
-        let selector = KeySelector::Id(key.id);
+        let selector = KeySelector::Resolved(key.id);
         let versions = versions_to_try(&key, preferred, &point);
         let tries_several = versions.len() > 1;
         let purpose = Purpose(purpose.operation(), |algorithm, version| {

@@ -107,7 +107,7 @@ impl KeyUseAuthorizer {
             return false;
         }
 
-        let selector = &KeySelector::Id(decision.key());
+        let selector = &KeySelector::Resolved(decision.key());
         let request = CacheRequest { kind, selector, associated_data: Some(associated_data) };
         let mut unwritten = AuditDraft::new(decision.operation, 0);
         self.permit_caching_at(call, request, self.ctx.local(), &mut unwritten).await.is_ok()
@@ -130,7 +130,7 @@ impl KeyUseAuthorizer {
             key.cache_age_s(point.view.approval_policy())?;
         }
 
-        let selector = &KeySelector::Id(key.id);
+        let selector = &KeySelector::Resolved(key.id);
         let target = KeyVersionSelector::Primary(selector);
         let decision = self.decide(call, &purpose, &target, point.clone(), draft).await?;
 
@@ -161,7 +161,7 @@ impl KeyUseAuthorizer {
             })
             .await?;
 
-        let selector = &KeySelector::Id(id);
+        let selector = &KeySelector::Resolved(id);
         let target = KeyVersionSelector::Version(selector, newest);
         let decision = self.decide(call, &purpose, &target, point.clone(), draft).await?;
 

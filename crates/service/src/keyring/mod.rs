@@ -387,11 +387,13 @@ impl KeyUseAuthorizer {
             }
             KeyVersionSelector::Named { key, version, only } => {
                 draft.with(*key, Some(*version));
-                if let Some(only) = only {
-                    let (expected, _) = self.usable(call, who, wanted, only, point)?;
-                    check_expected_key(*key, expected.id)?;
-                }
-                self.usable(call, who, wanted, &KeySelector::Id(*key), point)
+                let Some(only) = only else {
+                    return self.usable(call, who, wanted, &KeySelector::Id(*key), point);
+                };
+
+                let (expected, authorized) = self.usable(call, who, wanted, only, point)?;
+                check_expected_key(*key, expected.id)?;
+                Ok((expected, authorized))
             }
         }
     }

@@ -64,7 +64,7 @@ impl KeyUseAuthorizer {
             let Some((id, version)) = signed.origin().filter(|(id, _)| *id == record.id) else {
                 return self.search(call, &record, &point, signed, draft).await.map(Unaudited::new);
             };
-            let key = KeySelector::Id(id);
+            let key = KeySelector::Resolved(id);
             let target = KeyVersionSelector::Version(&key, version);
             self.decide(call, &**signed, &target, point, draft).await?
         };
@@ -108,7 +108,7 @@ impl KeyUseAuthorizer {
     ) -> Result<Verification, ApiError> {
         // An approval names one version, so a search must neither extend it to others nor ask for one after the other.
         let unapproved = Purpose(signed.operation(), |_, _| Err(approval_needs_version()));
-        let selector = KeySelector::Id(key.id);
+        let selector = KeySelector::Resolved(key.id);
         let (mut first_tried, mut versions_tried) = (None, 0);
         // Nobody can ask for an erased version, and with regular trims every wrong signature would be an error.
         let is_lost = |last: &u32| *last >= key.transit().erased_below;

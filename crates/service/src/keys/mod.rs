@@ -13,3 +13,4 @@ pub mod usage_counters;
 pub mod usage_gaps;
 pub(crate) mod usage_gate;
 pub mod usage_reporter;
+pub mod visible_names;

@@ -26,6 +26,7 @@ use conclave_core::machine::outcome::{ObjectKind, Refusal, RestrictionProblem};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_formats::Reason;
+use conclave_formats::names::NameError;
 use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::num::NonZeroU32;
@@ -49,7 +50,7 @@ pub enum AccessTarget<'a> {
     Here,
     /// A specific instance.
     Instance(&'a InstanceSelector),
-    /// A key ring in the call's instance.
+    /// A key ring, by id or name.
     Ring(&'a RingSelector),
     /// A key, by id or alias.
     Key(&'a KeySelector),
@@ -57,7 +58,21 @@ pub enum AccessTarget<'a> {
     Scope(&'a ScopeSelector),
 }
 
-impl AccessTarget<'_> {
+impl<'a> AccessTarget<'a> {
+    /// The instance that a name includes, or else that of the call.
+    pub fn instance_or_here(named: Option<&'a InstanceSelector>) -> Self {
+        named.map_or(Self::Here, Self::Instance)
+    }
+
+    /// Returns the instance of a key or key ring that is given as `INSTANCE/NAME`.
+    pub fn named_instance(self) -> Option<&'a InstanceSelector> {
+        match self {
+            Self::Key(key) | Self::Scope(ScopeSelector::Key(key)) => key.split().0,
+            Self::Ring(ring) | Self::Scope(ScopeSelector::Ring(ring)) => ring.split().0,
+            _ => None,
+        }
+    }
+
     /// Records the target on the call for the audit record of a refusal. `place` is the resolved target, if found.
     pub fn note(self, call: &CallContext, place: Option<Resource>) {
         let object = match (place, self) {
@@ -80,6 +95,12 @@ impl AccessTarget<'_> {
         match self {
             AccessTarget::Cluster | AccessTarget::Here => here(),
             AccessTarget::Instance(selector) => ApiError::not_found(ObjectKind::Instance, selector),
+            AccessTarget::Ring(RingSelector::In(_)) if call.has_fixed_instance => {
+                ApiError::field("ring", NameError::RingName)
+            }
+            AccessTarget::Key(KeySelector::In(_)) if call.has_fixed_instance => {
+                ApiError::field("key", NameError::Alias)
+            }
             AccessTarget::Ring(selector) => ApiError::not_found(ObjectKind::Ring, selector),
             AccessTarget::Key(selector) => ApiError::not_found(ObjectKind::Key, selector),
             AccessTarget::Scope(ScopeSelector::Cluster) => here(),
@@ -88,9 +109,6 @@ impl AccessTarget<'_> {
             }
             AccessTarget::Scope(ScopeSelector::Ring(selector)) => {
                 AccessTarget::Ring(selector).missing(call)
-            }
-            AccessTarget::Scope(ScopeSelector::RingIn(instance, ring)) => {
-                ApiError::not_found(ObjectKind::Ring, format!("{instance}/{ring}"))
             }
             AccessTarget::Scope(ScopeSelector::Key(selector)) => {
                 AccessTarget::Key(selector).missing(call)
@@ -183,7 +201,8 @@ impl ViewAndTime {
     /// Authenticates the caller and checks that one of its roles permits `action` on the cluster.
     pub fn judge(&self, call: &CallContext, action: Action) -> Result<Authenticated, ApiError> {
         let who = self.authenticate(call)?;
-        access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?;
+        access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())
+            .map_err(|refusal| self.denial(call, AccessTarget::Cluster, refusal))?;
         Ok(who)
     }
 
@@ -286,7 +305,7 @@ impl ViewAndTime {
                 counted.transpose().map(|_| permitted)
             }
             (Ok(_), None) | (Err(Refusal::NotFound { .. }), _) => Err(on.missing(call)),
-            (Err(refusal), _) => Err(refusal.into()),
+            (Err(refusal), _) => Err(self.denial(call, on, refusal)),
         }
     }
 
@@ -347,11 +366,44 @@ impl ViewAndTime {
         state: &State<'_>,
         sight: &Visibility,
     ) -> Result<InstanceId, ApiError> {
-        let instance = self.instance(call.instance.as_ref());
+        self.listed_in(call, None, action, state, sight)
+    }
+
+    /// Like [`Self::listed`], for a call that lists the contents of a key ring.
+    pub fn listed_ring(
+        &self,
+        call: &CallContext,
+        action: Action,
+        state: &State<'_>,
+        sight: &Visibility,
+        selector: &RingSelector,
+    ) -> Result<(InstanceId, RingId), ApiError> {
+        if let Some((instance, ring)) = self.ring(call, state, selector)
+            && sight.has_ring(instance, ring)
+        {
+            return self.admit(call, action, instance).map(|()| (instance, ring));
+        }
+
+        let named = selector.split().0.filter(|_| !call.has_fixed_instance);
+        self.listed_in(call, named, action, state, sight)?;
+        Err(AccessTarget::Ring(selector).missing(call))
+    }
+
+    /// Like [`Self::listed`], in the instance that a name includes, if it includes one.
+    pub fn listed_in(
+        &self,
+        call: &CallContext,
+        named: Option<&InstanceSelector>,
+        action: Action,
+        state: &State<'_>,
+        sight: &Visibility,
+    ) -> Result<InstanceId, ApiError> {
+        let instance = self.instance_of_name(call, named);
         match instance.filter(|instance| sight.has_instance(*instance)) {
             Some(instance) => self.admit(call, action, instance).map(|()| instance),
             None => {
-                let (who, here) = (self.authenticate(call)?, AccessTarget::Here);
+                let who = self.authenticate(call)?;
+                let here = AccessTarget::instance_or_here(named);
                 let place = self.place(call, state, here);
                 // A caller with a narrowed binding in the instance knows that it exists.
                 let held = self.held(&who);
@@ -375,7 +427,29 @@ impl ViewAndTime {
 
     /// Returns the instance in which the call's names are resolved.
     pub fn within(&self, call: &CallContext) -> Result<InstanceId, ApiError> {
-        self.instance(call.instance.as_ref()).ok_or_else(|| AccessTarget::Here.missing(call))
+        self.within_named(call, None)
+    }
+
+    /// Like [`Self::instance_of_name`], but fails with `NOT_FOUND`.
+    pub fn within_named(
+        &self,
+        call: &CallContext,
+        named: Option<&InstanceSelector>,
+    ) -> Result<InstanceId, ApiError> {
+        let missing = || AccessTarget::instance_or_here(named).missing(call);
+        self.instance_of_name(call, named).ok_or_else(missing)
+    }
+
+    /// Returns the instance in which a name is resolved: the one that it includes, or else that of the call.
+    pub fn instance_of_name(
+        &self,
+        call: &CallContext,
+        named: Option<&InstanceSelector>,
+    ) -> Option<InstanceId> {
+        match named {
+            Some(_) if call.has_fixed_instance => None,
+            _ => self.instance(named.or(call.instance.as_ref())),
+        }
     }
 
     /// Resolves an instance selector; `None` selects the default instance.
@@ -409,8 +483,12 @@ impl ViewAndTime {
         keys: &K,
         selector: &KeySelector,
     ) -> Result<Option<K::Key>, K::Error> {
-        let within = || self.instance(call.instance.as_ref());
+        let (named, selector) = selector.split();
+        let within = || self.instance_of_name(call, named);
         let id = match selector {
+            KeySelector::Resolved(id) => return keys.key_of(*id),
+            // A name has at most one instance.
+            KeySelector::In(_) => None,
             KeySelector::Id(id) => Some(*id),
             KeySelector::Alias(alias) => match within() {
                 Some(within) => keys.id_of(within, alias)?,
@@ -427,8 +505,9 @@ impl ViewAndTime {
         };
         let Some(id) = id else { return Ok(None) };
         let key = keys.key_of(id)?;
-        // A key id is resolved in any instance, unless the call selects an instance.
-        Ok(key.filter(|key| call.instance.is_none() || within() == Some(key.borrow().instance)))
+        // A key id is resolved in any instance, unless the name or the call selects an instance.
+        let is_anywhere = named.is_none() && call.instance.is_none();
+        Ok(key.filter(|key| is_anywhere || within() == Some(key.borrow().instance)))
     }
 
     /// Returns the authenticated caller's home ring in its home instance.
@@ -437,25 +516,31 @@ impl ViewAndTime {
         caller.object_ring().map(|(_, ring)| ring)
     }
 
-    /// Resolves a key ring selector within the call's instance.
+    /// Resolves a key ring selector. Like a key's id, a ring's id needs no instance.
     pub fn ring(
         &self,
         call: &CallContext,
         state: &State<'_>,
         selector: &RingSelector,
     ) -> Option<(InstanceId, RingId)> {
-        self.ring_in(call.instance.as_ref(), call, state, selector)
+        let in_instance = |instance| Self::ring_in(instance, call, state, selector);
+        let found = self.instance_of_name(call, selector.split().0).and_then(in_instance);
+
+        if found.is_none() && call.instance.is_none() && matches!(selector, RingSelector::Id(_)) {
+            return self.view.instances().find_map(|instance| in_instance(instance.id));
+        }
+        found
     }
 
-    fn ring_in(
-        &self,
-        instance: Option<&InstanceSelector>,
+    /// Looks for a key ring in the instance `within`, whichever instance the selector names.
+    pub(super) fn ring_in(
+        within: InstanceId,
         call: &CallContext,
         state: &State<'_>,
         selector: &RingSelector,
     ) -> Option<(InstanceId, RingId)> {
-        let within = self.instance(instance)?;
         let ring = match selector {
+            RingSelector::In(_) => return Self::ring_in(within, call, state, selector.split().1),
             RingSelector::Id(id) => state.ring(within, *id)?.id,
             RingSelector::Name(name) => state.ring_named(within, name)?,
             RingSelector::Home => {
@@ -480,10 +565,6 @@ impl ViewAndTime {
             ScopeSelector::Instance(name) => self.instance(Some(name)).map(Scope::Instance),
             ScopeSelector::Ring(ring) => {
                 self.ring(call, state, ring).map(|(instance, ring)| Scope::Ring(instance, ring))
-            }
-            ScopeSelector::RingIn(instance, ring) => {
-                let (instance, ring) = self.ring_in(Some(instance), call, state, ring)?;
-                Some(Scope::Ring(instance, ring))
             }
             ScopeSelector::Key(KeySelector::Id(id)) => Some(Scope::Key(*id)),
             ScopeSelector::Key(key) => self.key(call, state, key).map(|key| Scope::Key(key.id)),

@@ -1,12 +1,11 @@
 //! Validates request fields. An invalid field yields `INVALID_ARGUMENT` with its name and the allowed values.
 
+pub use super::selector::{KeySelector, key, object_identifier};
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::limits::{LIST_DEFAULT, LIST_MAX};
 use conclave_core::access::roles::{Action, Role};
-use conclave_core::ids::{ApprovalId, CeremonyId, KeyId, PrincipalId, RequestId, TokenId};
-use conclave_core::keys::object::provenance::SELECTOR_PREFIX;
-use conclave_core::limits::OBJECT_IDENTIFIER_BYTES;
+use conclave_core::ids::{ApprovalId, CeremonyId, PrincipalId, RequestId, TokenId};
 use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
@@ -20,38 +19,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use uuid::Uuid;
-
-/// A caller's reference to a key, by id or alias.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "the names say what they hold")]
-pub enum KeySelector {
-    Id(KeyId),
-    Alias(String),
-    /// A KMIP client's identifier: a key id, or else an earlier identifier in the caller's home ring.
-    Object(String),
-}
-
-impl KeySelector {
-    /// Returns the key id that the selector spells out, whether or not that key exists.
-    pub fn literal_id(&self) -> Option<KeyId> {
-        match self {
-            Self::Id(id) => Some(*id),
-            Self::Alias(_) => None,
-            Self::Object(identifier) => Uuid::try_parse(identifier).ok().map(KeyId),
-        }
-    }
-}
-
-impl fmt::Display for KeySelector {
-    /// Writes the canonical form: the key id or the alias.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Id(id) => id.fmt(f),
-            Self::Alias(alias) => f.write_str(alias),
-            Self::Object(identifier) => write!(f, "{SELECTOR_PREFIX}{}", identifier.escape_debug()),
-        }
-    }
-}
 
 /// A caller's reference to a principal, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,32 +67,6 @@ pub(crate) fn request_id_header(headers: &HeaderMap) -> Result<Option<RequestId>
     let id = Uuid::try_parse_ascii(value.as_bytes()).ok().filter(|id| !id.is_nil());
     id.map(|id| Some(RequestId(id)))
         .ok_or_else(|| ApiError::field(REQUEST_ID, "must be a non-nil UUID, or omitted"))
-}
-
-/// Parses a key id or alias.
-pub fn key(text: &str) -> Result<KeySelector, ApiError> {
-    if let Ok(id) = Uuid::try_parse(text) {
-        return Ok(KeySelector::Id(KeyId(id)));
-    }
-    match names::alias(text) {
-        Ok(()) => Ok(KeySelector::Alias(text.to_owned())),
-        Err(error) => match text.strip_prefix(SELECTOR_PREFIX) {
-            Some(identifier) => object_identifier("key", identifier).map(KeySelector::Object),
-            None => Err(ApiError::field(
-                "key",
-                format!("expected a key ID (UUID) or an alias; {error}"),
-            )),
-        },
-    }
-}
-
-/// Validates the identifier of an object.
-pub fn object_identifier(field: &str, text: &str) -> Result<String, ApiError> {
-    match text.len() {
-        0 => Err(ApiError::field(field, "an object's identifier must not be empty")),
-        1..=OBJECT_IDENTIFIER_BYTES => Ok(text.to_owned()),
-        len => Err(ApiError::too_large(field, len, OBJECT_IDENTIFIER_BYTES)),
-    }
 }
 
 /// Parses an optional key id or alias. An empty string yields `None`.
@@ -206,8 +147,9 @@ pub fn principal_name(text: &str) -> Result<(), ApiError> {
     names::principal_name(text).map_err(|error| ApiError::field("name", error))
 }
 
-/// Parses a principal id or name.
+/// Parses a principal id or name, also as a role binding shows it: `principal:NAME`.
 pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
+    let text = text.strip_prefix("principal:").unwrap_or(text);
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(PrincipalSelector::Id(PrincipalId(id)));
     }
@@ -221,6 +163,7 @@ pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
 
 /// Validates a group name. The rules are the same as for principal names.
 pub fn group(text: &str) -> Result<String, ApiError> {
+    let text = text.strip_prefix("group:").unwrap_or(text);
     names::principal_name(text).map_err(|_| {
         ApiError::field("group", "a group name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
@@ -289,9 +232,20 @@ impl SubjectSelector {
     pub fn resolve(&self, state: &State<'_>) -> Result<Subject, ApiError> {
         match self {
             Self::Principal(selector) => selector.resolve(state).map(Subject::Principal),
-            Self::Group(group) => Ok(Subject::Group(group.clone())),
+            Self::Group(group) => Ok(group_subject(state, group)),
         }
     }
+}
+
+/// Reads `group:NAME` as a role binding shows it, unless that is the group `NAME` of an issuer called `group`.
+fn group_subject(state: &State<'_>, text: &str) -> Subject {
+    let literal = Subject::Group(text.to_owned());
+    let Some(name) = text.strip_prefix("group:") else { return literal };
+
+    let first_part = name.split_once(':').map_or(name, |(issuer, _)| issuer);
+    let is_group = names::principal_name(first_part).is_ok() && !name.ends_with(':');
+    let is_literal = state.issuer("group").is_some() || !state.bindings_of(&literal).is_empty();
+    if is_group && !is_literal { Subject::Group(name.to_owned()) } else { literal }
 }
 
 impl fmt::Display for SubjectSelector {

@@ -113,4 +113,5 @@ def _check(cache: KeyCache, template: Link, changed_key: v1.KeyAnswer | None, ti
 
 def _is_use_of(item: v1.CachedUse, changed: v1.KeyAnswer) -> bool:
     """A change can move an alias, so a cached use of another key may have that alias."""
-    return item.key_id == changed.key_id or (changed.key is not None and item.key in changed.key.aliases)
+    alias = item.key.removeprefix("key:").rpartition("/")[2]
+    return item.key_id == changed.key_id or (changed.key is not None and alias in changed.key.aliases)

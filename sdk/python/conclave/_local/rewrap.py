@@ -57,14 +57,18 @@ def _rewrap_envelopes(source: KeySource, named: list[tuple[str, Envelope]]) -> l
 def _verify_remembered(source: KeySource, answers: dict[Envelope, v1.RewrapAnswer | ConclaveError]) -> None:
     """Forgets the earlier results that no longer decrypt. After a restore, a version can have other material."""
     remembered = source.cache().rewrapped
-    checks = {}
+    key_ids = {}
+    entries = {}
     for old, answer in answers.items():
         if isinstance(answer, v1.RewrapAnswer) and (earlier := remembered.get((old.ciphertext, answer.version))):
-            checks[old.ciphertext, answer.version] = (answer.key_id, Envelope(earlier, old.associated_data))
+            envelope = Envelope(earlier, old.associated_data)
+            key_ids[envelope] = answer.key_id
+            entries[old.ciphertext, answer.version] = envelope
 
-    for checked, result in zip(checks, _rewrap_envelopes(source, list(checks.values())), strict=True):
-        if isinstance(result, ConclaveError):
-            remembered.discard(checked)
+    results = source.names.try_many(key_ids, lambda named: _rewrap_envelopes(source, named))
+    for entry, envelope in entries.items():
+        if isinstance(results[envelope], ConclaveError):
+            remembered.discard(entry)
 
 
 def _replace_envelope(source: KeySource, old: Ciphertext, answer: v1.RewrapAnswer) -> bytes:

@@ -77,12 +77,13 @@ impl FakeGrpcNode {
             role: r.role,
             subject,
             scope: r.scope,
+            scope_name: String::new(),
             until,
         });
         Ok(Response::new(v1::BindingAnswer { binding, log_index: 6, ..Default::default() }))
     }
     async fn check_role(&self, _: Request<v1::CheckRoleRequest>) -> RpcResult<v1::CheckRoleAnswer> {
         let because = "no role".to_owned();
-        Ok(Response::new(v1::CheckRoleAnswer { allowed: false, because }))
+        Ok(Response::new(v1::CheckRoleAnswer { allowed: false, because, on_instance: false }))
     }
 }

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_formats::names::qualified;
 use conclave_proto::v1;
 use tokio::time::timeout;
 
@@ -120,6 +121,7 @@ impl Client {
 
 /// A change can move an alias, so a cached use of another key may have that alias.
 fn is_use_of(item: &v1::CachedUse, changed: &v1::KeyAnswer) -> bool {
+    let (_, name) = qualified::split_key(&item.key);
     item.key_id == changed.key_id
-        || changed.key.as_ref().is_some_and(|key| key.aliases.contains(&item.key))
+        || changed.key.as_ref().is_some_and(|key| key.aliases.iter().any(|alias| alias == name))
 }

@@ -82,14 +82,11 @@ async fn search(
 ) -> Result<Option<String>, ConsoleError> {
     const NOT_ERASED: &[Reason] = &[Reason::KeyState, Reason::InvalidArgument];
     const ABSENT: &[Reason] = &[Reason::KeyState, Reason::InvalidArgument, Reason::NotFound];
-    let (caller, key) = match text.split_once('/') {
-        Some((instance, alias)) => (visit.within(instance)?, alias),
-        None => (visit.caller.clone(), text.strip_prefix("Key ").unwrap_or(text)),
-    };
+    let key = text.strip_prefix("Key ").unwrap_or(text);
     let request = v1::GetErasureRequest { key: key.to_owned(), wrapping_key: 0 };
     let is_miss = |reason| reason == Reason::PermissionDenied || ABSENT.contains(&reason);
     let unaudited = if sees_all { ABSENT } else { NOT_ERASED };
-    match caller.call_expecting::<rpc::GetErasure>(request, unaudited).await {
+    match visit.caller.call_expecting::<rpc::GetErasure>(request, unaudited).await {
         Err(error) if error.reason().is_some_and(is_miss) => Ok(None),
         found => Ok(found?.erasure.map(|it| it.key_id)),
     }

@@ -17,7 +17,11 @@ pub(super) fn answer(
     evidence: &Evidence,
     plan: &Plan,
 ) -> v1::SuggestRolesAnswer {
-    let shown = |binding: &UsedBinding| Some(render::binding(state, view, &binding.record));
+    let shown = |UsedBinding { record, .. }: &UsedBinding| {
+        let scope_name =
+            render::key_scope_name(state, view, record.grant.scope).unwrap_or_default();
+        Some(v1::Binding { scope_name, ..render::binding(state, view, record) })
+    };
     let binds = plan.binds.iter().map(|(slot, new)| v1::SuggestedChange {
         until: new.until_ms.map(timestamp),
         restriction: new.restriction(slot.0).as_ref().map(render::restriction),

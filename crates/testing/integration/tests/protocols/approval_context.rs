@@ -67,7 +67,7 @@ async fn a_request_says_whom_it_affects() {
             "Access/CreateToken",
             json!({"principal": "app"}),
             "for the principal app",
-            r#"Decrypter in ring:default/vault, Signer in key:orders through the group "ops"."#,
+            r#"Decrypter in ring:default/vault, Signer in key:default/orders through the group "ops"."#,
         ),
         (
             "Access/BindRole",
@@ -85,7 +85,7 @@ async fn a_request_says_whom_it_affects() {
             "Access/AddToGroup",
             json!({"group": "ops", "principal": "vera"}),
             "vera",
-            r#"Roles of the group "ops": Signer in key:orders."#,
+            r#"Roles of the group "ops": Signer in key:default/orders."#,
         ),
         (
             "Access/SetHomeRing",

@@ -1,7 +1,6 @@
 //! The list of approval policies.
 
 use super::edit::policy_url;
-use crate::display::name_of;
 use crate::error::{ConsoleError, PageResult};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
@@ -72,9 +71,8 @@ async fn of_key(
     let key = visit.find_key(policy.scope.trim_start_matches("key:")).await?;
     let opens =
         key.is_some() || viewer.may(Action::SetApprovalPolicy, Place::of_scope(&policy.scope));
-    let named = key.map(|key| format!("key:{}/{}", key.instance, name_of(&key)));
     Ok(PolicyRow {
-        scope: named.unwrap_or_else(|| policy.scope.clone()),
+        scope: policy.shown_scope().to_owned(),
         url: opens.then(|| policy_url(&policy.scope)),
         policy: Some(policy),
     })
