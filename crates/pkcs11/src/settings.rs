@@ -117,6 +117,13 @@ fn parse(text: &str) -> Result<(Values, Vec<String>), InputError> {
         let variable = variable?;
         if let Some(name) = NAMES.into_iter().find(|known| *known == variable.name) {
             values.insert(name, variable.value()?.to_string());
+            if variable.is_substitution() {
+                warnings.push(
+                    variable
+                        .error("variables are not expanded; write the value itself")
+                        .to_string(),
+                );
+            }
         } else if !variable.is_exported {
             return Err(variable.error("the module has no setting of this name"));
         } else if let Some(warning) = misspelling(variable.name) {

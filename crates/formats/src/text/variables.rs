@@ -7,6 +7,8 @@ use super::pasted::{is_fence, plain, unquote};
 
 /// How POSIX shells, `cmd.exe` and PowerShell begin an assignment, in any letter case.
 const SHELL_PREFIXES: [&str; 4] = ["export ", "declare -x ", "set ", "$env:"];
+/// The characters that a backslash escapes within a shell's double quotes.
+const ESCAPED_IN_QUOTES: [char; 4] = ['$', '`', '"', '\\'];
 
 const UNCLOSED_QUOTE: &str = "a quote is not closed";
 const TRAILING_TEXT: &str =
@@ -42,7 +44,7 @@ pub fn variables(text: &str) -> impl Iterator<Item = Result<Variable<'_>, InputE
 impl<'a> Variable<'a> {
     fn parse(line: usize, content: &'a str) -> Result<Self, InputError> {
         let exported = SHELL_PREFIXES.iter().find_map(|prefix| after_prefix(content, prefix));
-        let assignment = exported.unwrap_or(content).split_once('=');
+        let assignment = exported.map_or(content, without_outer_quotes).split_once('=');
         let (name, raw_value) =
             assignment.ok_or(InputError::Line { line, problem: "expected NAME=VALUE" })?;
 
@@ -53,9 +55,17 @@ impl<'a> Variable<'a> {
     /// Returns the value without its quotes, and without the comment after it. Variables in it are not expanded.
     pub fn value(&self) -> Result<Zeroizing<String>, InputError> {
         let start = self.raw_value.trim_start_matches(is_blank);
-        let value = match start.starts_with(is_quote) {
-            true => quoted_value(start),
-            false => self.bare_value(),
+        let is_comment = self.is_exported && self.raw_value.starts_with(" #");
+        let bare = if is_comment { "" } else { without_comment(self.raw_value) };
+        let is_one_word = !bare.is_empty() && !bare.contains(is_blank);
+        let has_second_assignment = bare.split_whitespace().skip(1).any(|it| it.contains('='));
+
+        let value = if start.starts_with(is_quote) || self.is_exported && is_one_word {
+            shell_word(start, self.is_exported)
+        } else if self.is_exported && has_second_assignment || bare.contains("; export ") {
+            Err(TRAILING_TEXT)
+        } else {
+            Ok(Zeroizing::new(bare.to_owned()))
         };
 
         value.map_err(|problem| self.error(problem))
@@ -63,52 +73,55 @@ impl<'a> Variable<'a> {
 
     /// Whether a shell would take the value from another variable or from a command.
     pub fn is_substitution(&self) -> bool {
-        let unquoted = self.raw_value.trim_start_matches(|c| is_blank(c) || plain(c) == Some('"'));
-        self.is_exported && unquoted.starts_with(['$', '`'])
+        let value = without_comment(self.raw_value);
+        let is_literal = value.starts_with(|c| plain(c) == Some('\''));
+        let start = value.trim_start_matches(is_quote);
+
+        // A password may contain a dollar sign, so only the unmistakable forms count.
+        let in_script =
+            start.starts_with(['$', '`']) || value.contains("${") || value.contains("$(");
+        !is_literal && (start.starts_with("$(") || self.is_exported && in_script)
     }
 
     /// Returns an error that names the line.
     pub fn error(&self, problem: &'static str) -> InputError {
         InputError::Line { line: self.line, problem }
     }
-
-    fn bare_value(&self) -> Result<Zeroizing<String>, &'static str> {
-        let mut value = without_comment(self.raw_value);
-        if self.is_exported {
-            value = value.trim_end_matches(';');
-            if value.split_whitespace().skip(1).any(|word| word.contains('=')) {
-                return Err(TRAILING_TEXT);
-            }
-        }
-
-        Ok(Zeroizing::new(value.to_owned()))
-    }
 }
 
-/// Reads a word that begins with a quote. As in a shell, adjacent parts are joined: `'it'\''s'` is one value.
-fn quoted_value(text: &str) -> Result<Zeroizing<String>, &'static str> {
+/// Reads one word. As in a shell, adjacent parts are joined: `'it'\''s'` is one value.
+fn shell_word(text: &str, is_script: bool) -> Result<Zeroizing<String>, &'static str> {
     // It never grows, so no copy is left behind.
     let mut value = Zeroizing::new(String::with_capacity(text.len()));
-    let mut characters = text.chars();
-    while let Some(c) = characters.next().filter(|c| !is_blank(*c) && *c != ';') {
-        match c {
-            '#' => return Ok(value),
-            '\\' => value.extend(characters.next()),
-            open if is_quote(open) => {
-                // Within ASCII quotes, typographic ones are part of the value.
-                let closes = |c| c == open || !open.is_ascii() && plain(c) == plain(open);
-                let (part, rest) = characters.as_str().split_once(closes).ok_or(UNCLOSED_QUOTE)?;
-                value.push_str(part);
-                characters = rest.chars();
+    let mut characters = text.chars().peekable();
+    let mut open_quote: Option<char> = None;
+    while let Some(c) = characters.next() {
+        match (open_quote, c) {
+            (None, _) if is_blank(c) || c == ';' => break,
+            (None, _) if is_quote(c) => open_quote = Some(c),
+            (None, '\\') => value.extend(characters.next()),
+            (Some('"'), '\\') if is_script => {
+                value.push(characters.next_if(|it| ESCAPED_IN_QUOTES.contains(it)).unwrap_or(c));
+            }
+            // Within ASCII quotes, typographic ones are part of the value.
+            (Some(open), _) if c == open || !open.is_ascii() && plain(c) == plain(open) => {
+                open_quote = None;
             }
             _ => value.push(c),
         }
     }
 
     match characters.find(|c| !is_blank(*c)) {
+        _ if open_quote.is_some() => Err(UNCLOSED_QUOTE),
         None | Some('#' | ';') => Ok(value),
         Some(_) => Err(TRAILING_TEXT),
     }
+}
+
+/// Unwraps the assignment in `set "NAME=VALUE"`.
+fn without_outer_quotes(assignment: &str) -> &str {
+    let inner = without_comment(assignment).strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+    inner.unwrap_or(assignment)
 }
 
 /// A comment begins only after a space, because a password may contain these characters.
@@ -166,6 +179,7 @@ mod tests {
             "A=“b/c+=”",
             "A = „b/c+=“",
             "SET A=b/c+=",
+            "set \"A=b/c+=\"",
             "$Env:A = \"b/c+=\"",
         ] {
             assert_eq!(value_of_a(line).as_deref(), Ok("b/c+="), "{line}");
@@ -181,14 +195,32 @@ mod tests {
             ("A=\"b # “c” – d\"", "b # “c” – d"),
             (r"export A='it'\''s'", "it's"),
             ("A=b, c", "b, c"),
+            (r##"export A="b\$\c"#d\$"##, r"b$\c#d$"),
         ] {
             assert_eq!(value_of_a(line).as_deref(), Ok(expected), "{line}");
         }
     }
 
     #[test]
+    fn a_substitution_differs_from_a_password_with_a_dollar_sign() {
+        let is_substitution = |line| variables(line).next().unwrap().unwrap().is_substitution();
+
+        assert!(
+            ["export A=$B", "export A=\"b${C}\"", "A=$(cat b)"].into_iter().all(is_substitution)
+        );
+        assert!(!["export A='$B'", "A = $b", "export A=b # ${C}"].into_iter().any(is_substitution));
+    }
+
+    #[test]
     fn an_unclear_line_is_refused_with_its_number() {
-        for line in ["A", "A='b", "A=\"b\", \"c\"", "export A=b C=d", "export A='b'; export C=d"] {
+        for line in [
+            "A",
+            "A='b",
+            "A=b; export A",
+            "A=\"b\", \"c\"",
+            "export A=b C=d",
+            "export A='b'; export C=d",
+        ] {
             assert!(matches!(value_of_a(line), Err(InputError::Line { line: 3, .. })), "{line}");
         }
     }
