@@ -11,6 +11,7 @@ import uuid
 from functools import reduce
 from pathlib import Path
 
+import pytest
 from support import FULL, Site
 
 HERE = Path(__file__).parent
@@ -22,6 +23,8 @@ UNUSABLE = {
     "addr": ("nonsense", "nonsense"),
     "client-cert": ("absent.pem", "client"),
 }
+# The columns with checks of their own. For `timeout`, only the warning is checked.
+OTHER_COLUMNS = ("instance", "request-id", "reason", "output", "timeout")
 # This session stops these commands before they reach the option.
 NOT_REACHED = {
     ("kms-plugin", "instance"): "needs a request from Kubernetes",
@@ -128,11 +131,13 @@ class Session:
                 self.expect_used("--reason was not recorded" not in done.stderr, line, "reason", done)
 
 
+@pytest.mark.slow
 def test_every_command_does_with_the_global_options_what_the_table_declares(site):
     site.cluster(extra=f'[notice]\nallow = ["{site.host}/32"]')
     (site.directory / "claims.json").write_text('{"sub": "ann"}')
     (site.directory / "hook.secret").write_bytes(b"whsec_" + base64.b64encode(bytes(range(32))))
     unchecked = read_table()
+    assert set(unchecked["status"]) == {*UNUSABLE, *OTHER_COLUMNS}, "add a check for the new column"
     session = Session(site)
     values = {"host": site.host, "node": site.environment["CONCLAVE_ADDR"]}
 
