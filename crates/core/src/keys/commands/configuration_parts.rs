@@ -1,90 +1,17 @@
-//! The fields of `ConfigureKey`, and the commands that they stand for.
+//! The commands that a `ConfigureKey` consists of.
 
 use super::{
-    LockKeyExport, RotationChange, SetCacheAge, SetKeyExpiry, SetKeyPolicy, SetMessageFormat,
-    SetPublication, SetVersionLimit, TrimKey, UpdateKey, UsageLimitChange,
+    ConfigureKey, LockKeyExport, NewExpiry, SetCacheAge, SetKeyExpiry, SetKeyPolicy,
+    SetMessageFormat, SetPublication, SetVersionLimit, TrimKey, UpdateKey, VersionTrim,
 };
 use crate::access::roles::Action;
 use crate::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
-use crate::ids::{KeyId, RingId};
-use crate::keys::client_cache::MessageFormat;
+use crate::ids::KeyId;
 use crate::keys::lifecycle::DeletionPolicyChange;
 use crate::keys::model::KeyRecord;
 use crate::keys::transit::TransitChange;
 use crate::machine::command::{Command, Scope, SetApprovalPolicy};
-use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
-
-/// Changes several settings of a key, all or none. `None`, `false` and empty values change nothing.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[allow(missing_docs, reason = "the parts describe them")]
-pub struct ConfigureKey {
-    #[n(0)]
-    pub key: KeyId,
-    #[n(1)]
-    pub trim: Option<VersionTrim>,
-    #[n(2)]
-    pub max_versions: Option<u32>,
-    #[n(3)]
-    pub rotation: Option<RotationChange>,
-    #[n(4)]
-    pub windows: Box<DeletionPolicyChange>,
-    #[n(5)]
-    pub usage_limit: Option<UsageLimitChange>,
-    /// The minimum version for both encryption and decryption.
-    #[n(6)]
-    pub min_version: Option<u32>,
-    #[n(7)]
-    pub expiry: Option<NewExpiry>,
-    #[n(8)]
-    pub max_cache_age_s: Option<u32>,
-    #[n(9)]
-    pub message_format: Option<MessageFormat>,
-    #[n(10)]
-    pub publish_ahead_ms: Option<u64>,
-    #[n(11)]
-    pub public_jwks: Option<bool>,
-    #[n(12)]
-    pub jwt_algorithm: Option<String>,
-    #[n(13)]
-    pub lock_export: bool,
-    #[n(14)]
-    pub description: Option<String>,
-    #[n(15)]
-    pub set_labels: BTreeMap<String, String>,
-    #[n(16)]
-    pub remove_labels: Vec<String>,
-    #[n(17)]
-    pub ring: Option<RingId>,
-    /// Whether the key gets the approval policy `dual-delete`.
-    #[n(18)]
-    pub dual_auth: bool,
-}
-
-/// When a key is to expire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum NewExpiry {
-    /// At this time, in milliseconds since the Unix epoch.
-    #[n(0)]
-    At(#[n(0)] u64),
-    /// Never.
-    #[n(1)]
-    Never,
-}
-
-/// A trim, with the minimum versions that must be raised for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct VersionTrim {
-    /// The oldest version to keep.
-    #[n(0)]
-    pub below: u32,
-    /// The new minimum encryption version.
-    #[n(1)]
-    pub min_encryption: Option<u32>,
-    /// The new minimum decryption version.
-    #[n(2)]
-    pub min_decryption: Option<u32>,
-}
 
 impl VersionTrim {
     /// Returns the trim of the versions of `key` below `below`. It never lowers a minimum version.
