@@ -59,7 +59,9 @@ pub struct ObservedError {
 
 impl ObservedError {
     pub fn of(status: &Status, given: &str) -> ObservedError {
-        let blank = |text: &str| text.replace(given, "_");
+        // A key's instance can have the same name as the given key ring.
+        let instance = format!("key:{given}/");
+        let blank = |text: &str| text.replace(given, "_").replace("key:_/", &instance);
         let info = status.get_details_error_info().unwrap();
         ObservedError {
             code: status.code(),

@@ -9,7 +9,8 @@ use conclave_conventions::advice::with_cli_names;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const FOLDERS: [&str; 4] = ["crates", "deploy", "proto", "sdk"];
-const EXTENSIONS: [&str; 9] = ["rs", "html", "js", "py", "proto", "yml", "yaml", "toml", "txt"];
+const EXTENSIONS: [&str; 10] =
+    ["rs", "go", "html", "js", "py", "proto", "yml", "yaml", "toml", "txt"];
 /// Files and folders that do not ship, that repeat others, or that another test runs.
 const SKIPPED: [&str; 6] = ["testing", "tools", "generated", "reference", "target", "examples.txt"];
 
@@ -17,7 +18,7 @@ const SKIPPED: [&str; 6] = ["testing", "tools", "generated", "reference", "targe
 const HOLE: char = '\u{1}';
 /// The values that are tried in place of a placeholder.
 const SAMPLES: [&str; 8] = [
-    "1",
+    "2",
     "1d",
     "2090-01-01T00:00:00Z",
     "0198c0de-7e10-7a52-8c03-5f1b9d2e4a67",
@@ -54,6 +55,8 @@ fn wrong_and_older_forms_are_found() {
     for (text, is_right) in [
         ("run: conclave key update {id} --max-versions N; then retry", true),
         ("run conclave status with a token", true),
+        ("run: conclave key alias add orders sales --yes", true),
+        ("run: conclave key alias add orders sales --bogus", false),
         ("run: conclave keyz list", false),
         ("run: conclave key enabel {id}", false),
         ("run: conclave key show {id} {version}", false),
@@ -75,7 +78,7 @@ fn every_api_name_in_the_advice_for_refusals_has_a_command() {
     let names: Vec<_> = code.split('`').skip(1).step_by(2).collect();
 
     assert!(names.contains(&"EnableKey"));
-    for name in names {
+    for name in names.iter().filter(|name| name.starts_with(char::is_alphabetic)) {
         assert_ne!(with_cli_names(&format!("`{name}`")), format!("`{name}`"));
     }
 }
@@ -194,7 +197,7 @@ fn arguments<'a>(text: &'a str, program: &Command) -> Result<(Vec<&'a str>, bool
     let mut has_value = false;
     let mut expects_value = false;
 
-    for written in text.split_whitespace() {
+    for (place, written) in text.split_whitespace().enumerate() {
         // A hole that is attached to a word holds further options.
         let stem = written
             .strip_suffix(HOLE)
@@ -220,9 +223,8 @@ fn arguments<'a>(text: &'a str, program: &Command) -> Result<(Vec<&'a str>, bool
             has_value = true;
             words.push(word);
         } else {
-            // Either prose follows, or a literal name.
-            let rest = text.split_once(&format!(" {word} --"));
-            if rest.is_none() {
+            // The word is a literal name if an option follows. Otherwise it may be prose.
+            if !text.split_whitespace().skip(place).any(|later| later.starts_with("--")) {
                 return Ok((words, false));
             }
             words.push(word);

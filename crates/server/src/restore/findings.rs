@@ -253,10 +253,11 @@ fn better_source(gathered: &Gathered, verdict: &Verdict) -> Option<String> {
     } else {
         "stop the node, move its data directory away, and "
     };
-    let option = if best.name.starts_with("s3://") { "--identity" } else { "--ledger" };
+    let option = if best.name.starts_with("s3://") { "identity" } else { "ledger" };
     Some(format!(
-        "{first}restore the newest state: conclave operator snapshot restore {} --config FILE {option} FILE",
-        quoted(&best.name)
+        "{first}restore the newest state: conclave operator snapshot restore {} --config FILE{}",
+        quoted(&best.name),
+        conclave_formats::values::shell::options([(option, "FILE".to_owned())])
     ))
 }
 

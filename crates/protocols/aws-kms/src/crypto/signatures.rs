@@ -130,7 +130,7 @@ async fn check(
                 if cause.reason() == Some(Reason::VersionState)
                     || cause.field() == Some("version") =>
             {
-                let next = "check it with the version that made it: conclave verify --version N";
+                let next = "check it with the version that made it: conclave verify KEY SIGNATURE_FILE FILE --version N";
                 Failure::new(exception, format!("{}; {next}", cause.message()))
             }
             _ => failure,

@@ -342,9 +342,15 @@ async fn without_any_role_everything_is_denied() {
         for (call, told) in &of_unknown {
             assert_eq!(told.as_ref().unwrap_err().reason(), "PERMISSION_DENIED", "{call}");
         }
-        for name in [orders.id.as_str(), "orders", "absent"] {
-            assert_eq!(answers(actor, name).await, of_unknown, "{name}");
+        assert_eq!(answers(actor, &orders.id).await, of_unknown);
+
+        // The suggested scope repeats an alias with the instance that the caller has selected.
+        let of_absent = answers(actor, "absent").await;
+        for (call, told) in &of_absent {
+            assert_eq!(told.as_ref().unwrap_err().reason(), "PERMISSION_DENIED", "{call}");
         }
+        assert_eq!(answers(actor, "orders").await, of_absent);
+
         for ciphertext in [orders.ciphertext.clone(), under(UNKNOWN, &orders.ciphertext)] {
             let refused = decrypted(actor, &ciphertext, "").await.unwrap_err();
             assert_eq!(reason(&refused), "PERMISSION_DENIED");
