@@ -4,10 +4,12 @@ import contextlib
 import re
 import shlex
 import subprocess
+import time
+import uuid
 from collections.abc import Iterator
 
 import pytest
-from support import Site
+from support import Site, wait
 
 PAY = "key:shop/pay"
 # A command, and the role, the scope and the only action that it needs.
@@ -22,7 +24,8 @@ LEAST_ACCESS = [
     ("key-ring create team --instance shop", "Manager", "instance:shop", "ManageRings"),
     ("instance create other", "Administrator", "cluster", "CreateInstance"),
     ("principal list", "Auditor", "cluster", "ListAccess"),
-    ("audit list", "Auditor", "cluster", None),
+    ("audit list --key shop/pay", "Auditor", "cluster", "ReadAudit"),
+    ("audit list --instance shop", "Auditor", "cluster", "ReadAudit"),
 ]
 
 pytestmark = pytest.mark.xdist_group("advice")
@@ -47,7 +50,7 @@ def run_as(kms: Site, name: str, command: str) -> subprocess.CompletedProcess[st
 
 
 def suggested(output: str) -> list[str]:
-    [command] = re.findall(r": conclave ([^;\n]*)", output)
+    [command] = re.findall(r": conclave ([^;#\n]*)", output)
     return shlex.split(command)
 
 
@@ -118,6 +121,88 @@ def test_suggested_commands_keep_the_typed_options(kms: Site) -> None:
 
     kms.run("key", "update", "orders", "--description", "run: conclave key list", *typed)
     assert "run: conclave key list\n" in kms.run("key", "show", "orders", *typed).stdout
+
+
+def test_suggested_commands_override_the_instance_of_the_environment(kms: Site) -> None:
+    inherited = kms.environment | {"CONCLAVE_INSTANCE": "default"}
+
+    for key in (["shop/orders"], ["orders", "--instance", "shop"]):
+        disabled = kms.run("key", "disable", *key, "--yes", env=inherited)
+        kms.run(*suggested(disabled.stdout), env=inherited)
+        kms.run("encrypt", "shop/orders", "plain")
+
+
+def test_a_denial_says_that_a_role_in_the_instance_is_not_enough(kms: Site) -> None:
+    kms.principal("tenant", "instance:shop", "Auditor", "Manager")
+
+    for command in ("audit list --instance shop", "role list --instance shop"):
+        assert "such a role on the whole cluster" in run_as(kms, "tenant", command).stderr
+
+
+def test_a_suggested_command_finds_its_key_while_another_instance_is_selected(kms: Site) -> None:
+    in_shop = kms.environment | {"CONCLAVE_INSTANCE": "shop"}
+    kms.run("key", "create", "pay")
+
+    deleted = kms.run("key", "delete", "pay", "--yes").stdout
+    cancelled = kms.run(*suggested(deleted), env=in_shop).stdout
+    assert "deletion of key default/pay" in cancelled
+
+    refused = kms.run("encrypt", "pay", "plain", check=False).stderr
+    assert suggested(refused) == suggested(cancelled)
+    kms.run(*suggested(refused), env=in_shop)
+    kms.run("encrypt", "pay", "plain")
+
+
+def test_the_calendar_renews_a_binding_for_its_own_lifetime_from_any_instance(kms: Site) -> None:
+    def item(kind: str) -> dict:
+        def find() -> list[dict]:
+            items = kms.json("operator", "upcoming")["items"]
+            return [found for found in items if found["kind"] == kind and "lease" in found["subject"]]
+
+        return wait(f"the calendar has {kind}", find)[0]
+
+    kms.run("key", "create", "shop/lease", "--expires=20d")
+    kms.run("role", "bind", "Decrypter", "--group=guests", "--scope=key:shop/lease", "--expires=1d")
+    binding = item("role_binding")
+    assert binding["subject"].endswith("key:shop/lease") and not binding["warning"]
+    assert binding["next"].endswith("--expires 1d  # or let it expire")
+
+    for found in (binding, item("key_expiry")):
+        kms.run(*suggested(f": {found['next']}"), env=kms.environment | {"CONCLAVE_INSTANCE": "default"})
+    assert item("role_binding")["next"] == binding["next"]
+
+
+def test_a_retry_is_told_the_expiry_that_the_first_run_has_sent(kms: Site) -> None:
+    end = time.strftime("%Y-%m-%d", time.gmtime(time.time() + 30 * 86_400))
+
+    def run(command: str, request: str, expires: str) -> subprocess.CompletedProcess[str]:
+        words = command.format(uuid.uuid4()).split()
+        return kms.run(*words, "--request-id", request, "--expires", expires, "-o", "json", check=False)
+
+    for command, expires in [
+        ("token create admin --token-out {}", end),
+        ("role bind Viewer --group retried", "90d"),
+        ("key create retried", "in 90d"),
+    ]:
+        request = str(uuid.uuid4())
+        sent = re.search(r"needs --expires (\S+)", run(command, request, expires).stderr)[1]
+        second = int(time.time())
+        wait("the next second", lambda second=second: int(time.time()) > second)
+        assert "if this is a retry" in run(command, request, expires).stdout
+
+        repeated = run(command, request, sent)
+        assert "REQUEST_ID_REUSED" not in repeated.stdout and "needs --expires" not in repeated.stderr
+        assert re.search('"replayed":true|secret', repeated.stdout), repeated.stdout
+
+
+def test_a_usage_error_shows_what_to_type(kms: Site) -> None:
+    for guess, example in [
+        ("role revoke app encrypter --key pay", "conclave role unbind Decrypter --principal app --scope key:"),
+        ("role grant app encrypter", "conclave role bind Decrypter --principal app --scope key:"),
+        ("key versions", "conclave key version list orders"),
+        ("key delete shop/pay", "run the same command again with --yes"),
+    ]:
+        assert example in kms.run(*guess.split(), stdin=subprocess.DEVNULL, check=False).stderr
 
 
 def test_a_manager_and_an_administrator_enroll_a_client_in_turn(kms: Site) -> None:

@@ -8,8 +8,10 @@ import shlex
 import ssl
 
 import pytest
+from aws_support import Aws
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding
+from identifier_session import FORMS, Session, arguments_in_help, is_in_session
 from support import FULL, Site
 
 import conclave
@@ -79,6 +81,12 @@ CONSUMERS = {
         audit list --principal {}
         """,
     ),
+}
+# The arguments that `identifier_commands.txt` leaves out.
+NOT_IN_SESSION = {
+    ("pki issue", "--principal"): "writes a name into a certificate, without asking a cluster",
+    ("kms-plugin", "--key"): "needs a request from Kubernetes",
+    ("migrate kmip", "--ring"): "needs another KMIP server",
 }
 
 
@@ -155,6 +163,45 @@ def test_each_printed_spelling_selects_the_same_object(shop, kind):
         for spelling in spellings:
             shown = json.dumps(shop.json(command.format(spelling)))
             assert (expected or shop.ids[kind]) in shown, command.format(spelling)
+
+
+def test_the_session_has_every_argument_of_the_help_and_every_printed_form(shop):
+    missing = {argument for argument in arguments_in_help(shop.site) if not is_in_session(*argument)}
+    assert missing == set(NOT_IN_SESSION), "add the argument to identifier_commands.txt"
+
+    for kind, name in ("key", "pay"), ("ring", "billing"), ("principal", "app"), ("instance", "shop"):
+        used = {getattr(forms, kind).format(name=name, id=shop.ids[kind]).replace("@@", "shop") for forms in FORMS}
+        printed = {word for word in shop.printed(kind, name) if not re.search("(bank|default)/", word)}
+        assert printed <= used
+
+
+@pytest.mark.skipif(not FULL, reason="runs more than a hundred commands for each form")
+@pytest.mark.parametrize("forms", FORMS, ids=lambda forms: forms.key)
+def test_every_argument_accepts_each_printed_form(site, forms):
+    aws = Aws(site)
+    (site.directory / "claims.json").write_text('{"sub": "ann"}')
+    (site.directory / "material").write_bytes(bytes(range(128, 160)))
+    site.principal("max", "cluster", "Manager", "Administrator")
+    site.run("role", "bind", "KeyPurge", "--principal=admin", "--token-file=max.token")
+    site.run("principal", "prepare", "nora", "--token-out=nora.token", "--out=nora.json")
+
+    failures = list(Session(aws, "shop", forms).failures())
+    assert not failures, "\n".join(failures)
+
+
+def test_printed_ids_of_nodes_and_requests_are_accepted(shop):
+    node = re.search(r"^\W*(\d+) ", shop.run("operator members list").stdout, re.MULTILINE)[1]
+    shop.run("principal create olga --role Operator --token-out olga.token")
+    shop.run(f"operator members site {node} north --token-file olga.token")
+    assert "north" in shop.run("status -o json", check=False).stdout
+
+    version = shop.json("key rotate shop/seal")["key"]["primary_version"]
+    request = shop.json("audit list --key shop/seal --action RotateKey")["records"][0]["request_id"]
+    assert request in shop.run("key history shop/seal -o json").stdout
+    assert [record["action"] for record in shop.json(f"audit list --request {request}")["records"]] == ["RotateKey"]
+
+    repeated = shop.json(f"key rotate shop/seal --request-id {request}")
+    assert repeated["replayed"] and repeated["key"]["primary_version"] == version
 
 
 def test_printed_scopes_and_subjects_bind_and_unbind(shop):

@@ -46,7 +46,7 @@ def test_a_name_leads_to_one_key_through_repeated_scripts_and_an_undone_deletion
     new = id_of(replaced)
     assert f"the deleted key {old}" in replaced.stderr
     assert "will be without the name" in site.run("key", "cancel-deletion", old).stderr
-    assert f"key enable {old}" in refused_move(new, old)
+    assert f"key enable default/{old}" in refused_move(new, old)
     warning = site.run("key", "enable", old).stderr
     assert "has lost its name" in warning and "has lost its name" in site.run("key", "show", old).stdout
     assert client.locate(named(NAME)) == [new] and search() == {old, new}

@@ -143,7 +143,8 @@ def test_destroying_an_object_loses_no_key(site):
     generate(token, "later", "09")
     key = show(token, "later")["id"]
     log = destroy(token, "later")
-    assert f"cancel-deletion {key}; conclave key enable {key}; conclave key alias add -- {key} later" in log
+    named = f"default/{key}"
+    assert f"cancel-deletion {named}; conclave key enable {named}; conclave key alias add -- {named} later" in log
     request = re.search(r"conclave approval approve ([\w-]+)", log)[1]
     assert show(token, "later")["state"] == "Enabled"
     for manager in "admin", "mary":

@@ -6,7 +6,9 @@ import shutil
 import signal
 import socket
 import ssl
+import tarfile
 import time
+import uuid
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -16,6 +18,7 @@ import remedies
 from cryptography import x509
 from remedies import Follower, commands, wait
 from support import FULL, LIBFAKETIME, Site
+from wide_area import private_network
 
 ROOT = Path(__file__).resolve().parents[2]
 BALANCER = "kms.example.org"
@@ -23,6 +26,8 @@ DAY_S = 86_400
 # Shares are due after 180 days, and whatever lasts `LIFETIME_DAYS` is then in its warning period.
 SKIPPED_DAYS = 185
 LIFETIME_DAYS = 200
+# OpenSSL's flag, for certificates that are valid only by a shifted clock.
+X509_NO_CHECK_TIME = 0x200000
 SHARES = [f"--share-file=shares/share-{index}.txt" for index in (1, 2, 3)]
 
 
@@ -43,6 +48,12 @@ def shifted_clock(offset: str) -> dict[str, str]:
     return {"LD_PRELOAD": LIBFAKETIME, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
 
 
+def clock_in_file(path: Path) -> dict[str, str]:
+    """Like `shifted_clock`, with an offset that is read again every second."""
+    source = {"FAKETIME_TIMESTAMP_FILE": str(path), "FAKETIME_CACHE_DURATION": "1"}
+    return {"LD_PRELOAD": LIBFAKETIME, "FAKETIME_DONT_FAKE_MONOTONIC": "1"} | source
+
+
 def connect_through_the_balancer(site: Site) -> None:
     context = ssl.create_default_context(cafile=site.directory / "pki/ca.pem")
     with socket.create_connection((site.ip(1), 7400)) as plain:
@@ -58,6 +69,7 @@ def recover(site: Site, start: list[str]) -> None:
 def test_every_kind_of_deadline_and_alarm_is_accounted_for():
     source = "".join((ROOT / f"crates/core/src/health/{name}.rs").read_text() for name in ("alarms", "deadlines"))
     followed = remedies.CERTIFICATES | remedies.HALF_YEAR | remedies.LOCKOUT | remedies.OUTAGE
+    followed |= remedies.SITE_DRILL | remedies.LOST_KEY | remedies.UPGRADE
     assert sorted(re.findall(r'=> "(\w+)",', source)) == sorted([*followed, *remedies.ELSEWHERE, *remedies.MANUAL])
 
     for place in remedies.ELSEWHERE.values():
@@ -73,10 +85,10 @@ def test_a_renewal_changes_only_what_its_options_name(site):
     assert "does not exist" in renew(f"--host=one,{BALANCER},::1", "--expires=90d").stderr
 
     for options, expected in [
-        ([], (["one", BALANCER, "::1"], 90)),
-        (["--host=ONE,0::1,*.two"], (["one", BALANCER, "::1", "*.two"], 90)),
+        (["--expires=same"], (["one", BALANCER, "::1"], 90)),
+        (["--host=ONE,0::1,*.two", "--expires=same"], (["one", BALANCER, "::1", "*.two"], 90)),
         (["--drop-host=one,::1", "--expires=30d"], ([BALANCER, "*.two"], 30)),
-        (["--drop-host=*.two"], ([BALANCER], 365)),
+        (["--drop-host=*.two", "--expires=same"], ([BALANCER], 365)),
     ]:
         renew(*options)
         assert certificate(site, "pki/node-1.pem") == expected, options
@@ -92,8 +104,21 @@ def test_a_renewal_changes_only_what_its_options_name(site):
         assert (site.directory / "pki/node-1.pem").read_text() == before
 
     site.environment |= shifted_clock("+3600d")
-    assert "the CA expires in" in renew().stderr
+    assert "the CA expires in" in renew("--expires=same").stderr
     assert certificate(site, "pki/node-1.pem")[1] in (49, 50)
+
+
+def test_a_renewal_says_where_it_differs_from_its_options_or_the_old_certificate(site):
+    issue = ["pki", "issue", "--dir=pki", "--node=1"]
+    assert "add --renew" in site.run(*issue, "--host=old", "--expires=same", check=False).stderr
+    site.run(*issue, "--host=old", "--days=90")
+
+    notes = site.run(*issue, "--renew", "--host=new").stderr
+    assert certificate(site, "pki/node-1.pem") == (["old", "new"], 365)
+    assert "issued for 90 days" in notes and "warning: keeping old" in notes
+
+    for hosts in [], ["--host=new,old"], ["--host=new", "--drop-host=old"]:
+        assert site.run(*issue, "--renew", *hosts).stderr == ""
 
 
 @pytest.mark.slow
@@ -391,9 +416,15 @@ def test_the_advice_for_a_sealed_or_expired_node_brings_it_back(site):
     follower.run(*commands(alarm["next"]), *SHARES[:2])
     follower.expect_cleared(alarm)
 
-    almost_a_day_ago = site.environment | shifted_clock(f"-{DAY_S - 20}")
-    site.run(*f"pki issue --dir pki --node 1 --renew --host {BALANCER} --expires 1d".split(), env=almost_a_day_ago)
-    site.nodes[1].send_signal(signal.SIGHUP)
+    # The certificate expires when the test moves the node's clock, however long the steps before that take.
+    earlier = site.environment | shifted_clock("-23h")
+    site.run(*f"pki issue --dir pki --node 1 --renew --host {BALANCER} --expires 1d".split(), env=earlier)
+    clock = site.directory / "clock"
+    clock.write_text("+0")
+    site.start(1, environment=clock_in_file(clock))
+    site.unseal_all()
+    clock.write_text("+2h")
+
     site.environment["CONCLAVE_ADDR"] = f"{site.ip(2)}:7400"
     alarm = follower.alarm("certificate_expired")
     follower.run(*commands(alarm["next"]))
@@ -403,3 +434,102 @@ def test_the_advice_for_a_sealed_or_expired_node_brings_it_back(site):
     connect_through_the_balancer(site)
     assert site.run("decrypt", "stored", f"--addr={site.ip(1)}:7400").stdout == "order"
     assert follower.resolved == remedies.OUTAGE
+
+
+@pytest.mark.skipif(not FULL, reason="needs three nodes")
+def test_the_advice_for_an_overdue_site_drill_records_one(site):
+    follower = Follower(site)
+    site.cluster(3)
+    for name, role in [("carol", "Administrator"), ("mia", "Manager"), ("olga", "Operator")]:
+        run(site, f"principal create {name} --role {role}")
+        run(site, f"token create {name} --expires {LIFETIME_DAYS}d --token-out {name}.token")
+    for node in site.nodes:
+        run(site, f"--token-file olga.token operator members site {node} site-{node}")
+
+    clock = shifted_clock(f"+{SKIPPED_DAYS}d")
+    site.environment |= clock | {"CONCLAVE_TOKEN_FILE": "carol.token"}
+    site.start(environment=clock)
+    site.unseal_all()
+    follower.run(*commands(follower.alarm("time_held")["next"]), "--yes", approver="mia")
+
+    alarm = follower.alarm("site_drill_overdue")
+    assert "operator drill" in follower.run(*commands(alarm["next"]))
+    request = str(uuid.uuid4())
+    follower.follow("site_drill", "", f"--request-id={request}", by="olga")
+    wait("the record of the drill", lambda: request in str(site.records()))
+    follower.expect_cleared(alarm)
+    assert follower.resolved == remedies.SITE_DRILL
+
+
+@pytest.mark.skipif(not FULL, reason="the alarm comes after a minute")
+def test_the_advice_for_a_lost_wrapping_key_completes_the_rekey(site):
+    follower = Follower(site)
+    site.cluster()
+    site.run("encrypt", "orders", "--out=stored", input="order")
+    run(site, "operator rekey start --yes")
+    site.run("operator", "rekey", "share", *SHARES[:2], "--shares-dir=new-shares")
+
+    site.start()
+    site.unseal_all()
+    new_shares = [share.replace("=", "=new-") for share in SHARES]
+    site.run("operator", "rekey", "prove", *new_shares)
+
+    alarm = wait("the alarm", lambda: follower.alarms().get("renewal_stuck"), seconds=180)
+    follower.run(*commands(alarm["next"]), *new_shares[:2])
+    follower.expect_cleared(alarm)
+
+    run(site, "operator status rekey --wait")
+    assert site.run("decrypt", "stored").stdout == "order"
+    assert follower.resolved == remedies.LOST_KEY
+
+
+@pytest.mark.skipif(not FULL, reason="needs three nodes")
+def test_the_advice_for_duplicate_names_keeps_both_keys(site):
+    follower = Follower(site)
+    clock = unpack_cluster(site, "0.2.0")
+
+    def start(*nodes):
+        site.start(*nodes, environment=clock)
+        wait("the unseal", lambda: site.run("operator", "unseal", *SHARES, check=False).returncode == 0)
+
+    # The cluster accepts duplicates until its last node runs this release.
+    start(11, 12)
+    run(site, "instance create filers", "--instance filers kmip enroll nas")
+    tls = kmip_support.tls_context(site, "nas")
+    tls.verify_flags |= X509_NO_CHECK_TIME
+    client = kmip_support.Client(site, node=12, context=tls)
+    name = kmip_support.named("volume")
+    needed, other = (client.new(kmip_support.creation(name), activate=True) for _ in range(2))
+    material = [client.get(needed), client.get(other)]
+    start(13)
+
+    alarm = follower.alarm("duplicate_names")
+    listing = follower.run(*commands(alarm["next"]))
+    assert needed in listing and other in listing
+    [move] = [line for line in listing.splitlines() if line.lstrip().startswith("conclave ")]
+    follower.run(*commands(move), OTHER=other, KEY=needed, NAME="volume")
+    follower.expect_cleared(alarm)
+
+    assert client.locate(name) == [needed] and [client.get(needed), client.get(other)] == material
+    assert follower.resolved == remedies.UPGRADE
+
+
+def unpack_cluster(site: Site, release: str) -> dict[str, str]:
+    """Sets up the stored cluster of a release with KMIP, and returns its clock. Nodes are numbered by address."""
+    folder = ROOT / "tests/fixtures/releases" / release
+    facts = json.loads((folder / "clean.json").read_text())
+    with tarfile.open(folder / "clean.tar.gz") as archive:
+        archive.extractall(site.directory, filter="data")
+
+    # Other tests use the same addresses.
+    site.cleanup.enter_context(private_network())
+    site.subnet = "127.{}.{}".format(*facts["network"])
+    site.nodes = dict.fromkeys((11, 12, 13))
+    for member, node in enumerate(site.nodes, 1):
+        stored = (site.directory / f"node-{member}/conclave.toml").read_text()
+        listener = f'\n[kmip]\nlisten = "{site.ip(node)}:{kmip_support.PORT}"\n'
+        (site.directory / f"{node}.toml").write_text(stored.replace(facts["origin"], str(site.directory)) + listener)
+
+    clock = shifted_clock(f"{facts['clock_s'] - int(time.time()):+}")
+    site.environment |= clock | {"CONCLAVE_ADDR": f"{site.ip(12)}:7400", "CONCLAVE_TOKEN_FILE": "admin.token"}
+    return clock

@@ -134,7 +134,7 @@ def test_a_key_with_many_versions_moves(site: Site, program: str) -> None:
     source.put("keys/daily/rotate")
     assert "--max-versions" in run()["failed"][0]["reason"]
     refused = site.run("key", "rotate", "daily", check=False).stderr
-    assert "trim" in refused and "conclave key update daily --max-versions N" in refused, refused
+    assert "trim" in refused and "/daily --max-versions N" in refused, refused
 
 
 def predicted(site, migrate, *options):

@@ -4,13 +4,22 @@ use clap::ArgMatches;
 use conclave_client::{Error, Reason};
 use conclave_conventions::advice::translate;
 use conclave_core::access::roles::Action;
+use conclave_formats::names::{self, NameError, qualified};
 use conclave_formats::text::redact;
 use conclave_formats::values::shell;
 
-use crate::io::typed_options;
+use crate::io::key_argument::with_instance;
+use crate::io::{expiry, typed_options};
+use crate::options::typed::TypedCommand;
 
 /// Translates the advice of `error`, with the values that `error` and the command line have for its placeholders.
 pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
+    if let Some((instance, name)) = unsupported_name(error, &TypedCommand::of(root)) {
+        return format!(
+            "this node does not accept INSTANCE/NAME yet: write {name} and add --instance {instance}, or upgrade all nodes"
+        );
+    }
+
     let group = root.subcommand_name().unwrap_or_default();
     let mut matches = root;
     while let Some((_, inner)) = matches.subcommand() {
@@ -31,7 +40,7 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
     let role = denied.and_then(Action::suggested_role);
 
     let value = |placeholder: &str| match placeholder {
-        "KEY" => key(),
+        "KEY" => key().map(|key| with_instance(&key, argument("instance").as_deref())),
         "VERSION" => fact("version"),
         "NODE" => argument("node"),
         "INSTANCE" => argument("name").filter(|_| group == "instance").or(argument("instance")),
@@ -54,6 +63,8 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
         Some(shell::quoted(&value))
     });
 
+    let next = expiry::retry_advice(error, next);
+
     // Credentials that were refused will not do for the remedy either.
     match error.reason {
         Reason::PermissionDenied | Reason::Unauthenticated | Reason::TokenExpired => {
@@ -61,4 +72,34 @@ pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
         }
         _ => typed_options::added_to(&next),
     }
+}
+
+/// Returns the parts of a valid `INSTANCE/NAME` that a node of release 0.2.0 has refused for its slash.
+pub(crate) fn unsupported_name<'a>(
+    error: &Error,
+    command: &TypedCommand<'a>,
+) -> Option<(&'a str, &'a str)> {
+    let says = |problem: NameError| {
+        error.reason == Reason::InvalidArgument && error.message.contains(&problem.to_string())
+    };
+    let is_group_name = |name: &str| names::group_name(name).is_ok();
+
+    let (typed, are_valid) = if says(NameError::Alias) {
+        let scopes = command.texts("scope").into_iter().chain(command.texts("roles"));
+        let scopes = scopes.filter_map(|scope| Some(scope.split_once("key:")?.1));
+        let keys = ["key", "into", "alias"].into_iter().filter_map(|id| command.text(id));
+        let keys: Vec<_> = keys.chain(scopes).map(qualified::split_key).collect();
+        let are_valid = keys.iter().all(|(_, name)| names::alias(name) != Err(NameError::Alias));
+        (keys, are_valid)
+    } else if says(NameError::GroupName) {
+        let ring = command.text("ring").or(command.text("home_ring"));
+        let ring = ring.or(command.text("name").filter(|_| command.name.starts_with("key-ring")));
+        let ring = qualified::split_ring(ring?);
+        (vec![ring], is_group_name(ring.1))
+    } else {
+        return None;
+    };
+
+    let found = typed.into_iter().find_map(|(instance, name)| Some((instance?, name)));
+    found.filter(|(instance, _)| are_valid && is_group_name(instance))
 }

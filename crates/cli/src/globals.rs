@@ -50,7 +50,7 @@ pub struct GlobalArgs {
 
     /// Instance in which keys and key rings are looked up, created and listed. The option, but not its variable, also
     /// limits new role bindings and cluster-wide lists to the instance [default: default]
-    #[arg(long, env = environment::INSTANCE, value_name = "ID|NAME")]
+    #[arg(long, env = environment::INSTANCE, value_name = "ID|NAME", value_parser = parse_instance)]
     pub instance: Option<String>,
 
     /// Output format: table, or json for scripts
@@ -85,6 +85,10 @@ pub struct GlobalArgs {
     #[arg(skip)]
     pub(crate) is_instance_inherited: bool,
 
+    /// The instance that applies without `--instance`, even if this run overrides it.
+    #[arg(skip)]
+    pub(crate) inherited_instance: Option<InheritedInstance>,
+
     /// Whether `request_id` was generated for this run, rather than passed by the user.
     #[arg(skip)]
     pub(crate) is_request_id_generated: bool,
@@ -100,6 +104,21 @@ pub struct GlobalArgs {
     /// The client key, once it has been decrypted or converted.
     #[arg(skip)]
     converted_key: OnceLock<ConvertedKey>,
+}
+
+/// An instance that is selected outside the command line.
+#[derive(Debug, Clone)]
+pub(crate) struct InheritedInstance {
+    pub(crate) name: String,
+    /// What selects the instance, as messages name it.
+    pub(crate) source: &'static str,
+}
+
+impl InheritedInstance {
+    pub(crate) fn find() -> Option<Self> {
+        let name = std::env::var(environment::INSTANCE).ok().filter(|name| !name.is_empty())?;
+        Some(Self { name, source: environment::INSTANCE })
+    }
 }
 
 /// A private key in DER. Clones share it.
@@ -276,6 +295,14 @@ impl GlobalArgs {
     }
 }
 
+/// Also accepts an instance as a scope shows it: `instance:shop`.
+fn parse_instance(text: &str) -> Result<String, String> {
+    match text.strip_prefix("instance:") {
+        Some("") => Err("the name of the instance is missing".to_owned()),
+        name => Ok(name.unwrap_or(text).to_owned()),
+    }
+}
+
 fn parse_request_id(text: &str) -> Result<RequestId, String> {
     text.parse().map_err(|error: Error| error.message)
 }
@@ -286,8 +313,11 @@ fn given(path: &Option<PathBuf>) -> Option<&Path> {
 }
 
 fn warn_if_others_may_read(path: &Path) {
+    // A command may create several clients.
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+
     let is_open = |found: std::fs::Metadata| found.is_file() && is_open_to_others(path, &found);
-    if std::fs::metadata(path).is_ok_and(is_open) {
+    if std::fs::metadata(path).is_ok_and(is_open) && !HAS_WARNED.swap(true, Ordering::Relaxed) {
         output::warn(&format!(
             "the token file {} is readable by other users; run: chmod 600 {0}",
             path.display()

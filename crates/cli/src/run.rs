@@ -41,6 +41,7 @@ impl Invocation {
             globals.ask_for_client_key_passphrase().await?;
         }
         options::contradiction::check_arguments(globals, arguments).await;
+        crate::announcements::before(globals, arguments).await?;
 
         match self {
             Self::BuiltIn(verb, offline) => dispatch(*verb, globals, define, offline).await,
@@ -72,11 +73,7 @@ async fn run_verb(
     define: Box<dyn Fn() -> clap::Command>,
     arguments: clap::ArgMatches,
 ) -> u8 {
-    crate::io::typed_options::remember(
-        &arguments,
-        globals.typed_instance(),
-        crate::options::table::is_needed_by,
-    );
+    options::suggestions::repeat_options(&globals, &arguments);
 
     // Generate the request id up front, so that the error after an interruption can include it.
     let id = globals.ensure_request_id();

@@ -17,6 +17,7 @@ use conclave_proto::v1::bind_narrowed_role_request::Subject as NarrowedSubject;
 use conclave_proto::v1::bind_role_request::Subject as BindSubject;
 use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::binding_id;
 use conclave_service::error::ApiError;
 use conclave_service::keys::visible_names::VisibleNames;
 use conclave_service::request::call_context::{CallContext, IdempotencyKey};
@@ -77,7 +78,7 @@ impl AccessService {
         new: NewBinding,
     ) -> Result<v1::BindingAnswer, ApiError> {
         let NewBinding { role, subject, scope, until_ms, restriction } = new;
-        let id = random_uuid(&*self.entropy);
+        let id = binding_id::new(random_uuid(&*self.entropy), self.ctx.local().now.rights_ms());
         let (mut bound, mut loosened) = (None, false);
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
         let mutation = Mutation { call, asked, action, on };

@@ -14,7 +14,7 @@ use super::OutputTarget;
 use super::public_key::open_output;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::expiry::{Lifetime, parse_lifetime};
+use crate::io::expiry::{Lifetime, read_lifetime};
 use crate::io::input::{name_of, read_whole};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::text_file;
@@ -37,7 +37,7 @@ pub struct SignJwtArgs {
     #[arg(value_name = "CLAIMS_FILE")]
     file: Option<PathBuf>,
     /// Add the claims `iat` and `exp`, so that the token expires after a duration such as 15m, or at a time
-    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = parse_lifetime)]
+    #[arg(long = "expires", alias = "ttl", value_name = "WHEN", value_parser = read_lifetime)]
     ttl: Option<Lifetime>,
     /// The header parameter `typ`, such as at+jwt
     #[arg(long, value_name = "TYPE", default_value = conclave_formats::signature::jwt::DEFAULT_TYP)]

@@ -6,40 +6,109 @@
 use super::output::{CliResult, CommandOutput};
 use super::{output, prompt};
 use crate::error::CliError;
-use conclave_client::{Client, Consequences, Error};
+use conclave_client::{Client, Consequences, Error, Reason, v1};
 use conclave_core::feature_levels;
 use conclave_formats::text::{InputText, typed};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 const QUESTION: &str = "Continue? Type yes: ";
 
-/// Whether the command has itself told the user what cannot be undone. A process runs one command.
-static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
+/// How long a change waits to learn the release of the nodes.
+const PROBE_TIME: Duration = Duration::from_secs(2);
+
+static ANNOUNCEMENT: Announcement = Announcement::new();
+
+/// Whether the command has itself told the user what cannot be undone.
+struct Announcement {
+    is_made: AtomicBool,
+    covers_series: AtomicBool,
+}
+
+impl Announcement {
+    const fn new() -> Self {
+        Self { is_made: AtomicBool::new(false), covers_series: AtomicBool::new(false) }
+    }
+
+    fn make(&self) {
+        self.is_made.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the change that a node reports was announced. Outside a series, this uses the announcement up.
+    fn take(&self) -> bool {
+        self.is_made.fetch_and(self.covers_series.load(Ordering::Relaxed), Ordering::Relaxed)
+    }
+
+    fn series(&self) -> Series<'_> {
+        self.covers_series.store(true, Ordering::Relaxed);
+        Series(self)
+    }
+}
+
+/// Lets one announcement cover all changes until it is dropped, and none after that.
+#[must_use]
+pub(crate) struct Series<'a>(&'a Announcement);
+
+impl Series<'static> {
+    pub(crate) fn begin() -> Self {
+        ANNOUNCEMENT.series()
+    }
+}
+
+impl Drop for Series<'_> {
+    fn drop(&mut self) {
+        self.0.covers_series.store(false, Ordering::Relaxed);
+        self.0.is_made.store(false, Ordering::Relaxed);
+    }
+}
 
 /// Returns a client that warns of the consequences of its changes, and asks first at a terminal unless `yes` is set.
 pub(crate) fn announcing(client: &Client, yes: bool) -> Client {
     client.confirming_first(move |Consequences { irreversible, lockout, .. }| async move {
-        let irreversible = irreversible.filter(|_| !IS_ANNOUNCED.load(Ordering::Relaxed));
+        let is_announced = ANNOUNCEMENT.take();
+        let irreversible = irreversible.filter(|_| !is_announced);
         let warnings: Vec<String> = irreversible.into_iter().chain(lockout).collect();
 
-        warnings.is_empty() || announce(&warnings, yes).await.is_ok()
+        announce(&warnings, yes).await.is_ok()
     })
 }
 
-/// Prints `warnings`, and asks at a terminal unless `yes` is set. A script continues.
+/// Whether a node is known to have a release that does not report consequences.
+pub(crate) async fn has_earlier_nodes(client: &Client) -> bool {
+    let probe = async {
+        // Such a node also ignores `own`. Unlike the status, this call does not wait for a node that is down.
+        let request = v1::ListBindingsRequest { limit: 1, cursor: None, own: true };
+        match client.list_bindings_page(request).await {
+            Ok(answer) if answer.caller.is_some() => {}
+            Ok(_) => return true,
+            Err(error) => return error.reason == Reason::PermissionDenied,
+        }
+
+        let cluster = client.status(None).await.ok().and_then(|status| status.cluster);
+        cluster.is_some_and(|cluster| cluster.feature_level < feature_levels::CONFIRMATIONS)
+    };
+    tokio::time::timeout(PROBE_TIME, probe).await.unwrap_or(false)
+}
+
+/// If there are `warnings`, prints them, and asks at a terminal unless `yes` is set. A script continues.
 pub(crate) async fn announce(warnings: &[String], yes: bool) -> Result<(), CliError> {
+    if warnings.is_empty() {
+        return Ok(());
+    }
+
     for warning in warnings {
         output::warn(warning);
     }
     ConfirmationPrompt { yes, command: "the change" }.ask_if_attended(false).await
 }
 
-/// Notes that the command has shown all its irreversible effects, so that those from the node are not announced again.
+/// Notes that the command has shown the irreversible effects of its next change, so that those from the node are not
+/// announced again.
 pub(crate) fn note_announced() {
-    IS_ANNOUNCED.store(true, Ordering::Relaxed);
+    ANNOUNCEMENT.make();
 }
 
 /// A confirmation prompt for one command, which `--yes` skips.
@@ -58,6 +127,9 @@ impl<'a> ConfirmationPrompt<'a> {
     }
 
     /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
+    ///
+    /// The answer also covers the next change whose consequences a node reports. Hold a [`Series`] if it must cover several
+    /// changes, or if this change may have no consequences and an unrelated one follows.
     pub(crate) async fn ask(&self, impact: &str) -> Result<(), CliError> {
         if self.yes {
             return Ok(());
@@ -122,7 +194,7 @@ impl<'a> ConfirmationPrompt<'a> {
         }
         Err(CliError::usage(
             format!("{} requires confirmation, but no terminal is attached", self.command),
-            format!("add --yes: conclave {} … --yes", self.command),
+            "run the same command again with --yes",
         ))
     }
 }
@@ -167,6 +239,21 @@ impl Confirmation {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_announcement_covers_one_change_or_one_series() {
+        let announcement = Announcement::new();
+        announcement.make();
+        assert_eq!([announcement.take(), announcement.take()], [true, false]);
+
+        let series = announcement.series();
+        assert!(!announcement.take());
+        announcement.make();
+        assert_eq!([announcement.take(), announcement.take()], [true, true]);
+
+        drop(series);
+        assert!(!announcement.take());
+    }
 
     #[test]
     fn without_a_terminal_yes_is_needed() {

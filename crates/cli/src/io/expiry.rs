@@ -1,16 +1,22 @@
 //! Parses `--expires`, which every command takes as a time or as a duration from now.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use conclave_client::{Error, Reason};
 use conclave_formats::values::duration::{self, DurationError};
+use conclave_formats::values::time::UtcTime;
 use prost_types::Timestamp;
 
 use super::output;
-use super::value_formats::{counted, parse_duration, parse_time};
+use super::value_formats::{counted, parse_duration, parse_time, time_text};
 
 /// The longest validity of a certificate.
 pub(crate) const MAX_CERTIFICATE_DAYS: u32 = 3_650;
 const DAY_S: u64 = 86_400;
+
+/// The value that this run sends for `--expires`, if it depends on the clock. A retry must send the same one.
+static RESOLVED: Mutex<Option<String>> = Mutex::new(None);
 
 /// How long a credential is valid, counted from its creation.
 #[derive(Clone, Copy, Debug)]
@@ -45,18 +51,41 @@ pub(crate) fn is_time(text: &str) -> bool {
 
 /// Parses the option for a call that takes a time.
 pub(crate) fn parse_end(text: &str) -> Result<Timestamp, String> {
-    match parse_time(text) {
+    let end = match parse_time(text) {
         Err(_) if !is_time(text) => {
             let ahead_s = i64::try_from(parse_duration(text)?.as_secs()).unwrap_or(i64::MAX);
             let seconds = jiff::Timestamp::now().as_second().saturating_add(ahead_s);
-            Ok(Timestamp { seconds, nanos: 0 })
+            Timestamp { seconds, nanos: 0 }
         }
-        time => time,
+        time => time?,
+    };
+
+    if !is_fixed_time(text) {
+        set_resolved(time_text(Some(end)));
     }
+    Ok(end)
 }
 
-/// Parses the option for a call that takes a duration.
+/// Whether `text` means the same time on any day, unlike `90d` or `in 90d`.
+fn is_fixed_time(text: &str) -> bool {
+    let read_at = |now_s| Some(UtcTime::parse(text, UtcTime::from_unix(now_s, 0)?).ok()?.unix());
+    let now_s = jiff::Timestamp::now().as_second();
+
+    read_at(now_s).is_some_and(|time| read_at(now_s.saturating_add_unsigned(DAY_S)) == Some(time))
+}
+
+/// Parses the option for a change that takes a duration.
 pub(crate) fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
+    let lifetime = read_lifetime(text)?;
+
+    if is_fixed_time(text) {
+        set_resolved(Some(format!("{}s", lifetime.as_secs())));
+    }
+    Ok(lifetime)
+}
+
+/// Like [`parse_lifetime`], for a value that a retry need not repeat to the second.
+pub(crate) fn read_lifetime(text: &str) -> Result<Lifetime, String> {
     if !is_time(text) {
         return Ok(Lifetime { duration: parse_duration(text)?, is_until_time: false });
     }
@@ -74,7 +103,7 @@ pub(crate) fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
 pub(crate) fn parse_days(text: &str) -> Result<u32, String> {
     let seconds = match text.parse::<u32>() {
         Ok(days) => u64::from(days) * DAY_S,
-        Err(_) => parse_lifetime(text)?.as_secs(),
+        Err(_) => read_lifetime(text)?.as_secs(),
     };
 
     let days = u32::try_from(seconds / DAY_S).unwrap_or(u32::MAX);
@@ -86,6 +115,42 @@ pub(crate) fn parse_days(text: &str) -> Result<u32, String> {
         output::note(&format!("note: the validity was rounded down to {validity}"));
     }
     Ok(days)
+}
+
+fn set_resolved(value: Option<String>) {
+    *RESOLVED.lock().unwrap_or_else(PoisonError::into_inner) = value;
+}
+
+fn resolved() -> Option<String> {
+    RESOLVED.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+/// Tells a user who has chosen the request ID that repeating the command line would send another request.
+pub(crate) fn warn_if_not_repeatable() {
+    if let Some(value) = resolved() {
+        output::warn(&format!(
+            "this form of --expires depends on the clock; a retry of this run with the same --request-id needs --expires {value}"
+        ));
+    }
+}
+
+/// Completes the advice `next` of a failed change, so that following it does not make the change twice.
+pub(crate) fn retry_advice(error: &Error, next: String) -> String {
+    let Some(value) = resolved() else { return next };
+
+    if error.reason == Reason::RequestIdReused {
+        return format!(
+            "if this is a retry, the first run has reached the cluster, and the --expires that it printed returns its \
+             result; otherwise, {next}"
+        );
+    }
+    match &error.request_id {
+        Some(id) => {
+            let option = format!("--request-id {id}");
+            next.replace(&option, &format!("{option} --expires {value}"))
+        }
+        None => next,
+    }
 }
 
 #[cfg(test)]

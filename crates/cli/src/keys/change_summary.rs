@@ -2,7 +2,7 @@
 
 use conclave_client::v1::{self, KeyState};
 use conclave_core::keys::client_cache::MessageFormat;
-use conclave_report::key::facts;
+use conclave_report::key::facts::{self, argument};
 
 use super::text;
 use crate::io::value_formats::time_text;
@@ -266,7 +266,11 @@ fn destroyed(key: &v1::Key, deletion: &v1::Deletion) -> String {
         return "The key cannot be restored.".to_owned();
     }
     let until = time_text(deletion.restore_until).map(|time| format!(" until {time}"));
-    format!("The key can be restored{}: conclave key restore {}", until.unwrap_or_default(), key.id)
+    format!(
+        "The key can be restored{}: conclave key restore {}",
+        until.unwrap_or_default(),
+        argument(key)
+    )
 }
 
 /// Lists the settings of a new key, which shows how a given time or duration was understood.
@@ -286,18 +290,6 @@ fn policy(key: &v1::Key) -> String {
     let windows = key.deletion_policy.as_ref().map(facts::deletion_windows);
     parts.extend(windows.map(|windows| format!("Deletion policy {windows}")));
     format!("{}.", parts.join(".\n"))
-}
-
-/// Returns the key as the argument of a suggested command. If another instance is involved, that is the ID, which needs no
-/// `--instance`.
-fn argument(key: &v1::Key) -> &str {
-    let selected = std::env::var(conclave_client::environment::INSTANCE).unwrap_or_default();
-    let is_found = key.instance == "default" && ["", "default"].contains(&selected.as_str());
-
-    match key.aliases.first() {
-        Some(alias) if is_found && !alias.starts_with('-') => alias,
-        _ => &key.id,
-    }
 }
 
 #[cfg(test)]
@@ -323,11 +315,11 @@ mod tests {
     fn the_suggested_command_finds_the_key_in_any_instance() {
         assert_eq!(
             report(&KeyChange::Disabled, example()),
-            "Disabled key orders.\nThe key cannot be used until you run: conclave key enable orders"
+            "Disabled key orders.\nThe key cannot be used until you run: conclave key enable default/orders"
         );
         let elsewhere = v1::Key { instance: "shop".to_owned(), ..example() };
         let shown = report(&KeyChange::Disabled, elsewhere);
-        assert!(shown.ends_with(&format!("conclave key enable {}", example().id)), "{shown}");
+        assert!(shown.ends_with("conclave key enable shop/orders"), "{shown}");
     }
 
     #[test]
@@ -335,13 +327,13 @@ mod tests {
         assert_eq!(
             report(&KeyChange::Deleted, full()),
             "Scheduled key orders for deletion.\nThe key no longer works and will be destroyed at \
-             2026-11-24T10:00:00Z. To cancel: conclave key cancel-deletion orders"
+             2026-11-24T10:00:00Z. To cancel: conclave key cancel-deletion default/orders"
         );
         let key = v1::Key { state: KeyState::Destroyed.into(), ..full() };
         assert_eq!(
             report(&KeyChange::Deleted, key.clone()),
             "Destroyed key orders.\nThe key can be restored until 2026-12-24T10:00:00Z: \
-             conclave key restore 0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10"
+             conclave key restore default/0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10"
         );
         assert_eq!(
             report(&KeyChange::Deleted, v1::Key { deletion_policy: None, ..key }),

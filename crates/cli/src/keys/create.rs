@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::Algorithm;
+use conclave_report::key::facts;
 
 use super::settings::parse_version_limit;
 use crate::globals::GlobalArgs;
@@ -58,14 +59,16 @@ impl CreateArgs {
     ) -> Result<v1::KeyAnswer, Error> {
         let has_limit = self.max_versions.is_some();
         let answer = client.create_key(self.request(globals)).await?;
-        if has_limit && answer.key.as_ref().is_some_and(|key| key.max_versions == 0) {
-            let id = &answer.key_id;
+        if let Some(key) = answer.key.as_ref().filter(|key| has_limit && key.max_versions == 0) {
+            let (id, argument) = (&key.id, facts::argument(key));
             return Err(Error::new(
                 Reason::FeatureLevel,
                 format!(
                     "key {id} was created, but the node runs an earlier release and ignored --max-versions"
                 ),
-                format!("upgrade all nodes, then run: conclave key update {id} --max-versions N"),
+                format!(
+                    "upgrade all nodes, then run: conclave key update {argument} --max-versions N"
+                ),
             ));
         }
         Ok(answer)

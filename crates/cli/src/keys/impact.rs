@@ -2,6 +2,7 @@
 
 use super::registration::{registrations_json, registrations_text};
 use super::usage::{gaps_json, recent_json, recent_text};
+use crate::io::key_argument::with_instance;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::time_json;
@@ -9,9 +10,12 @@ use conclave_client::{Client, v1};
 use conclave_report::key::impact::deletion;
 use serde_json::{Value, json};
 
-pub(super) async fn run(key: &str, client: &Client) -> CliResult {
+pub(super) async fn run(key: &str, instance: Option<&str>, client: &Client) -> CliResult {
     let impact = client.get_impact(key).await?;
-    Ok(CommandOutput::new(impact_json(&impact), impact_text(&impact)))
+    Ok(CommandOutput::new(
+        impact_json(&impact),
+        impact_text(&impact, &with_instance(key, instance)),
+    ))
 }
 
 pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
@@ -31,13 +35,13 @@ pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
     })
 }
 
-fn impact_text(impact: &v1::ImpactAnswer) -> String {
+fn impact_text(impact: &v1::ImpactAnswer, key: &str) -> String {
     let mut fields = vec![("key", impact.key_id.clone())];
     fields.extend(deletion(impact));
 
     let mut text = table::fields(&fields);
     text.push('\n');
-    text.push_str(&recent_text(impact));
+    text.push_str(&recent_text(impact, key));
     if !impact.registrations.is_empty() {
         text.push('\n');
         text.push_str(&registrations_text(&impact.registrations));
@@ -74,14 +78,15 @@ mod tests {
 
     #[test]
     fn an_impact_renders_as_text() {
-        let text = impact_text(&impact());
+        let text = impact_text(&impact(), "k");
         let head = "key         0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
                     blocked by  retention\n\
                     destroy at  2026-11-24T10:00:00Z\n\
                     purge at    2027-02-22T10:00:00Z\n\
                     \nUSED BY ";
         assert!(text.starts_with(head), "{text}");
-        let none = impact_text(&v1::ImpactAnswer { key_id: "k".to_owned(), ..Default::default() });
+        let none =
+            impact_text(&v1::ImpactAnswer { key_id: "k".to_owned(), ..Default::default() }, "k");
         let nobody = "No use of the key in the last 30 days is recorded. \
                       Uses from the last few seconds may not appear yet.";
         assert_eq!(none, format!("key         k\nblocked by  nothing\n\n{nobody}\n"));

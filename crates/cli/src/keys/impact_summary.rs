@@ -7,7 +7,7 @@ use crate::io::value_formats::{counted, seconds_text, time_text};
 use conclave_client::{Error, v1};
 use conclave_core::codec;
 use conclave_core::machine::command::Command;
-use conclave_report::key::facts::{registrations_count, version_count};
+use conclave_report::key::facts::{argument, registrations_count, version_count};
 use conclave_report::key::impact::after_stop;
 
 /// Maximum number of registrations shown before the confirmation prompt; a longer list would bury the prompt.
@@ -17,8 +17,8 @@ pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     format!(
         "{}.\n{}{}The key will stop working immediately, until it is enabled again. {}",
         present(key),
-        recent_text(impact),
-        registrations(impact),
+        recent_text(impact, &argument(key)),
+        registrations(key, impact),
         after_stop(key),
     )
 }
@@ -39,8 +39,8 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
     format!(
         "{}.\n{}{}{}The key will {destroyed}. {} {}",
         present(key),
-        recent_text(impact),
-        registrations(impact),
+        recent_text(impact, &argument(key)),
+        registrations(key, impact),
         blockers_text(obstacles),
         after_destruction(key, purged),
         after_stop(key),
@@ -62,8 +62,8 @@ pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     format!(
         "{}.\n{}{}{}The key will be destroyed immediately{rest}. {}",
         present(key),
-        recent_text(impact),
-        registrations(impact),
+        recent_text(impact, &argument(key)),
+        registrations(key, impact),
         blockers_text(obstacles),
         after_destruction(key, None),
     )
@@ -77,7 +77,10 @@ fn cannot_delete_now(key: &v1::Key) -> Option<String> {
             Some("the key's deletion policy does not allow skipping the grace period.".to_owned())
         }
         v1::KeyState::Destroyed => Some("the key is already destroyed.".to_owned()),
-        _ => Some(format!("request the deletion first with `conclave key delete {}`.", key.id)),
+        _ => Some(format!(
+            "request the deletion first with `conclave key delete {}`.",
+            argument(key)
+        )),
     }
 }
 
@@ -90,8 +93,8 @@ pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
         "{}.\n{}{}The key will be removed permanently, leaving only a tombstone. Data encrypted \
          with it can never be decrypted again.{otherwise}",
         present(key),
-        recent_text(impact),
-        registrations(impact),
+        recent_text(impact, &argument(key)),
+        registrations(key, impact),
     )
 }
 
@@ -114,7 +117,12 @@ pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
 
 /// Returns the key's state, its recent uses and its registrations.
 fn dependents(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
-    format!("{}.\n{}{}", present(key), recent_text(impact), registrations(impact))
+    format!(
+        "{}.\n{}{}",
+        present(key),
+        recent_text(impact, &argument(key)),
+        registrations(key, impact)
+    )
 }
 
 /// Returns the text shown instead of the impact summary when the caller may not read the key.
@@ -138,7 +146,7 @@ fn present(key: &v1::Key) -> String {
 }
 
 /// Returns a table of the registered resources, truncated to `SHOWN_REGISTRATIONS` rows.
-fn registrations(impact: &v1::ImpactAnswer) -> String {
+fn registrations(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     if impact.registrations.is_empty() {
         return String::new();
     }
@@ -146,7 +154,7 @@ fn registrations(impact: &v1::ImpactAnswer) -> String {
     let mut text = registrations_text(shown);
     let more = impact.registrations.len() - shown.len();
     if more > 0 {
-        text.push_str(&format!("and {more} more: conclave key impact {}\n", impact.key_id));
+        text.push_str(&format!("and {more} more: conclave key impact {}\n", argument(key)));
     }
     text
 }
@@ -268,6 +276,6 @@ mod tests {
         impact.registrations = vec![impact.registrations[0].clone(); 13];
         let text = purge(&full(), &impact);
         assert_eq!(text.matches("arn:disk/1").count(), 10);
-        assert!(text.contains("\nand 3 more: conclave key impact 0b0e1f3c-"), "{text}");
+        assert!(text.contains("\nand 3 more: conclave key impact default/orders"), "{text}");
     }
 }

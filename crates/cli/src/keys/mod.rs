@@ -179,8 +179,12 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             return version::list(&arg.key, &client).await;
         }
         KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
-        KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
-        KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
+        KeySubcommand::Usage(arg) => {
+            return usage::run(&arg.key, globals.instance.as_deref(), &client).await;
+        }
+        KeySubcommand::Impact(arg) => {
+            return impact::run(&arg.key, globals.instance.as_deref(), &client).await;
+        }
         KeySubcommand::Erasure { key, bundle } => {
             let request = v1::GetErasureRequest { key, wrapping_key: 0 };
             return erasure::show(request, bundle, &client).await;
@@ -195,7 +199,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             };
             (change, import_export::import(args, globals, &client).await?)
         }
-        KeySubcommand::Export(args) => return import_export::export(args, &client).await,
+        KeySubcommand::Export(args) => return import_export::export(args, globals, &client).await,
         KeySubcommand::PublicKey(args) => return public_key::run(args, globals, &client).await,
         KeySubcommand::Jwks(args) => return jwt::jwks(args, globals, &client).await,
         KeySubcommand::Csr(args) => return csr(args, globals, &client).await,

@@ -37,8 +37,13 @@ pub(super) fn versions(key: &v1::Key) -> String {
 
 /// Names a key as commands accept it: by its alias, which includes any instance but the default one, or else by its ID.
 pub(super) fn name(key: &v1::Key) -> String {
+    // While the environment selects another instance, the alias alone means another key.
+    let selected = std::env::var(conclave_client::environment::INSTANCE).unwrap_or_default();
+    let is_implied =
+        key.instance == DEFAULT_INSTANCE && ["", DEFAULT_INSTANCE].contains(&selected.as_str());
+
     match key.aliases.first() {
-        Some(alias) if key.instance == DEFAULT_INSTANCE => alias.clone(),
+        Some(alias) if is_implied => alias.clone(),
         _ => qualified::key(&key.instance, &key.aliases, &key.id),
     }
 }

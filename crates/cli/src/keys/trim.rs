@@ -9,6 +9,7 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::CliResult;
 use clap::Args;
 use conclave_client::{Client, v1};
+use conclave_report::key::facts;
 
 /// Arguments of `key trim`.
 #[derive(Debug, Args)]
@@ -45,7 +46,7 @@ async fn trim(key: String, below: u32, globals: &GlobalArgs, client: &Client) ->
         Err(error) if needs_upgrade(&error) => {
             check_retired(&lookup::get_key(&key, client).await?.key.unwrap_or_default(), below)?;
             question
-                .ask(&format!("The versions below {below} will be erased permanently."))
+                .ask_or_warn(&format!("The versions below {below} will be erased permanently."))
                 .await?;
 
             let request_id = globals.request_id();
@@ -59,7 +60,8 @@ async fn trim(key: String, below: u32, globals: &GlobalArgs, client: &Client) ->
 
 /// Checks that `TrimKey` would trim the versions below `below`, and not fail or cancel a trim.
 fn check_retired(key: &v1::Key, below: u32) -> Result<(), CliError> {
-    let id = &key.id;
+    // The nodes of release 0.2.0 do not accept INSTANCE/NAME.
+    let id = format!("{} --instance {}", key.id, key.instance);
     let present = key.transit.unwrap_or_default();
 
     if below < present.min_available_version {
@@ -86,7 +88,7 @@ async fn cancel(key: String, globals: &GlobalArgs, client: &Client) -> CliResult
     let Some(oldest) = kept.map(|version| version.version).min().filter(|_| is_pending) else {
         return Err(CliError::usage(
             format!("key {key} has no trimmed versions that wait to be erased"),
-            format!("see its versions: conclave key version list {}", shown.id),
+            format!("see its versions: conclave key version list {}", facts::argument(&shown)),
         ));
     };
 

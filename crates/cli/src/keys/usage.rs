@@ -1,6 +1,7 @@
 //! `conclave key usage`, and the formatting of recent key uses for other commands.
 
 use super::holders;
+use crate::io::key_argument::with_instance;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::value_formats::{text_json, time_json, time_text};
 use crate::io::{table, typed_options};
@@ -8,7 +9,7 @@ use conclave_client::{Client, v1};
 use conclave_report::key::impact::{self, ImpactPart};
 use serde_json::{Value, json};
 
-pub(super) async fn run(key: &str, client: &Client) -> CliResult {
+pub(super) async fn run(key: &str, instance: Option<&str>, client: &Client) -> CliResult {
     let usage = client.get_usage(key).await?;
     let days: Vec<Value> = usage.days.iter().map(day_json).collect();
     let json = json!({
@@ -19,7 +20,7 @@ pub(super) async fn run(key: &str, client: &Client) -> CliResult {
         "holders": holders::json(usage.holders.as_ref()),
         "log_index": usage.log_index,
     });
-    Ok(CommandOutput::new(json, text(&usage, key)))
+    Ok(CommandOutput::new(json, text(&usage, &with_instance(key, instance))))
 }
 
 fn day_json(day: &v1::DayUsage) -> Value {
@@ -86,8 +87,8 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
 }
 
 /// Formats who uses and holds a key, shown before the key is disabled or deleted.
-pub(super) fn recent_text(answer: &v1::ImpactAnswer) -> String {
-    parts_text(impact::users(answer))
+pub(super) fn recent_text(answer: &v1::ImpactAnswer, key: &str) -> String {
+    parts_text(impact::users(answer, key))
 }
 
 fn parts_text(parts: Vec<ImpactPart>) -> String {
@@ -172,9 +173,9 @@ mod tests {
         assert_eq!(text(&counted, "k"), text(&usage(), "k") + warning);
         let mut impact = v1::ImpactAnswer { key_id: "k".into(), usage_gaps, ..Default::default() };
         let unknown = "Whether the key was used in the last 30 days is unknown.";
-        assert_eq!(recent_text(&impact), format!("{unknown}\n{warning}"));
+        assert_eq!(recent_text(&impact, "k"), format!("{unknown}\n{warning}"));
         impact.recent.push(v1::RecentUse::default());
-        let shown = recent_text(&impact);
+        let shown = recent_text(&impact, "k");
         assert!(shown.starts_with("USED BY") && shown.ends_with(warning), "{shown}");
     }
 
@@ -183,7 +184,7 @@ mod tests {
         let used =
             v1::RecentUse { operation: "Decrypt".to_owned(), count: 2, ..Default::default() };
         let impact = v1::ImpactAnswer { recent: vec![used; 12], ..Default::default() };
-        let text = recent_text(&impact);
+        let text = recent_text(&impact, "k");
         assert_eq!(text.matches("Decrypt").count(), 10);
         assert!(text.contains("and 2 more"), "{text}");
     }

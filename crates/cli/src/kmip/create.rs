@@ -4,6 +4,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use conclave_client::v1::{self, KeyState, ObjectStatus};
 use conclave_client::{Client, Error, Reason};
+use conclave_report::key::facts;
 
 use super::aes_key::{name_attribute, new_aes_key};
 use super::names::{all_keys, indexes_of};
@@ -128,7 +129,7 @@ fn existing(
     if key.state() == KeyState::Disabled {
         output::warn(&format!(
             "the existing key is disabled, so its client cannot use it; to enable it, run: conclave key enable {}",
-            key.id
+            facts::argument(&key)
         ));
     } else if key.state() != KeyState::Enabled {
         output::warn("the existing key is not enabled, so its client may be unable to use it");

@@ -54,7 +54,7 @@ pub(super) async fn run(mut args: EnrollArgs, globals: &GlobalArgs, client: &Cli
     if let Some((named, ring)) = args.ring.as_deref().map(qualified::split_ring)
         && named.is_none_or(|named| named == instance)
     {
-        args.ring = Some(ring.to_owned());
+        args.ring = Some(ring_name(ring, instance, client).await?);
     }
 
     let servers =
@@ -65,6 +65,18 @@ pub(super) async fn run(mut args: EnrollArgs, globals: &GlobalArgs, client: &Cli
         Err(failure) => Err(missing_role::explain(failure, client, instance, &ring).await),
         done => done,
     }
+}
+
+/// Returns the name of a key ring that is given by its name or its ID.
+async fn ring_name(ring: &str, instance: &str, client: &Client) -> Result<String, Error> {
+    let Ok(id) = uuid::Uuid::try_parse(ring) else { return Ok(ring.to_owned()) };
+
+    let rings = client.list_key_rings().await?.rings;
+    let found = rings.into_iter().find(|listed| listed.id == id.to_string());
+    found.map(|listed| listed.name).ok_or_else(|| {
+        let message = format!("the instance {instance} has no key ring {id}");
+        Error::new(Reason::NotFound, message, "name its instance too: --ring INSTANCE/RING")
+    })
 }
 
 /// Enrolls a client of a cluster on this machine, whose CA is in `pki`, and writes its files to `dir`.

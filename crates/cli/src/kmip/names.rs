@@ -6,6 +6,7 @@ use conclave_client::v1::{self, update_object_request::Change};
 use conclave_client::{Client, Error, Reason};
 use conclave_core::feature_levels;
 use conclave_core::keys::object::attributes::NAME;
+use conclave_report::key::facts;
 use serde_json::json;
 
 use super::aes_key::name_attribute;
@@ -46,7 +47,7 @@ pub enum NameSubcommand {
 /// Arguments of `kmip name add` and `kmip name remove`.
 #[derive(Debug, Args)]
 pub struct NameArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Name by which a client locates the object
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -176,7 +177,7 @@ fn is_move_needed(
         let message = format!("the object {} is hidden from its client", args.to);
         let next = format!(
             "undo its deletion if there is one, then run: conclave key enable {}",
-            target.key_id
+            to.key.as_ref().map(facts::argument).unwrap_or_default()
         );
         return Err(Error::new(Reason::KeyState, message, next));
     }

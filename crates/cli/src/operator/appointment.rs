@@ -29,6 +29,11 @@ pub struct AppointmentArgs {
     for_instance: Option<String>,
 }
 
+/// Returns the name in a scope or a subject, such as `instance:shop`.
+fn without_kind<'a>(prefix: &str, text: &'a str) -> &'a str {
+    text.strip_prefix(prefix).filter(|name| !name.is_empty()).unwrap_or(text)
+}
+
 impl AppointmentArgs {
     /// Reads the appointees' files, if there are any.
     pub(super) fn read(&self, globals: &GlobalArgs) -> Result<Option<Appointment>, CliError> {
@@ -37,13 +42,19 @@ impl AppointmentArgs {
         }
 
         let consequence = "the appointment is for the cluster's policy";
-        let named = self.for_instance.as_deref();
-        let instance = named.or_else(|| narrowing::typed_or_warn(globals, consequence));
+        let instance = match self.for_instance.as_deref() {
+            None => narrowing::for_grant(globals, consequence)?,
+            Some(named) => Some(without_kind("instance:", named)),
+        };
 
         let appointees = self.appoint.iter().map(|path| public_credentials::read(path));
         let appointment = Appointment {
             appointees: appointees.collect::<Result<_, _>>()?,
-            replaces: self.replace.iter().cloned().collect(),
+            replaces: self
+                .replace
+                .iter()
+                .map(|name| without_kind("principal:", name).to_owned())
+                .collect(),
             instance: instance.map(str::to_owned),
             as_administrators: self.as_administrators,
         };

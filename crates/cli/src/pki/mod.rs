@@ -11,12 +11,12 @@ mod renewal;
 
 use crate::access::certificate;
 use crate::error::CliError;
-use crate::io::expiry::parse_days;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
 use conclave_client::{Error, Reason};
+use renewal::{Validity, parse_validity};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -62,10 +62,10 @@ pub struct IssueArgs {
     /// Names of the present certificate that the renewed one must not have
     #[arg(long = "drop-host", value_name = "HOST[,…]", value_delimiter = ',', requires = "renew", conflicts_with_all = ["operator", "principal"])]
     dropped_hosts: Vec<String>,
-    /// Validity of the certificate: a duration such as 90d, a number of days, or the time by which it ends [default: 365; with --renew, that of the present certificate]
-    #[arg(long = "expires", alias = "days", value_name = "WHEN", value_parser = parse_days)]
-    days: Option<u32>,
-    /// Replace the certificate in DIR, keeping its names and lifetime, and move it and its key to DIR/old
+    /// Validity of the certificate: a duration such as 90d, a number of days, or the time by which it ends; with --renew, `same` keeps the present lifetime [default: 365]
+    #[arg(long = "expires", alias = "days", value_name = "WHEN", value_parser = parse_validity)]
+    days: Option<Validity>,
+    /// Replace the certificate in DIR, keeping its names, and move it and its key to DIR/old
     #[arg(long)]
     renew: bool,
     /// File with the passphrase of ca.key, if it has one [default: ask on the terminal]
@@ -116,9 +116,16 @@ async fn run_issue(args: IssueArgs) -> CliResult {
     let mut subject = subject(args.subject, args.hosts)?;
     let key = authority::unlock_key(&args.dir, args.passphrase_file.as_deref()).await?;
     let ca = authority::ClusterCa::read(&args.dir, key).map_err(CliError::of_local_work)?;
-    let days = match args.renew {
-        true => renewal::inherit(&ca, &args.dir, &mut subject, &args.dropped_hosts, args.days)?,
-        false => args.days.unwrap_or(DEFAULT_DAYS),
+    let days = match args.days {
+        chosen if args.renew => {
+            renewal::inherit(&ca, &args.dir, &mut subject, &args.dropped_hosts, chosen)?
+        }
+        Some(Validity::Days(days)) => days,
+        Some(Validity::Same) => {
+            let next = "add --renew, or give a duration such as 90d";
+            return Err(CliError::usage("--expires same applies only to a renewal", next));
+        }
+        None => DEFAULT_DAYS,
     };
 
     let files = issue::issue_or_renew(&ca, &args.dir, &subject, days, args.renew)

@@ -1,4 +1,4 @@
-//! What a renewed certificate keeps from the present one: its host names and its lifetime.
+//! What a renewed certificate keeps from the present one: its host names and, on request, its lifetime.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -9,23 +9,44 @@ use super::authority::{BACKDATING, ClusterCa, DAY};
 use super::{CertificateSubject, DEFAULT_DAYS};
 use crate::access::certificate::{self, Certificate};
 use crate::error::CliError;
+use crate::io::expiry::parse_days;
 use crate::io::output::{note, warn};
 use crate::io::value_formats::counted;
 
-/// Adds the present certificate's hosts to `subject`, except those in `dropped`. Returns the validity in days, which is
-/// `chosen_days` if the user has given that.
+/// The value of `pki issue --expires`.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Validity {
+    Days(u32),
+    /// That of the certificate that is being renewed.
+    Same,
+}
+
+pub(super) fn parse_validity(text: &str) -> Result<Validity, String> {
+    match text.trim().eq_ignore_ascii_case("same") {
+        true => Ok(Validity::Same),
+        false => parse_days(text).map(Validity::Days),
+    }
+}
+
+/// Adds the present certificate's hosts to `subject`, except those in `dropped`. Returns the validity in days.
 pub(super) fn inherit(
     authority: &ClusterCa,
     dir: &Path,
     subject: &mut CertificateSubject,
     dropped: &[String],
-    chosen_days: Option<u32>,
+    chosen: Option<Validity>,
 ) -> Result<u32, CliError> {
     let present = present_certificate(authority, dir, subject)?;
 
     if let CertificateSubject::Node { hosts, .. } = subject {
         let kept = present.as_ref().map_or(&[][..], |present| &present.hosts[..]);
-        *hosts = merged_hosts(kept, hosts, dropped)?;
+        let typed = std::mem::take(hosts);
+        *hosts = merged_hosts(kept, &typed, dropped)?;
+
+        // The user may have meant --host as the complete list.
+        for host in hosts.iter().filter(|host| !typed.is_empty() && !contains(&typed, host)) {
+            warn(&format!("keeping {host}, which is not in --host; remove it with --drop-host"));
+        }
 
         // A suggested command has the names that a node reports, so the holder of the CA must see any new one.
         for host in hosts.iter().filter(|host| present.is_some() && !contains(kept, host)) {
@@ -33,8 +54,19 @@ pub(super) fn inherit(
         }
     }
 
-    let kept_days = || Some(kept_days(authority, present.as_ref()?, subject));
-    Ok(chosen_days.or_else(kept_days).unwrap_or(DEFAULT_DAYS))
+    Ok(match (chosen, &present) {
+        (Some(Validity::Days(days)), _) => days,
+        (Some(Validity::Same), Some(present)) => kept_days(authority, present, subject),
+        (None, Some(present)) if lifetime_days(present) != u64::from(DEFAULT_DAYS) => {
+            note(&format!(
+                "note: renewing for {DEFAULT_DAYS} days, but the present certificate was issued for {}; \
+                 --expires same keeps a certificate's lifetime",
+                counted(lifetime_days(present), "day")
+            ));
+            DEFAULT_DAYS
+        }
+        _ => DEFAULT_DAYS,
+    })
 }
 
 /// Reads the certificate that is being renewed. A lost or damaged file does not prevent its own replacement.
@@ -91,12 +123,16 @@ fn contains(hosts: &[String], wanted: &str) -> bool {
     })
 }
 
-fn kept_days(authority: &ClusterCa, present: &Certificate, subject: &CertificateSubject) -> u32 {
+fn lifetime_days(present: &Certificate) -> u64 {
     let lifetime_s = present.ends_s.abs_diff(present.starts_s).saturating_sub(BACKDATING.as_secs());
-    let mut days = lifetime_s.div_ceil(DAY.as_secs()).max(1);
+    lifetime_s.div_ceil(DAY.as_secs()).max(1)
+}
+
+fn kept_days(authority: &ClusterCa, present: &Certificate, subject: &CertificateSubject) -> u32 {
+    let mut days = lifetime_days(present);
 
     let is_node = matches!(subject, CertificateSubject::Node { .. });
-    let warns_at_once = warning_start_ms(None, lifetime_s.saturating_mul(1_000)) == 0;
+    let warns_at_once = warning_start_ms(None, days.saturating_mul(DAY.as_secs() * 1_000)) == 0;
     if is_node && warns_at_once {
         note(&format!(
             "the present lifetime of {} would not end the alarm certificate_expires; to keep it, pass --expires {days}d",

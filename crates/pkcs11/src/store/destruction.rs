@@ -34,8 +34,10 @@ fn delete_key(token: &Token, key: &v1::Key) -> Result {
     let id = &key.id;
     let subject = format!("key {}", key.aliases.first().unwrap_or(id));
     if let Some(obstacle) = obstacle(key) {
-        let reason =
-            format!("{subject} {obstacle}; to delete it anyway, run `conclave key delete {id}`");
+        let reason = format!(
+            "{subject} {obstacle}; to delete it anyway, run `conclave key delete {}/{id}`",
+            key.instance
+        );
         return Err(Failure::new(CKR_ACTION_PROHIBITED, reason));
     }
 
@@ -76,7 +78,7 @@ fn record_aliases(token: &Token, key: &v1::Key) {
 }
 
 fn undo_commands(key: &v1::Key) -> String {
-    let id = &key.id;
+    let id = format!("{}/{}", key.instance, key.id);
     let has_grace = key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0);
     let verbs: &[_] = if has_grace { &["cancel-deletion", "enable"] } else { &["restore"] };
 

@@ -6,6 +6,17 @@ use conclave_formats::values::counted;
 use conclave_formats::values::duration::format as seconds_text;
 use conclave_proto::v1::{self, KeyState};
 
+/// Names a key in a suggested command, so that it is found whichever instance the reader has selected.
+pub fn argument(key: &v1::Key) -> String {
+    // The alias of a destroyed key may be given to another one.
+    let alias = key.aliases.first().filter(|_| key.state() != KeyState::Destroyed);
+
+    match key.instance.as_str() {
+        "" => key.id.clone(),
+        instance => format!("{instance}/{}", alias.unwrap_or(&key.id)),
+    }
+}
+
 /// Returns the facts about a key, each with its label. A fact that does not apply has an empty value.
 pub fn of(key: &v1::Key) -> Vec<Fact> {
     let mut labels: Vec<String> =

@@ -35,20 +35,20 @@ pub fn deletion(impact: &v1::ImpactAnswer) -> [Fact; 3] {
     ]
 }
 
-/// Returns who has used the key recently, and who may still hold it.
-pub fn users(impact: &v1::ImpactAnswer) -> Vec<ImpactPart> {
-    let mut parts = uses(impact);
+/// Returns who has used the key recently, and who may still hold it. `key` names it in suggested commands.
+pub fn users(impact: &v1::ImpactAnswer, key: &str) -> Vec<ImpactPart> {
+    let mut parts = uses(impact, key);
     parts.extend(data_keys(impact.data_keys).map(ImpactPart::Note));
-    parts.extend(gaps(&impact.usage_gaps, &impact.key_id));
+    parts.extend(gaps(&impact.usage_gaps, key));
 
     let notes = impact.holders.iter().flat_map(|holders| &holders.notes);
     parts.extend(notes.cloned().map(ImpactPart::Warning));
-    parts.extend(caches(impact));
+    parts.extend(caches(impact, key));
     parts
 }
 
 /// Returns the clients that cache branch keys of the key.
-pub fn caches(impact: &v1::ImpactAnswer) -> Vec<ImpactPart> {
+pub fn caches(impact: &v1::ImpactAnswer, key: &str) -> Vec<ImpactPart> {
     let rows = impact.cache_holders.iter().map(|holder| {
         [
             holder.principal.clone(),
@@ -58,7 +58,7 @@ pub fn caches(impact: &v1::ImpactAnswer) -> Vec<ImpactPart> {
         ]
     });
     let headings = ["Cached by", "Address", "Last confirmed", "At most until"];
-    let mut parts = table(headings, rows.collect(), MAX_LISTED_CACHES, &impact.key_id);
+    let mut parts = table(headings, rows.collect(), MAX_LISTED_CACHES, key);
 
     parts.extend(impact.cache_holders_incomplete.iter().map(|node| {
         ImpactPart::Warning(format!(
@@ -112,7 +112,7 @@ pub fn user_name(principal: &str) -> String {
     if principal.is_empty() { "(others)" } else { principal }.to_owned()
 }
 
-fn uses(impact: &v1::ImpactAnswer) -> Vec<ImpactPart> {
+fn uses(impact: &v1::ImpactAnswer, key: &str) -> Vec<ImpactPart> {
     if impact.recent.is_empty() {
         let note = match impact.usage_gaps.is_empty() {
             true => {
@@ -128,7 +128,7 @@ fn uses(impact: &v1::ImpactAnswer) -> Vec<ImpactPart> {
         [user_name(&used.principal), used.operation.clone(), used.count.to_string(), last]
     });
     let headings = ["Used by", "Operation", "In 30 days", "Last"];
-    table(headings, rows.collect(), MAX_LISTED_USES, &impact.key_id)
+    table(headings, rows.collect(), MAX_LISTED_USES, key)
 }
 
 /// Returns a table of at most `limit` rows, and says where to find the others.
@@ -136,7 +136,7 @@ fn table(
     headings: [&'static str; 4],
     mut rows: Vec<[String; 4]>,
     limit: usize,
-    key_id: &str,
+    key: &str,
 ) -> Vec<ImpactPart> {
     let more = rows.len().saturating_sub(limit);
     rows.truncate(limit);
@@ -146,7 +146,7 @@ fn table(
         parts.push(ImpactPart::Table(headings, rows));
     }
     if more > 0 {
-        let note = format!("and {more} more: conclave key impact {key_id} -o json");
+        let note = format!("and {more} more: conclave key impact {key} -o json");
         parts.push(ImpactPart::Note(note));
     }
     parts

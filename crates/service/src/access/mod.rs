@@ -1,5 +1,6 @@
 //! Authentication: who a caller is, by token, JWT or certificate.
 
+pub mod binding_id;
 pub(crate) mod client_certificates;
 pub mod client_identity;
 pub mod credential;

@@ -144,7 +144,7 @@ struct KeyDisplayNames {
     instance: Option<String>,
     /// The form used in sentences, such as "the key orders".
     full: String,
-    /// The form used in CLI commands: an alias or the key id.
+    /// The form used in CLI commands, which includes the instance.
     short: String,
 }
 
@@ -154,13 +154,16 @@ impl KeyDisplayNames {
         let alias = present.as_ref().and_then(|key| key.aliases.first().cloned());
         let instance = event.instance.and_then(|id| state.instance(id)).map(|found| found.name);
         let is_default = instance.as_deref() == Some(DEFAULT);
-        let (full, short) = match &alias {
-            Some(alias) if is_default => (format!("the key {alias}"), alias.clone()),
-            Some(alias) => {
-                let place = instance.as_deref().unwrap_or_default();
-                (format!("the key {alias} in instance {place}"), id.to_string())
-            }
-            None => (format!("the key {id}"), id.to_string()),
+        let place = instance.as_deref().unwrap_or_default();
+        let full = match &alias {
+            Some(alias) if is_default => format!("the key {alias}"),
+            Some(alias) => format!("the key {alias} in instance {place}"),
+            None => format!("the key {id}"),
+        };
+        let short = match (&instance, &alias) {
+            (Some(_), Some(alias)) if is_default => format!("{place}/{alias}"),
+            (Some(_), _) => format!("{place}/{id}"),
+            (None, _) => id.to_string(),
         };
         Self { present, alias, instance, full, short }
     }

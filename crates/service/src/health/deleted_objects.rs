@@ -13,6 +13,7 @@ use conclave_formats::values::counted;
 use conclave_proto::v1;
 
 use crate::error::ApiError;
+use crate::keys::argument::visible_key_argument;
 use crate::request::call_context::CallContext;
 use crate::request::node_context::NodeContext;
 use crate::request::validate;
@@ -72,7 +73,8 @@ pub async fn list(
     let next_cursor = visible.next().and(page.last()).map(|last| last.id().to_string());
 
     let deletions = page.iter().map(|deleted| {
-        let (name, undo) = name_and_undo(&state, deleted, point.now.at_ms).unwrap_or_default();
+        let (name, undo) =
+            name_and_undo(&state, deleted, may_read(deleted), point.now.at_ms).unwrap_or_default();
         v1::DeletedObject {
             key_id: deleted.key.map(|(_, id)| id.to_string()).unwrap_or_default(),
             instance_id: deleted.instance.to_string(),
@@ -91,6 +93,7 @@ pub async fn list(
 fn name_and_undo(
     state: &State<'_>,
     deleted: &DeletedObject,
+    is_readable: bool,
     now_ms: u64,
 ) -> Option<(String, Option<String>)> {
     let Some((_, id)) = deleted.key else {
@@ -102,21 +105,20 @@ fn name_and_undo(
 
     let key = timers::as_of(&state.key(id)?, now_ms)?;
     let name = key.object.as_ref()?.names().next().unwrap_or_default().to_owned();
-    Some((name, undo_command(&key)))
+    Some((name, undo_command(&key, &visible_key_argument(state, &key, is_readable))))
 }
 
-fn undo_command(key: &KeyRecord) -> Option<String> {
-    let id = key.id;
+fn undo_command(key: &KeyRecord, argument: &str) -> Option<String> {
     match key.state {
-        KeyState::PendingDeletion => {
-            Some(format!("conclave key cancel-deletion {id} && conclave key enable {id}"))
-        }
+        KeyState::PendingDeletion => Some(format!(
+            "conclave key cancel-deletion {argument} && conclave key enable {argument}"
+        )),
         KeyState::Destroyed if key.is_erased() => None,
         KeyState::Destroyed => {
-            Some(format!("conclave key restore {id}  # then enable it, if it is disabled"))
+            Some(format!("conclave key restore {argument}  # then enable it, if it is disabled"))
         }
         KeyState::Enabled | KeyState::Disabled | KeyState::Deactivated => {
-            Some(format!("conclave key enable {id}"))
+            Some(format!("conclave key enable {argument}"))
         }
     }
 }

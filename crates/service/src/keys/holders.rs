@@ -17,6 +17,7 @@ use conclave_formats::KeyKind;
 use conclave_proto::v1::{self, ObjectStatus};
 
 use super::render_object;
+use crate::keys::argument::key_argument;
 use crate::request::read_point::ViewAndTime;
 use crate::time::{rfc3339, timestamp};
 
@@ -100,7 +101,8 @@ pub fn disabling_warning(
 ) -> Option<String> {
     key.is_object_in_service().then(|| {
         let notes = of_key(state, key, point, ObjectName::Shown).notes.join(" ");
-        format!("a client may fail at its next start while this key is disabled. {notes} To undo this, run: conclave key enable {}", key.id)
+        let argument = key_argument(state, key.instance, key.id);
+        format!("a client may fail at its next start while this key is disabled. {notes} To undo this, run: conclave key enable {argument}")
     })
 }
 

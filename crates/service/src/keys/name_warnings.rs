@@ -1,5 +1,6 @@
 //! Tells operators when a name does not lead to an object, or not only to it.
 
+use crate::keys::argument::key_argument;
 use conclave_core::approvals::description::quoted;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::feature_levels;
@@ -61,15 +62,17 @@ fn warnings(state: &State<'_>, key: &KeyRecord, taken: &[(&str, KeyId)]) -> Vec<
 
 fn lost(state: &State<'_>, key: &KeyRecord, name: &str) -> String {
     let loss = format!("the object has lost its name {}", quoted(name));
+    let argument = |id| key_argument(state, key.instance, id);
+
     match names::holder(state, key, name) {
         Some(holder) => format!(
             "{loss}, which the object {holder} has; either key may protect data; if the client needs this key \
              instead of that one, stop the client and run: {}",
-            shell::move_name_command(name, holder, key.id)
+            shell::move_name_command(name, argument(holder), argument(key.id))
         ),
         None => format!(
             "{loss}, which is free again; to give it back, run: conclave kmip name add {} {}",
-            key.id,
+            argument(key.id),
             shell::last_argument(name)
         ),
     }

@@ -4,6 +4,7 @@
 //! change, so approvers see it too.
 
 use super::holders::version_warning;
+use crate::keys::argument::key_argument;
 use crate::time::rfc3339;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::transit::TransitChange;
@@ -105,7 +106,7 @@ impl RowRisk {
     }
 
     fn row_warning(self, state: &State<'_>, key: &KeyRecord, now: EntryTime) -> Option<String> {
-        let id = key.id;
+        let id = key_argument(state, key.instance, key.id);
         let is_local = key.has_local_messages();
 
         match self {

@@ -8,6 +8,7 @@ use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{self, InstanceSelector, KeySelector, RingSelector, ScopeSelector};
 use crate::access::render::key_scope_name;
 use crate::error::{ApiError, advice};
+use crate::keys::argument::key_argument;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, HeldRoles, Resource};
@@ -83,13 +84,17 @@ impl ViewAndTime {
             return None;
         }
 
-        let ask = advice::ask_for(role);
         if action.is_for_every_binding() {
+            let ask = advice::ask_for(role, "in any scope");
             return Some(format!("{ask} for the role that your work needs; any role permits this"));
         }
 
         let named =
             if role.is_cluster_only() { CLUSTER } else { error.metadata().get(SCOPE)?.as_str() };
+        // Some calls need a role on the cluster although they ask about one instance or key.
+        let needed = if named == CLUSTER { "on the whole cluster" } else { "in this scope" };
+        let ask = advice::ask_for(role, needed);
+
         let place = self.place(call, state, AccessTarget::Scope(&selector::scope(named).ok()?));
         let place = place.unwrap_or(Resource::UnknownKey);
         let now_ms = self.now.rights_ms();
@@ -118,12 +123,13 @@ impl ViewAndTime {
         Some(format!("{ask} to run: conclave role bind {role}{options}"))
     }
 
-    /// Returns the scope of a key by its alias, if the caller may read that.
+    /// Returns the scope of a key with its instance and its alias, if the caller may read those.
     fn readable_key(&self, state: &State<'_>, held: &HeldRoles, place: Resource) -> Option<String> {
-        let Resource::Key(.., id) = place else { return None };
+        let Resource::Key(instance, _, id) = place else { return None };
         held.permit(Action::GetKey, place).ok()?;
 
-        key_scope_name(state, &self.view, Scope::Key(id))
+        let by_id = || format!("key:{}", key_argument(state, instance, id));
+        Some(key_scope_name(state, &self.view, Scope::Key(id)).unwrap_or_else(by_id))
     }
 
     /// Writes a target as a scope that means the same in another person's shell, which may select another instance.
@@ -151,6 +157,7 @@ impl ViewAndTime {
             AccessTarget::Key(key) | AccessTarget::Scope(ScopeSelector::Key(key)) => match key {
                 KeySelector::Alias(alias) => format!("key:{instance}/{alias}"),
                 KeySelector::Object(_) => format!("key:{}", key.literal_id()?),
+                KeySelector::Id(id) if call.instance.is_some() => format!("key:{instance}/{id}"),
                 _ => format!("key:{key}"),
             },
         })
@@ -199,8 +206,8 @@ fn only_actions(role: Role, action: Action, replaced: Option<&BindingRecord>) ->
     // A narrowed binding cannot give others more than it permits itself.
     let gives_access =
         matches!(action, Action::BindRole | Action::ManagePrincipals | Action::SetApprovalPolicy);
-    let is_job_of_role = role.is_narrow()
-        || matches!(action, Action::PurgeKey | Action::ReadAudit | Action::ManageMembers);
+    let is_job_of_role =
+        role.is_narrow() || matches!(action, Action::PurgeKey | Action::ManageMembers);
     if gives_access || (is_job_of_role && replaced.is_none()) {
         return String::new();
     }

@@ -154,8 +154,12 @@ impl fmt::Display for ScopeSelector {
     }
 }
 
-/// Parses an instance id or name.
+/// Parses an instance id or name, also as a scope shows it: `instance:shop`.
 pub fn instance(field: &str, text: &str) -> Result<InstanceSelector, ApiError> {
+    plain_instance(field, text.strip_prefix("instance:").unwrap_or(text))
+}
+
+fn plain_instance(field: &str, text: &str) -> Result<InstanceSelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(InstanceSelector::Id(InstanceId(id)));
     }
@@ -176,7 +180,7 @@ pub(super) fn qualifier(
         let rule = NameError::GroupName;
         ApiError::field(field, format!("a name with a slash must be INSTANCE/NAME; {rule}"))
     };
-    text.map(|text| instance(field, text).map_err(invalid)).transpose()
+    text.map(|text| plain_instance(field, text).map_err(invalid)).transpose()
 }
 
 /// Parses a key id or alias, with or without its instance.
@@ -259,7 +263,7 @@ pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
             Ok(ScopeSelector::Cluster)
         }
         Some(("instance", name)) => {
-            instance("instance", name).map(ScopeSelector::Instance).map_err(within)
+            plain_instance("instance", name).map(ScopeSelector::Instance).map_err(within)
         }
         // An empty name would select the ring `default`.
         Some(("ring", name)) if !name.is_empty() && !name.ends_with('/') => {

@@ -56,7 +56,7 @@ const TASKS: [(&str, &str, &str); 20] = [
     ("token", "lookup show info", "conclave whoami"),
     ("policy", "create add require", "conclave policy set SCOPE --preset dual-delete"),
     ("audit", "show log", "conclave audit list"),
-    ("pki", "renew", "conclave pki issue --dir DIR --node NODE --renew"),
+    ("pki", "renew", "conclave pki issue --dir DIR --node NODE --renew --expires same"),
 ];
 
 /// Returns the forms that may be meant, best first and without the program's name.

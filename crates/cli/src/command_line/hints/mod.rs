@@ -130,10 +130,20 @@ fn command_tips(root: &Command, group: &Command, forms: &[String]) -> Vec<String
         .collect()
 }
 
-/// Returns the first examples of the command with exactly this path.
+/// Returns the first examples of the command with exactly this path, or those of its current form.
 fn examples(root: &Command, path: &[&str]) -> Option<String> {
+    let command = descend(root, path).0;
+    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    if let Some(form) = about.split('`').nth(1).filter(|_| command.is_hide_set()) {
+        let words: Vec<&str> = form.split(' ').collect();
+        let (current, depth) = descend(root, &words);
+        if !current.is_hide_set() {
+            return examples(root, &words[..depth]);
+        }
+    }
+
     let full_name = [&[root.get_name()][..], path].concat().join(" ");
-    let examples = Example::of(descend(root, path).0, &full_name);
+    let examples = Example::of(command, &full_name);
 
     let shown: Vec<String> = examples.iter().take(MAX_EXAMPLES).map(Example::to_string).collect();
     let text = format!("for example\n{}", shown.join("\n")).replace('\n', "\n    ");

@@ -7,6 +7,7 @@ use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
+use conclave_report::key::facts;
 use conclave_report::key::impact::{self, ImpactPart};
 use futures::try_join;
 
@@ -107,7 +108,8 @@ pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
     let (frame, found) =
         try_join!(PageLayout::of(visit, "/approvals"), visit.call::<rpc::GetApproval>(request))?;
     let mut asked = found.approval.unwrap_or_default();
-    let impact = asked.key_details.take().and_then(|details| details.impact);
+    let details = asked.key_details.take().unwrap_or_default();
+    let (key, impact) = (details.key.unwrap_or_default(), details.impact);
 
     let cursor = visit.query("after").to_owned();
     let request = v1::ListApprovalKeysRequest { id: id.to_owned(), limit: KEYS_PER_PAGE, cursor };
@@ -126,7 +128,7 @@ pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
         missing: asked.needed.saturating_sub(agreed(&asked) as u32),
         is_own: asked.requested_by == frame.person,
         is_open: asked.state == "open",
-        uses: impact.as_ref().map(impact::users),
+        uses: impact.as_ref().map(|answer| impact::users(answer, &facts::argument(&key))),
         registrations: impact.map(|impact| impact.registrations).unwrap_or_default(),
         frame,
         asked,

@@ -229,13 +229,13 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
 fn after_denial(action: Action) -> String {
     // Suggest the least privileged role that permits the action.
     let Some(role) = action.suggested_role() else { return String::new() };
-    format!("{} to grant you {role}: `BindRole`", ask_for(role))
+    format!("{} to grant you {role}: `BindRole`", ask_for(role, "in this scope"))
 }
 
-/// Begins the advice to ask one of the principals who may grant `role`.
-pub(crate) fn ask_for(role: Role) -> String {
+/// Begins the advice to ask one of the principals who may grant `role`. `place` says where the role is needed.
+pub(crate) fn ask_for(role: Role, place: &str) -> String {
     format!(
-        "use credentials with such a role in this scope, or ask {} other than yourself",
+        "use credentials with such a role {place}, or ask {} other than yourself",
         join_with_or(role.granted_by().map(with_article))
     )
 }

@@ -3,7 +3,7 @@
 use super::credentials::{self, End};
 use super::{CalendarEntry, undated};
 use crate::access::credential_uses::CredentialUses;
-use crate::access::{client_certificates, silent_clients};
+use crate::access::{binding_id, client_certificates, silent_clients};
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::restriction::Rights;
@@ -120,7 +120,10 @@ fn is_for_fetching(binding: &BindingRecord, now_ms: u64) -> bool {
 }
 
 fn of_binding(binding: &BindingRecord) -> Option<End> {
-    Some(End::new(DeadlineSubject::Binding(binding.grant.clone()), None, binding.until_ms?))
+    // An Administrator gets the longest notice, because there may be nobody else who can renew the binding.
+    let since_ms =
+        binding_id::granted_ms(binding).filter(|_| binding.grant.role != Role::Administrator);
+    Some(End::new(DeadlineSubject::Binding(binding.grant.clone()), since_ms, binding.until_ms?))
 }
 
 impl Principals<'_> {

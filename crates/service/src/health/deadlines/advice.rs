@@ -2,6 +2,7 @@
 
 use super::credentials::{final_ms, lifetime_ms};
 use super::{certificate_advice, key_advice, node_advice, undated};
+use crate::access::binding_id;
 use crate::access::render::{self, name_of, scope_text};
 use crate::request::read_point::ViewAndTime;
 use conclave_core::access::model::TokenRecord;
@@ -16,13 +17,9 @@ use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
 use conclave_formats::values::duration;
 use conclave_formats::values::shell::options;
-use conclave_formats::values::time::UtcTime;
 use conclave_formats::values::warning_period::warning_start_ms;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// How much longer a role binding lasts after the suggested command.
-const BINDING_EXTENSION_MS: u64 = 365 * DAY_MS;
 
 /// A deadline in words.
 pub(crate) struct Advice {
@@ -102,7 +99,7 @@ impl<'a> Advisor<'a> {
             DeadlineSubject::Certificate(owner) => {
                 self.of_certificate(*owner, deadline.at_ms, detail)
             }
-            DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline.at_ms),
+            DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline, may_read_key),
             DeadlineSubject::Node(id) => {
                 let (subject, next) = node_advice::of_node(deadline.kind, *id, detail);
                 advice(subject, id, next)
@@ -118,7 +115,7 @@ impl<'a> Advisor<'a> {
             DeadlineKind::LastAdministrator => self.of_administrator(deadline, advice),
             DeadlineKind::LastManager => of_last_holder("Manager", advice),
             DeadlineKind::LastOperator => of_last_holder("Operator", advice),
-            DeadlineKind::LastApprovers => self.of_approver(deadline, advice),
+            DeadlineKind::LastApprovers => self.of_approver(deadline, advice, may_read_key),
             _ => advice,
         }
     }
@@ -142,8 +139,13 @@ impl<'a> Advisor<'a> {
         Advice { subject, next, subject_id: advice.subject_id }
     }
 
-    fn of_approver(&self, deadline: &Deadline, advice: Advice) -> Advice {
-        let scope = scope_text(self.state, &self.point.view, deadline.scope);
+    fn of_approver(
+        &self,
+        deadline: &Deadline,
+        advice: Advice,
+        may_read_key: &dyn Fn(&KeyRecord) -> bool,
+    ) -> Advice {
+        let (scope, _) = self.scope_names(deadline.scope, may_read_key);
         let subject = format!("the last approver's access in {scope} ({})", advice.subject);
         let next = match deadline.subject {
             // A longer-lasting token would have postponed the deadline, had the policy accepted it.
@@ -289,28 +291,57 @@ impl<'a> Advisor<'a> {
         )
     }
 
-    fn of_binding(&self, grant: &Grant, at_ms: u64) -> Advice {
-        let (state, view) = (self.state, &*self.point.view);
+    fn of_binding(
+        &self,
+        grant: &Grant,
+        deadline: &Deadline,
+        may_read_key: &dyn Fn(&KeyRecord) -> bool,
+    ) -> Advice {
+        let state = self.state;
         let (holder, name) = match &grant.subject {
             Subject::Principal(id) => ("principal", name_of(state, *id)),
             Subject::Group(name) => ("group", name.clone()),
         };
-        let shown = scope_text(state, view, grant.scope);
-        let until = UtcTime::from_unix_ms(at_ms.saturating_add(BINDING_EXTENSION_MS));
-        let restriction = state.binding(grant).and_then(|it| it.restriction);
+        let (shown, scope) = self.scope_names(grant.scope, may_read_key);
+
+        // The command grants the same lifetime again. If that is unknown, the reader has to choose one.
+        let binding = state.binding(grant);
+        let granted_ms = binding.as_ref().and_then(binding_id::granted_ms);
+        let lifetime_ms = granted_ms.and_then(|since_ms| deadline.at_ms.checked_sub(since_ms));
+
+        let restriction = binding.and_then(|it| it.restriction);
         let restriction = restriction.as_deref().map(render::restriction).unwrap_or_default();
         let pairs = restriction.context.iter();
         let with = [
             (holder, name.clone()),
-            ("scope", shown.clone()),
-            ("expires", until.map(|it| it.format("%Y-%m-%d")).unwrap_or_default()),
+            ("scope", scope),
+            ("expires", lifetime_ms.map_or_else(|| "DURATION".to_owned(), rounded)),
             ("only", restriction.actions.join(",")),
         ];
         let with = with
             .into_iter()
             .chain(pairs.map(|it| ("context", format!("{}={}", it.name, it.value))));
-        let next = format!("conclave role bind {}{}", grant.role, options(with));
+
+        let may_lapse = deadline.kind == DeadlineKind::RoleBinding;
+        let otherwise = if may_lapse { "  # or let it expire" } else { "" };
+        let next = format!("conclave role bind {}{}{otherwise}", grant.role, options(with));
         advice(format!("the role {} of {holder} {name} in {shown}", grant.role), &name, next)
+    }
+
+    /// Returns a scope as a sentence shows it, and as an argument of a command.
+    fn scope_names(
+        &self,
+        scope: Scope,
+        may_read_key: &dyn Fn(&KeyRecord) -> bool,
+    ) -> (String, String) {
+        let text = scope_text(self.state, &self.point.view, scope);
+        let key = if let Scope::Key(id) = scope { self.state.key(id) } else { None };
+        let Some(key) = key else { return (text.clone(), text) };
+
+        let is_readable = may_read_key(&key);
+        let name = render::key_scope_name(self.state, &self.point.view, scope);
+        let argument = crate::keys::argument::visible_key_argument(self.state, &key, is_readable);
+        (name.filter(|_| is_readable).unwrap_or(text), format!("key:{argument}"))
     }
 
     fn of_key(

@@ -1,7 +1,6 @@
 //! Says how to prevent the deadlines of a key, so that the key keeps its settings.
-//!
-//! Commands name the key by its ID, because an alias can move to another key before they are run.
 
+use crate::keys::argument::visible_key_argument;
 use crate::time::rfc3339;
 use conclave_core::health::deadlines::DeadlineKind;
 use conclave_core::keys::model::KeyRecord;
@@ -27,61 +26,59 @@ pub(super) fn next(
     is_readable: bool,
     now_ms: u64,
 ) -> String {
-    let id = key.id;
+    let name = visible_key_argument(state, key, is_readable);
     let has_expired = key.expires_at_ms.is_some_and(|at_ms| at_ms <= now_ms);
 
     match kind {
         DeadlineKind::VersionLimit => {
-            more_versions(key).unwrap_or_else(|| replacement(state, key, is_readable))
+            more_versions(key, &name).unwrap_or_else(|| replacement(state, key, is_readable))
         }
-        DeadlineKind::UsageLimit => more_uses(key),
+        DeadlineKind::UsageLimit => more_uses(key, &name),
         DeadlineKind::ObjectEnd => {
-            format!("conclave kmip reinstate {id} --remove-dates  # unless its client replaces the key")
+            format!("conclave kmip reinstate {name} --remove-dates  # unless its client replaces the key")
         }
         DeadlineKind::KeyCertificate => {
-            format!("conclave key certificate set {id} FILE  # with a renewed certificate from your CA")
+            format!("conclave key certificate set {name} FILE  # with a renewed certificate from your CA")
         }
         _ if key.has_expired_material(now_ms) => {
-            format!("aws kms import-key-material --key-id {id} ...  # with the same material")
+            format!("aws kms import-key-material --key-id {} ...  # with the same material", key.id)
         }
         _ if has_expired && key.object.is_some() => {
             "have the KMIP client rotate to a new object and revoke this one, which it can still fetch"
                 .to_owned()
         }
         _ if has_expired => replacement(state, key, is_readable),
-        _ => later_expiry(key),
+        _ => later_expiry(key, &name),
     }
 }
 
-fn more_versions(key: &KeyRecord) -> Option<String> {
+fn more_versions(key: &KeyRecord, name: &str) -> Option<String> {
     let every_ms = key.rotation.map_or(DAY_MS, |rotation| rotation.every_ms.max(1));
     let room = u32::try_from(MIN_ROTATION_ROOM_MS / every_ms).unwrap_or(u32::MAX);
     let raised = key.version_limit().saturating_mul(VERSION_LIMIT_FACTOR);
     let limit = raised.max(key.version_count().saturating_add(room)).min(MAX_VERSIONS_PER_KEY);
 
     (limit > key.version_limit())
-        .then(|| format!("conclave key update {} --max-versions {limit}", key.id))
+        .then(|| format!("conclave key update {name} --max-versions {limit}"))
 }
 
-fn more_uses(key: &KeyRecord) -> String {
-    let id = key.id;
-
+fn more_uses(key: &KeyRecord, name: &str) -> String {
     if let Some(limit) = key.usage_limit.filter(|_| key.publication().ahead_ms > 0) {
         let uses = limit.uses.saturating_mul(USAGE_LIMIT_FACTOR);
         return format!(
-            "conclave key update {id} --max-uses {uses}  # a new version would sign only after its publication time"
+            "conclave key update {name} --max-uses {uses}  # a new version would sign only after its publication time"
         );
     }
     if !key.generates_versions() {
-        return format!("conclave key import --into {id} --key-file FILE  # with new material");
+        return format!("conclave key import --into {name} --key-file FILE  # with new material");
     }
 
-    let room = more_versions(key).filter(|_| key.is_near_version_limit());
-    room.unwrap_or_else(|| format!("conclave key rotate {id}"))
+    let room = more_versions(key, name).filter(|_| key.is_near_version_limit());
+    room.unwrap_or_else(|| format!("conclave key rotate {name}"))
 }
 
 /// The owner has chosen that the key expires, so the command adds another lifetime instead of removing the date.
-fn later_expiry(key: &KeyRecord) -> String {
+fn later_expiry(key: &KeyRecord, name: &str) -> String {
     let date = key.expires_at_ms.and_then(|at_ms| {
         let lifetime_ms = at_ms.saturating_sub(key.created_at_ms);
         let later_ms = at_ms.saturating_add(lifetime_ms.min(MAX_EXTENSION_MS));
@@ -89,7 +86,7 @@ fn later_expiry(key: &KeyRecord) -> String {
     });
 
     let date = date.as_deref().unwrap_or("never");
-    format!("conclave key update {} --expires {date}  # or switch to a new key", key.id)
+    format!("conclave key update {name} --expires {date}  # or switch to a new key")
 }
 
 /// Returns the command that creates a key of the same kind in the same key ring.

@@ -24,7 +24,7 @@ pub(super) fn client_renewal(uri: &str) -> Option<String> {
 }
 
 fn renewal(holder: &str) -> String {
-    format!("conclave pki issue --dir pki{holder} --renew")
+    format!("conclave pki issue --dir pki{holder} --renew --expires same")
 }
 
 /// Returns the subject and the next step of a node's deadline. `detail` is that of its calendar entry, if known.

@@ -8,7 +8,7 @@ use conclave_service::time::timestamp;
 
 use super::approvals::Person;
 use super::command_line::{self, CommandLine};
-use super::credentials::{Credential, unix_ms};
+use super::credentials::{Credential, Term, unix_ms};
 use super::oracle::Observation;
 use super::site::{ADMINISTRATORS, MANAGERS, Site, answer, principal};
 
@@ -113,7 +113,7 @@ impl Site {
             ["role", "bind", role] => {
                 let (name, scope) =
                     (line.require("principal")?, line.take("scope").unwrap_or_default());
-                let until_ms = line.take("expires").map(|text| self.time_ms(&text)).transpose()?;
+                let until_ms = Some(self.time_ms(&format!("in {}", line.require("expires")?))?);
                 self.contract =
                     self.bind(&admin, (role, &scope), principal(&name), until_ms).await?;
             }
@@ -158,13 +158,18 @@ impl Site {
         line.require("dir")?;
         // The files of the old certificate are still in that directory.
         line.require("renew")?;
-        let days =
-            line.take("expires").map_or(Ok(365), |days| number(days.trim_end_matches('d')))?;
+        if line.require("expires")? != "same" {
+            return Err("the renewal does not keep the lifetime".to_owned());
+        }
+
+        let days_of = |term: &Term| (term.until_ms - term.since_ms) / DAY_MS;
         if let Some(name) = line.take("principal") {
+            let days = days_of(&self.credentials[name.as_str()].term);
             self.install(&name, Credential::certificate(&self.cluster, &name, days));
         } else {
             line.require("host")?;
-            self.install_node_certificate(number(&line.require("node")?)?, days);
+            let node: u32 = number(&line.require("node")?)?;
+            self.install_node_certificate(node, days_of(&self.node_certificates[&node]));
         }
         Ok(())
     }

@@ -238,7 +238,7 @@ async fn the_approver_whose_end_breaks_the_quorum_is_announced_until_a_successor
 
 #[tokio::test(start_paused = true)]
 async fn a_binding_is_listed_with_the_command_that_extends_it() {
-    let (_cluster, carol) = cluster().await;
+    let (cluster, carol) = cluster().await;
     let app = carol.colleague("app", "").await;
     carol.ring("billing").await;
     let request = v1::BindRoleRequest {
@@ -253,8 +253,14 @@ async fn a_binding_is_listed_with_the_command_that_extends_it() {
     let place = "--scope ring:default/billing";
     assert_eq!(
         item.next,
-        format!("conclave role bind Encrypter --principal app {place} --expires 2028-01-11")
+        format!(
+            "conclave role bind Encrypter --principal app {place} --expires 10d  # or let it expire"
+        )
     );
-    assert!(item.warning);
+    assert!(!item.warning);
+
+    pass_ms(&cluster, 7 * DAY_MS).await;
+    let [later] = &app.upcoming("role_binding").await[..] else { panic!() };
+    assert!(later.warning && later.next == item.next, "{later:?}");
     assert_eq!(carol.alarms().await, [""; 0]);
 }

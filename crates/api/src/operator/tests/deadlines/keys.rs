@@ -31,7 +31,7 @@ async fn the_forecast_names_the_day_on_which_a_schedule_stops() {
         pass_ms(&cluster, DAY_MS).await;
     }
     let next = carol.upcoming("version_limit").await.remove(0).next;
-    assert_eq!(next, format!("conclave key update {key} --max-versions 120"));
+    assert_eq!(next, format!("conclave key update default/{key} --max-versions 120"));
     limit_versions(&carol, &key, 120).await;
     assert!(!carol.has_alarm("versions_run_out").await);
 }
@@ -105,7 +105,7 @@ async fn a_usage_limit_is_forecast_only_for_a_key_that_refuses_at_it() {
         pass_ms(&cluster, 0).await;
         pass_ms(&cluster, DAY_MS).await;
         let [item] = &carol.upcoming("usage_limit").await[..] else { panic!("{today}") };
-        assert_eq!(item.next, format!("conclave key rotate {}", keys[0]));
+        assert_eq!(item.next, format!("conclave key rotate default/{}", keys[0]));
         assert!((13..=15).contains(&day(item.at)), "{today}: {item:?}");
         assert!(today == 9 || item.warning == (today >= 10), "{today}: {item:?}");
     }

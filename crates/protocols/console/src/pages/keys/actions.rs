@@ -8,6 +8,7 @@ use crate::response::{ConsoleResponse, ROOT};
 use crate::viewer::{Place, UserPermissions, Viewer};
 use askama::Template;
 use conclave_proto::{rpc, v1};
+use conclave_report::key::facts;
 use conclave_report::key::impact::{self, ImpactPart};
 use futures::try_join;
 
@@ -157,7 +158,10 @@ pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
         }
         None => None,
     };
-    let uses = impact.as_ref().map(impact::users);
+    let uses = impact
+        .as_ref()
+        .zip(found.as_ref())
+        .map(|(answer, key)| impact::users(answer, &facts::argument(key)));
     let impact = impact.unwrap_or_default();
 
     let stops_key = matches!(deed.code, "disable" | "delete");

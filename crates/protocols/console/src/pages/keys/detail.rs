@@ -164,7 +164,7 @@ pub(super) async fn show(visit: &ConsoleRequest, given: &str) -> PageResult {
         state: KeyStateLabel::of(&key),
         facts: listed(facts::of(&key)),
         deletion: listed(dependents.iter().filter(|_| is_live).flat_map(impact::deletion)),
-        caches: dependents.as_ref().map(impact::caches),
+        caches: dependents.as_ref().map(|answer| impact::caches(answer, &facts::argument(&key))),
         after_stop: impact::after_stop(&key),
         issued_data_keys: usage.as_ref().and_then(|usage| impact::data_keys(usage.data_keys)),
         used: time(key.last_used_at.as_ref()),

@@ -72,7 +72,8 @@ async fn the_console_finds_an_object_by_its_lost_name_and_says_how_to_move_it() 
     client.node.admin.cancel_deletion(TestCaller::of_key(old)).await.unwrap();
     let browser = Browser::signed_in(&client.node, &client.node.admin).await;
     let page = browser.complete(&format!("/keys/{old}/enable"), &[]).await;
-    page.has("has lost its name").has(&format!("kmip name move --from {new} --to {old} {NAME}"));
+    page.has("has lost its name")
+        .has(&format!("kmip name move --from default/{new} --to default/{old} {NAME}"));
 
     for order in ["", "&order=newest"] {
         browser.get(&format!("/keys?search={NAME}{order}")).await.has(old).has(new);
