@@ -66,7 +66,6 @@ def test_a_new_principal_gets_its_roles_in_the_instance(site):
     ("options", "variable", "scope", "warning"),
     [
         ("", "shop", "cluster", "CONCLAVE_INSTANCE does not limit"),
-        ("--instance=", "shop", "cluster", "--instance is empty"),
         ("--instance shop", "shop", "instance:shop", ""),
         ("--scope cluster", "shop", "cluster", ""),
         ("--instance shop --scope cluster", "", "cluster", "does not limit"),

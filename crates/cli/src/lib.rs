@@ -8,6 +8,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod access;
+mod announcements;
 mod approvals;
 mod command;
 mod command_line;

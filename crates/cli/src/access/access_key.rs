@@ -90,7 +90,7 @@ pub(super) async fn list(
     let mut keys = client.list_tokens(principal.as_deref()).await?;
     keys.retain(|key| !key.access_key_id.is_empty());
     if let Some(instance) = InstanceFilter::for_list(globals).await? {
-        keys.retain(|key| instance.is(&key.instance));
+        instance.narrow(&mut keys, |key| &key.instance);
     }
     keys.sort_by_key(|key| key.created_at.map(|at| (at.seconds, at.nanos)));
 

@@ -1,5 +1,6 @@
 //! The scope of a role binding for which the user has named none.
 
+use super::bindings::role_named;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output;
@@ -17,6 +18,10 @@ pub(super) fn for_grant(
     globals: &GlobalArgs,
 ) -> Result<String, CliError> {
     if let Some(scope) = named {
+        if scope.is_empty() {
+            let next = "name the scope; for the whole cluster, pass --scope cluster";
+            return Err(CliError::usage("--scope is empty", next));
+        }
         return Ok(scope);
     }
 
@@ -33,7 +38,7 @@ pub(super) fn for_grant(
     }
 
     let consequence = format!("the role {role} will apply in all instances");
-    Ok(match narrowing::typed_or_warn(globals, &consequence) {
+    Ok(match narrowing::for_grant(globals, &consequence)? {
         Some(instance) => format!("instance:{instance}"),
         None => CLUSTER.to_owned(),
     })
@@ -65,9 +70,12 @@ pub(super) async fn unbind(
     }
     let Some(instance) = globals.typed_instance() else {
         if globals.instance.is_some() {
-            output::warn(
-                "without --scope or --instance, only the cluster-wide binding is removed, whatever CONCLAVE_INSTANCE says",
-            );
+            let inherited = globals.inherited_instance.as_ref();
+            let despite = inherited.map(|instance| format!(", whatever {} says", instance.source));
+            output::warn(&format!(
+                "without --scope or --instance, only the cluster-wide binding is removed{}",
+                despite.unwrap_or_default()
+            ));
         }
         return Ok(vec![remove(CLUSTER.to_owned(), id).await?]);
     };
@@ -128,6 +136,5 @@ fn with_retry_id(mut error: Error, id: Uuid) -> Error {
 }
 
 fn is_cluster_only(name: &str) -> bool {
-    let is_named = |role: &Role| role.to_string().eq_ignore_ascii_case(name);
-    Role::ALL.into_iter().find(is_named).is_some_and(Role::is_cluster_only)
+    role_named(name).is_some_and(Role::is_cluster_only)
 }

@@ -8,6 +8,7 @@ use crate::io::{choice, table};
 use crate::options::narrowing::InstanceFilter;
 use clap::Args;
 use conclave_client::{Client, Error, v1};
+use conclave_core::access::roles::Role;
 use serde_json::{Value, json};
 
 /// The page size with which a whole list is read.
@@ -58,10 +59,7 @@ pub(super) async fn list(args: ListArgs, globals: &GlobalArgs, client: &Client) 
         bindings.retain(|binding| is_held_by(binding, &principal));
     }
     if let Some(group) = &args.group {
-        bindings.retain(|binding| {
-            binding.subject == *group
-                || binding.subject.strip_prefix("group:") == Some(group.as_str())
-        });
+        bindings.retain(|binding| is_of_group(binding, group));
     }
     if let Some(role) = &args.role {
         bindings.retain(|binding| binding.role == *role);
@@ -71,6 +69,7 @@ pub(super) async fn list(args: ListArgs, globals: &GlobalArgs, client: &Client) 
         && let Some(mut instance) = InstanceFilter::for_list(globals).await?
     {
         instance.retain_applicable(&mut bindings, v1::Binding::shown_scope).await;
+        instance.note_omitted();
     }
 
     let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
@@ -113,6 +112,15 @@ pub(super) fn is_held_by(binding: &v1::Binding, principal: &v1::Principal) -> bo
         Some((_, name)) => principal.name == name,
         None => false,
     }
+}
+
+/// Whether a binding names the group, which may have the prefix `group:`.
+pub(super) fn is_of_group(binding: &v1::Binding, group: &str) -> bool {
+    binding.subject == group || binding.subject.strip_prefix("group:") == Some(group)
+}
+
+pub(super) fn role_named(name: &str) -> Option<Role> {
+    Role::ALL.into_iter().find(|role| role.to_string().eq_ignore_ascii_case(name))
 }
 
 pub(super) fn binding_json(binding: &v1::Binding) -> Value {
@@ -193,7 +201,7 @@ mod tests {
 
     #[test]
     fn every_role_can_be_named() {
-        let mut all = conclave_core::access::roles::Role::ALL.map(|role| role.to_string());
+        let mut all = Role::ALL.map(|role| role.to_string());
         let mut offered = ROLES.map(str::to_owned);
         all.sort();
         offered.sort();

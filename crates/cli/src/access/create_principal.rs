@@ -98,10 +98,14 @@ pub(super) async fn run(
 }
 
 impl CreateArgs {
+    /// Whether the principal gets roles, directly or through a group.
+    pub(super) fn grants_roles(&self) -> bool {
+        !self.roles.is_empty() || !self.groups.is_empty()
+    }
+
     fn is_bare(&self) -> bool {
         let files = [&self.credentials, &self.signing_key, &self.token_out];
-        self.roles.is_empty()
-            && self.groups.is_empty()
+        !self.grants_roles()
             && self.home_ring.is_none()
             && self.jwt_sub.is_none()
             && files.iter().all(|file| file.is_none())

@@ -6,6 +6,7 @@ mod bindings;
 pub mod certificate;
 mod create_principal;
 pub(crate) mod ed25519_key_file;
+mod held_roles;
 mod home_ring;
 pub(crate) mod issuer;
 pub(crate) mod prepared_token;

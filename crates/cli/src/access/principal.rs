@@ -1,6 +1,8 @@
 //! `conclave principal …`.
 
-use super::{bindings, create_principal, ed25519_key_file, home_ring, public_credentials};
+use super::{
+    bindings, create_principal, ed25519_key_file, held_roles, home_ring, public_credentials,
+};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
@@ -150,6 +152,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     // `prepare` works without a cluster.
     let connect = || globals.client();
     let request_id = globals.request_id();
+    let shows_roles = matches!(&verb, PrincipalSubcommand::Create(args) if args.grants_roles());
     let answer = match verb {
         PrincipalSubcommand::List { group } => return list(group.as_deref(), &connect()?).await,
         PrincipalSubcommand::Home(args) => {
@@ -210,7 +213,12 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     };
     let principal = answer.principal.unwrap_or_default();
     let json = change_json!(answer, "principal": principal_json(&principal));
-    Ok(CommandOutput::new(json, principal_text(&principal)))
+
+    let mut text = principal_text(&principal);
+    if shows_roles && !globals.json() {
+        text += &held_roles::text(&principal, &connect()?).await;
+    }
+    Ok(CommandOutput::new(json, text))
 }
 
 fn credential_request(

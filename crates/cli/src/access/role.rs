@@ -3,10 +3,10 @@
 use super::bindings::{self, ROLES, binding_json, bindings_text};
 use super::{binding_scope, role_check, role_suggestion, unbind};
 use crate::globals::GlobalArgs;
-use crate::io::choice;
 use crate::io::expiry::parse_end;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::parse_label;
+use crate::io::{choice, confirm};
 use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
 use conclave_client::v1;
@@ -123,7 +123,8 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
                 };
                 client.bind_narrowed_role(request).await?
             };
-            if answer.loosened {
+            // A node of this release has announced it beforehand.
+            if answer.loosened && confirm::has_earlier_nodes(&client).await {
                 output::warn(
                     "this has replaced a binding that was narrowed further; to keep its restrictions, bind again with its --only and --context",
                 );

@@ -5,11 +5,11 @@ use std::ffi::OsStr;
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command};
 use conclave_client::v1::unbind_role_request::Subject;
-use conclave_client::{Client, v1};
+use conclave_client::{Client, Reason, v1};
 use serde_json::{Value, json};
 
-use super::binding_scope;
 use super::bindings::{ROLES, binding_json};
+use super::{binding_scope, held_roles};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
@@ -82,7 +82,15 @@ pub(super) async fn run(args: UnbindArgs, globals: &GlobalArgs, client: &Client)
     };
 
     let subject = principal.map(Subject::Principal).or(group.map(Subject::Group));
-    let answers = binding_scope::unbind(&role, subject, scope, globals, client).await?;
+    let outcome = binding_scope::unbind(&role, subject.clone(), scope, globals, client).await;
+
+    // Both "removed" and "not found" could be taken to mean that the access has ended.
+    if let Some(subject) = &subject
+        && outcome.as_ref().err().is_none_or(|error| error.reason == Reason::NotFound)
+    {
+        held_roles::warn_of_remaining(&role, &name, subject, client).await;
+    }
+    let answers = outcome?;
 
     let removed = || answers.iter().filter_map(|answer| answer.binding.as_ref());
     let sentence = |binding: &v1::Binding| {

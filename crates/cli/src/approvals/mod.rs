@@ -130,7 +130,7 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             };
             let mut found = pagination::all(page).await?;
             if let Some(instance) = InstanceFilter::for_list(globals).await? {
-                found.retain(|request| instance.is(&request.instance));
+                instance.narrow(&mut found, |request| &request.instance);
             }
 
             let requests: Vec<Value> = found.iter().map(request_json).collect();

@@ -13,7 +13,7 @@ use crate::io::input::is_stdin;
 use crate::io::output_file::is_same_file;
 
 /// The options whose file a command replaces. Token and share files are never overwritten, so they need no check.
-const OUTPUTS: [&str; 7] =
+pub(crate) const OUTPUTS: [&str; 7] =
     ["out", "ledger-out", "plain-out", "wrapped-out", "public-out", "bundle", "json"];
 
 /// The commands whose input file may be replaced, because their complete result takes its place.

@@ -79,7 +79,7 @@ pub(crate) async fn run(verb: ErasureSubcommand, globals: &GlobalArgs) -> CliRes
             let request = v1::ListErasuresRequest { limit, cursor };
             let mut page = globals.client()?.list_erasures(request).await?;
             if let Some(instance) = InstanceFilter::for_list(globals).await? {
-                page.erasures.retain(|erasure| instance.is(&erasure.instance));
+                instance.narrow(&mut page.erasures, |erasure| &erasure.instance);
             }
             Ok(render::list(&page))
         }

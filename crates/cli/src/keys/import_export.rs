@@ -8,10 +8,10 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::key_file::{self, KeyFile};
-use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{time_json, time_or_empty};
-use crate::io::{input, table, text_file};
+use crate::io::{confirm, input, overwrite, table, text_file};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::text::{InputError, find_marker};
@@ -30,6 +30,8 @@ const HEADER: &str = "`conclave-import-params-v1` line";
 const ID_CHARS: usize = 36;
 /// Number of characters per line in PEM.
 const PEM_LINE: usize = 64;
+/// An export is a use of a key rather than a change, so no node announces it.
+const EXPORT_WARNING: &str = "An exported copy cannot be recalled, and it keeps working after the key is disabled or deleted.";
 
 /// Arguments of `key import-params`.
 #[derive(Debug, Args)]
@@ -90,7 +92,7 @@ pub struct ImportArgs {
 /// Arguments of `key export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Write the key material to this file (mode 0600): raw bytes, or a private key as PKCS #8 in DER
     #[arg(long, value_name = "FILE")]
@@ -195,10 +197,19 @@ pub(super) async fn import(
     Ok(client.import_key(request).await?)
 }
 
-pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
+pub(super) async fn export(args: ExportArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let mut file = OutputFile::create(&args.out, OverwritePolicy::Replace)?;
+    let mut warnings = vec![EXPORT_WARNING.to_owned()];
+    warnings.extend(overwrite::warning(&args.out));
+
+    // A question must precede the export, which is audited and may use up an approval. A warning can wait for its success.
+    if output::can_prompt() && !globals.yes && may_be_exportable(&args.key, client).await {
+        confirm::announce(&std::mem::take(&mut warnings), false).await?;
+    }
     let answer = client.export_key(&args.key).await?;
     let material = Zeroizing::new(answer.material);
+    confirm::announce(&warnings, globals.yes).await?;
+
     file.write(&material)?;
     file.finish(OverwritePolicy::Replace)?;
     let json = json!({
@@ -215,6 +226,13 @@ pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
         ("file", args.out.display().to_string()),
     ]);
     Ok(CommandOutput::new(json, shown))
+}
+
+async fn may_be_exportable(key: &str, client: &Client) -> bool {
+    match client.get_key(key).await {
+        Ok(answer) => answer.key.is_some_and(|key| key.exportable),
+        Err(error) => error.reason == Reason::PermissionDenied,
+    }
 }
 
 fn read_wrapped(file: &Path, params: &Path) -> Result<v1::WrappedMaterial, CliError> {

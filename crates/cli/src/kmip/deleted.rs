@@ -91,7 +91,7 @@ async fn unacknowledged(
     let mut deletions = pagination::all(page).await?;
 
     if let Some(instance) = InstanceFilter::for_list(globals).await? {
-        deletions.retain(|deletion| instance.is(&deletion.instance_id));
+        instance.narrow(&mut deletions, |deletion| &deletion.instance_id);
     }
     Ok(deletions)
 }

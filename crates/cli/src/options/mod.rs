@@ -3,13 +3,16 @@
 //! Wrapper scripts pass the same global options to every command, so an option without an effect is never an error.
 
 pub(crate) mod contradiction;
+mod labels;
 pub mod modes;
 mod named_instance;
 pub(crate) mod narrowing;
+mod scope_place;
+pub(crate) mod suggestions;
 pub mod table;
-mod typed;
+pub(crate) mod typed;
 
-use crate::globals::GlobalArgs;
+use crate::globals::{GlobalArgs, InheritedInstance};
 use crate::io::output;
 use clap::ArgMatches;
 use table::OptionEffect;
@@ -19,8 +22,11 @@ use typed::TypedCommand;
 pub fn review(globals: &mut GlobalArgs, arguments: &ArgMatches) {
     let command = TypedCommand::of(arguments);
     globals.is_instance_inherited = !command.has("instance");
+    globals.inherited_instance = InheritedInstance::find();
 
-    for warning in command.ids().filter_map(|id| warning(&command, id)) {
+    for warning in
+        command.ids().filter_map(|id| warning(&command, id)).chain(labels::warnings(&command))
+    {
         output::warn(&warning);
     }
     named_instance::select(&command, globals);

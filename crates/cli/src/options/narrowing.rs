@@ -2,6 +2,8 @@
 //!
 //! `CONCLAVE_INSTANCE` never narrows such a command, because scripts that set it rely on the wider meaning.
 
+use super::scope_place::ScopePlace;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output;
 use conclave_client::{Client, Error, Reason, v1};
@@ -11,16 +13,29 @@ use uuid::Uuid;
 
 /// Returns the typed instance. If only the environment names one, warns with the `consequence` of not narrowing.
 pub(crate) fn typed_or_warn<'a>(globals: &'a GlobalArgs, consequence: &str) -> Option<&'a str> {
-    match globals.instance.as_deref()? {
+    match (globals.instance.as_deref()?, &globals.inherited_instance) {
         // This may be an unset shell variable.
-        "" => output::warn(&format!("--instance is empty: {consequence}")),
-        instance if globals.is_instance_inherited => output::warn(&format!(
-            "CONCLAVE_INSTANCE does not limit this command: {consequence}. To limit it, pass --instance {}",
+        ("", _) => output::warn(&format!("--instance is empty: {consequence}")),
+        (instance, Some(inherited)) if globals.is_instance_inherited => output::warn(&format!(
+            "{} does not limit this command: {consequence}. To limit it, pass --instance {}",
+            inherited.source,
             shell::quoted(instance)
         )),
         _ => {}
     }
     globals.typed_instance()
+}
+
+/// Like [`typed_or_warn`], but refuses an empty instance, so that an unset shell variable grants nothing on the cluster.
+pub(crate) fn for_grant<'a>(
+    globals: &'a GlobalArgs,
+    consequence: &str,
+) -> Result<Option<&'a str>, CliError> {
+    if globals.instance.as_deref() == Some("") {
+        let next = "name the instance; for the whole cluster, omit --instance";
+        return Err(CliError::usage("--instance is empty", next));
+    }
+    Ok(typed_or_warn(globals, consequence))
 }
 
 /// Selects the objects of one instance.
@@ -33,6 +48,8 @@ pub(crate) struct InstanceFilter {
     key_instances: BTreeMap<String, Option<String>>,
     /// Cleared by the first denial, since each further one would only add an audit record.
     may_read_keys: bool,
+    /// How many rows have been left out.
+    omitted: usize,
 }
 
 impl InstanceFilter {
@@ -63,7 +80,14 @@ impl InstanceFilter {
                 return Err(Error::new(Reason::NotFound, message, "conclave instance list"));
             }
         };
-        Ok(Self { id, name, client, key_instances: BTreeMap::new(), may_read_keys: true })
+        Ok(Self {
+            id,
+            name,
+            client,
+            key_instances: BTreeMap::new(),
+            may_read_keys: true,
+            omitted: 0,
+        })
     }
 
     /// Whether `instance` is the name or the ID of this instance.
@@ -73,14 +97,11 @@ impl InstanceFilter {
 
     /// Whether `scope` is this instance or lies within it.
     pub(crate) async fn contains(&mut self, scope: &str) -> bool {
-        let Some((kind, name)) = scope.split_once(':') else { return false };
-
-        match (kind.to_ascii_lowercase().as_str(), name.split_once('/')) {
-            ("instance", _) => self.is(name),
-            (_, Some((instance, _))) => self.is(instance),
-            ("key", None) if Uuid::try_parse(name).is_ok() => self.has_key(name).await,
-            // Other names are looked up in this instance.
-            _ => true,
+        match ScopePlace::of(scope) {
+            ScopePlace::NoInstance => false,
+            ScopePlace::Named(instance) => self.is(instance),
+            ScopePlace::OfKey(id) => self.has_key(id).await,
+            ScopePlace::Selected => true,
         }
     }
 
@@ -89,7 +110,28 @@ impl InstanceFilter {
         for item in std::mem::take(items) {
             if scope(&item) == "cluster" || self.contains(scope(&item)).await {
                 items.push(item);
+            } else {
+                self.omitted += 1;
             }
+        }
+    }
+
+    /// Keeps the rows of this instance, and says how many others there are.
+    pub(crate) fn narrow<T>(mut self, rows: &mut Vec<T>, instance: fn(&T) -> &str) {
+        let before = rows.len();
+        rows.retain(|row| self.is(instance(row)));
+
+        self.omitted += before - rows.len();
+        self.note_omitted();
+    }
+
+    /// Says that the list is incomplete, for a user who goes on to revoke all that it shows.
+    pub(crate) fn note_omitted(&self) {
+        let Self { omitted, name, .. } = self;
+        if *omitted > 0 {
+            output::note(&format!(
+                "note: {omitted} more outside instance {name}; to list all, omit --instance"
+            ));
         }
     }
 

@@ -4,6 +4,7 @@ mod access;
 mod command_line;
 mod crypto;
 mod deletion;
+mod earlier_nodes;
 mod fake;
 mod instances;
 mod keys;

@@ -5,8 +5,9 @@ use crate::error::ApiError;
 use crate::request::call_context::{CallContext, IdempotencyKey};
 use crate::request::node_context::NodeContext;
 use conclave_core::access;
+use conclave_core::access::restriction::Rights;
 use conclave_core::approvals::lockout::{caused_by, is_possible};
-use conclave_core::machine::command::Command;
+use conclave_core::machine::command::{BindRole, Command};
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::idempotency;
@@ -63,6 +64,35 @@ fn irreversible(state: &State<'_>, command: &Command, now_ms: u64) -> Option<Str
         Command::Approve(vote) => {
             command_description::irreversible(state, &state.approval(vote.approval)?, None, now_ms)
         }
+        Command::BindRole(bind) => lost_limits(state, bind, now_ms),
         _ => command_description::irreversible_of_command(state, command, now_ms),
     }
+}
+
+/// Describes the limits of the binding that `bind` replaces, if the new one permits more or never ends.
+fn lost_limits(state: &State<'_>, bind: &BindRole, now_ms: u64) -> Option<String> {
+    let present = state.binding(&bind.grant)?;
+    let rights = Rights { role: bind.grant.role, restriction: bind.restriction.as_deref() };
+    let mut limits = Vec::new();
+
+    let held = present.rights();
+    if let Some(restriction) = held.restriction.filter(|_| !held.includes(rights)) {
+        limits.extend(restriction.actions.as_ref().map(|actions| {
+            let names: Vec<_> = actions.iter().map(ToString::to_string).collect();
+            format!("permits only {}", names.join(", "))
+        }));
+        limits.extend(
+            restriction.context.as_ref().map(|context| format!("requires the context {context}")),
+        );
+    }
+    if bind.until_ms.is_none() && present.until_ms.is_some_and(|until_ms| until_ms > now_ms) {
+        limits.push("has an end date".to_owned());
+    }
+
+    (!limits.is_empty()).then(|| {
+        format!(
+            "This widens an existing binding, which {}. To keep a limit, state it again.",
+            limits.join(" and ")
+        )
+    })
 }

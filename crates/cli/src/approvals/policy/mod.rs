@@ -142,6 +142,7 @@ async fn list(globals: &GlobalArgs, client: &Client) -> CliResult {
     policies.extend(pagination::all(page).await?);
     if let Some(mut instance) = InstanceFilter::for_list(globals).await? {
         instance.retain_applicable(&mut policies, v1::ApprovalPolicy::shown_scope).await;
+        instance.note_omitted();
     }
 
     let listed = |policy: &v1::ApprovalPolicy| {
