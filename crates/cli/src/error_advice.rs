@@ -82,7 +82,6 @@ pub(crate) fn unsupported_name<'a>(
     let says = |problem: NameError| {
         error.reason == Reason::InvalidArgument && error.message.contains(&problem.to_string())
     };
-    let is_group_name = |name: &str| names::group_name(name).is_ok();
 
     let (typed, are_valid) = if says(NameError::Alias) {
         let scopes = command.texts("scope").into_iter().chain(command.texts("roles"));
@@ -91,15 +90,15 @@ pub(crate) fn unsupported_name<'a>(
         let keys: Vec<_> = keys.chain(scopes).map(qualified::split_key).collect();
         let are_valid = keys.iter().all(|(_, name)| names::alias(name) != Err(NameError::Alias));
         (keys, are_valid)
-    } else if says(NameError::GroupName) {
+    } else if says(NameError::RingName) {
         let ring = command.text("ring").or(command.text("home_ring"));
         let ring = ring.or(command.text("name").filter(|_| command.name.starts_with("key-ring")));
         let ring = qualified::split_ring(ring?);
-        (vec![ring], is_group_name(ring.1))
+        (vec![ring], names::ring_name(ring.1).is_ok())
     } else {
         return None;
     };
 
     let found = typed.into_iter().find_map(|(instance, name)| Some((instance?, name)));
-    found.filter(|(instance, _)| are_valid && is_group_name(instance))
+    found.filter(|(instance, _)| are_valid && names::group_name(instance).is_ok())
 }

@@ -42,7 +42,7 @@ fn only_a_valid_name_with_an_instance_is_blamed_on_the_release() {
     for (line, problem, is_blamed) in [
         ("key show shop/pay", NameError::Alias, true),
         ("role bind Reader --group all --scope key:shop/pay", NameError::Alias, true),
-        ("key list --ring shop/pay", NameError::GroupName, true),
+        ("key list --ring shop/pay", NameError::RingName, true),
         ("key show shop/p!y", NameError::Alias, false),
         ("key alias add shop/pay p!y", NameError::Alias, false),
     ] {
