@@ -75,6 +75,10 @@ async fn run_verb(
 ) -> u8 {
     options::suggestions::repeat_options(&globals, &arguments);
 
+    if globals.request_id.is_some() {
+        crate::io::expiry::warn_if_not_repeatable();
+    }
+
     // Generate the request id up front, so that the error after an interruption can include it.
     let id = globals.ensure_request_id();
 
