@@ -19,19 +19,19 @@ HALF_YEAR = {
 }
 LOCKOUT = {"administrator_expires", "policy_unsatisfiable"}
 OUTAGE = {"certificate_expired", "node_sealed"}
+SITE_DRILL = {"site_drill", "site_drill_overdue"}
+LOST_KEY = {"renewal_stuck"}
+UPGRADE = {"duplicate_names"}
 
-# These need a disaster, a bucket or an earlier release. The function that stages it also takes the suggested step.
+# These need a disaster, a bucket or a device. The function that stages it also runs the suggested command.
 ELSEWHERE = {
-    "site_drill": "tests/programs/test_sites.py::check_drill",
-    "site_drill_overdue": "tests/programs/test_sites.py::check_drill",
+    "auto_unseal_fails": "tests/programs/test_auto_unseal.py::test_the_advice_for_damaged_keys_replaces_them",
     "old_data": "tests/cluster/repair.rs::a_node_on_an_old_copy_waits_and_begins_anew_by_one_command",
     "peer_suspect": "tests/inputs/compromised_leader.rs::a_leader_that_drops_its_own_removal_is_removed",
     "restore_unconfirmed": "tests/cluster/restore.rs::no_timer_destroys_anything_until_a_restore_is_confirmed",
-    "renewal_stuck": "crates/api/src/operator/tests/seal/renewing.rs::nodes_that_have_lost_the_new_key",
     "cluster_claimed": "tests/programs/test_rehearsals.py::test_production_clears_the_claim_of_a_clone",
     "offsite_uploader_missing": "tests/programs/test_offsite_uploads.py::test_the_drill_and_the_alarms",
     "object_deleted": "tests/programs/test_kmip_deletion.py::test_deleting_an_active_object",
-    "duplicate_names": "crates/testing/integration/tests/protocols/kmip_batches/names.rs::duplicates_from_before",
 }
 
 # No command ends these: somebody repairs a host, a configuration or another service. Any command in them only reads.
@@ -40,7 +40,7 @@ MANUAL = {
     *("audit_space", "audit_space_runs_out", "audit_blocked", "audit_changed", "sink_stuck", "notices_stuck"),
     *("node_unreachable", "node_lags", "node_removed", "clock_differs", "other_history", "rehearsal"),
     *("backup_fails", "offsite_backup_fails", "offsite_retention_fails", "offsite_recipients_differ"),
-    *("erasure_fails", "erasure_overdue", "auto_unseal_fails"),
+    *("erasure_fails", "erasure_overdue"),
 }
 
 AWAITS_APPROVAL = 4

@@ -12,6 +12,7 @@ import uuid
 from pathlib import Path
 
 import pytest
+from remedies import Follower, commands
 from support import FULL, Site, listens, read, wait
 
 NODES = [1, 2, 3]
@@ -437,6 +438,24 @@ def test_an_upgrade_opens_the_files_of_the_last_release_and_no_vote_erases_them(
     assert "nodes 2, 3: not tried, because it may run an earlier release" in site.run(*mistyped, check=False).stderr
     hosts.check_restart_of_all()
     assert hosts.stored() == stored
+
+
+@pytest.mark.skipif(not FULL, reason="other tests unseal with shares after a failure")
+def test_the_advice_for_damaged_keys_replaces_them(site: Site) -> None:
+    hosts = Tokens(site)
+    follower = Follower(site)
+
+    # Only a log index follows the wrapped key, so this byte is in its tag.
+    damaged = bytearray(hosts.stored()[1])
+    damaged[-12] ^= 1
+    (site.directory / "data-2/auto-unseal").write_bytes(damaged)
+    hosts.restart(2)
+
+    alarm = follower.alarm("auto_unseal_fails")
+    follower.run(*commands(alarm["next"]), *OLD_SHARES)
+    follower.expect_cleared(alarm)
+    hosts.wait_ready()
+    hosts.check_restart_of_all()
 
 
 def has_left(hosts: Hosts, node: int, times: int = 1) -> bool:

@@ -30,6 +30,7 @@ NOT_REACHED = {
     ("kms-plugin", "instance"): "needs a request from Kubernetes",
     ("kms-plugin", "request-id"): "needs a request from Kubernetes",
     ("migrate kmip", "instance"): "needs another KMIP server",
+    ("operator drill", "request-id"): "needs a second site, as in test_remedies.py",
     ("operator accept-time", "request-id"): "needs a jump of the clock",
     ("operator accept-time", "reason"): "needs a jump of the clock",
 }
@@ -173,6 +174,7 @@ def test_an_option_that_a_mode_ignores_causes_a_warning(site):
         ("operator snapshot verify s3://bucket --identity absent --s3-region north", []),
         ("operator retire --data-dir absent --yes --s3-region north", ["the --s3 options"]),
         ("operator drill --without-site north --identity absent", ["--identity"]),
+        (f"operator drill --share-file absent --request-id {uuid.uuid4()}", ["--request-id"]),
         ("operator members add 4 --member 5f0c2a9e7b1d8c3f --witness", ["--witness"]),
         (f"key rotate --ring billing --request-id {uuid.uuid4()}", ["--request-id"]),
         ("key import --wrapped-file absent --params absent --passphrase-file absent", ["--passphrase-file"]),

@@ -3,6 +3,7 @@
 `tests/conformance` tests the behavior that all SDKs share.
 """
 
+import asyncio
 import base64
 import contextlib
 import datetime
@@ -62,6 +63,30 @@ def test_the_example_in_the_readme_runs_outside_the_checkout(kms):
     assert installed.parent.name == "site-packages" and (installed / "py.typed").exists()
     [example] = re.findall(r"```python.*?\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
     assert kms.execute(sys.executable, "-I", "-c", example).stdout == "b'attack at dawn'\n"
+
+
+@shares_cluster
+def test_confirming_first_holds_back_only_changes_with_consequences(kms):
+    client = client_of(kms)
+    careful = client.confirming_first()
+    careful.keys.create_key(alias="doomed")
+
+    async def delete_asynchronously():
+        files = {"ca_cert": kms.directory / "pki/ca.pem", "token_file": kms.directory / "admin.token"}
+        async with conclave.AsyncClient(kms.environment["CONCLAVE_ADDR"], **files) as other:
+            await other.confirming_first().keys.delete_key(key="doomed")
+
+    for delete in lambda: careful.keys.delete_key(key="doomed"), lambda: asyncio.run(delete_asynchronously()):
+        with pytest.raises(errors.PolicyInvalidError) as held:
+            delete()
+        assert "will be destroyed" in held.value.details["irreversible"] and "lockout" not in held.value.details
+        assert careful.keys.get_key(key="doomed").key.state == v1.KeyState.ENABLED
+
+    with pytest.raises(errors.PolicyInvalidError) as held:
+        careful.access.disable_principal(principal="admin")
+    assert "leaves no Administrator" in held.value.details["lockout"]
+
+    assert client.keys.delete_key(key="doomed").key.state == v1.KeyState.PENDING_DELETION
 
 
 def test_requests_name_the_sdks_version_as_the_user_agent(site):

@@ -130,6 +130,8 @@ pub(crate) async fn run(
             }
         }
     };
+
+    let _series = confirm::Series::begin();
     let (json, text) = offline(task).await?;
     let has_failed = json["failed"].as_array().is_some_and(|keys| !keys.is_empty());
     Ok(CommandOutput::new(json, text).with_code(if has_failed {

@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::BranchKeyCache;
 use crate::transport::attempt::AttemptSender;
-use crate::transport::consequences::Confirmer;
+use crate::transport::consequences::{Confirmer, Consequences};
 use crate::transport::load::Spreader;
 use crate::transport::node::NodeEndpoint;
 
@@ -95,6 +95,23 @@ impl Client {
     #[must_use]
     pub fn confirming_reason(&self, recorded: Arc<AtomicBool>) -> Client {
         Client { reason_recorded: Some(recorded), ..self.clone() }
+    }
+
+    /// Returns a client that calls `confirm` before a change that cannot be undone or locks somebody out. If the result is
+    /// `false`, the change fails with `POLICY_INVALID`. Otherwise it is sent again, with a new timeout.
+    ///
+    /// Nodes of release 0.2.0 make every change at once. The client shares the connections of this one.
+    #[must_use]
+    pub fn confirming_first<F>(
+        &self,
+        confirm: impl Fn(Consequences) -> F + Send + Sync + 'static,
+    ) -> Client
+    where
+        F: Future<Output = bool> + Send + 'static,
+    {
+        let confirmer: Arc<Confirmer> =
+            Arc::new(move |consequences| Box::pin(confirm(consequences)));
+        Client { confirmer: Some(confirmer), ..self.clone() }
     }
 
     /// Returns a client whose key uses and refused reads have this request ID in their audit records. A change has the

@@ -540,6 +540,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/UpdateKey";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/ConfigureKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfigureKey;
+impl Rpc for ConfigureKey {
+type Request = crate::v1::ConfigureKeyRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/ConfigureKey";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/SetVersionEnabled`.
 #[derive(Clone, Copy, Debug)]
 pub struct SetVersionEnabled;
@@ -844,6 +853,7 @@ rotate_key(KeyRequest) -> KeyAnswer: RotateKey;
 enable_key(KeyRequest) -> KeyAnswer: EnableKey;
 disable_key(KeyRequest) -> KeyAnswer: DisableKey;
 update_key(UpdateKeyRequest) -> KeyAnswer: UpdateKey;
+configure_key(ConfigureKeyRequest) -> KeyAnswer: ConfigureKey;
 set_version_enabled(SetVersionEnabledRequest) -> KeyAnswer: SetVersionEnabled;
 delete_key(DeleteKeyRequest) -> KeyAnswer: DeleteKey;
 replace_key(ReplaceKeyRequest) -> KeyAnswer: ReplaceKey;
@@ -2017,6 +2027,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::ClearClaimRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::ConfigureKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::ConfirmRestoreRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -2276,6 +2289,7 @@ rotate_key(KeyRequest) -> KeyAnswer: RotateKey;
 enable_key(KeyRequest) -> KeyAnswer: EnableKey;
 disable_key(KeyRequest) -> KeyAnswer: DisableKey;
 update_key(UpdateKeyRequest) -> KeyAnswer: UpdateKey;
+configure_key(ConfigureKeyRequest) -> KeyAnswer: ConfigureKey;
 set_version_enabled(SetVersionEnabledRequest) -> KeyAnswer: SetVersionEnabled;
 delete_key(DeleteKeyRequest) -> KeyAnswer: DeleteKey;
 replace_key(ReplaceKeyRequest) -> KeyAnswer: ReplaceKey;

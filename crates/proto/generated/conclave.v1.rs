@@ -734,6 +734,9 @@ pub struct Binding {
     /// such a binding; use `RevokeGrant` or `RemoveAccessPolicy`.
     #[prost(string, tag = "7")]
     pub source: ::prost::alloc::string::String,
+    /// For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty.
+    #[prost(string, tag = "8")]
+    pub scope_name: ::prost::alloc::string::String,
 }
 /// Narrows a role binding. At least one field must be set.
 #[derive(Eq, Hash)]
@@ -876,6 +879,9 @@ pub struct ListBindingsRequest {
     /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
+    /// List only the unexpired bindings of the caller and its groups, in all instances. This requires no role.
+    #[prost(bool, tag = "8")]
+    pub own: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKeyBindingsRequest {
@@ -897,6 +903,19 @@ pub struct ListBindingsAnswer {
     /// The `cursor` for the next page. Unset on the last page.
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
+    /// Set if the request had `own`. A node of an earlier release ignores that field.
+    #[prost(message, optional, tag = "8")]
+    pub caller: ::core::option::Option<CallerMembership>,
+}
+/// What decides, besides its bindings, which roles a caller has.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallerMembership {
+    /// Names of the caller's groups, including those that its JWT asserts.
+    #[prost(string, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True if the caller is suspended, so that its roles count only for approvals.
+    #[prost(bool, tag = "2")]
+    pub suspended: bool,
 }
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -913,6 +932,9 @@ pub struct CheckRoleRequest {
     /// The encryption context of the call. Empty for a call without one.
     #[prost(message, repeated, tag = "4")]
     pub context: ::prost::alloc::vec::Vec<ContextPair>,
+    /// Without a key: check the action on the call's instance, instead of on the cluster.
+    #[prost(bool, tag = "5")]
+    pub on_instance: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckRoleAnswer {
@@ -922,6 +944,9 @@ pub struct CheckRoleAnswer {
     /// A human-readable explanation of the result.
     #[prost(string, tag = "2")]
     pub because: ::prost::alloc::string::String,
+    /// Whether the action was checked on the call's instance. A node of an earlier release checks it on the cluster.
+    #[prost(bool, tag = "3")]
+    pub on_instance: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SuggestRolesRequest {
@@ -5881,13 +5906,85 @@ pub struct UpdateKeyRequest {
     #[prost(string, tag = "6")]
     pub ring: ::prost::alloc::string::String,
 }
+/// The request of `ConfigureKey`. A field that is unset, false or empty changes nothing.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConfigureKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// The new description. An empty string removes it.
+    #[prost(string, optional, tag = "3")]
+    pub description: ::core::option::Option<::prost::alloc::string::String>,
+    /// Labels to set. Other labels are unchanged.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub set_labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Names of labels to remove.
+    #[prost(string, repeated, tag = "5")]
+    pub remove_labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The key ring to move the key to.
+    #[prost(string, tag = "6")]
+    pub ring: ::prost::alloc::string::String,
+    /// Rotation period in seconds. 0 removes the schedule.
+    #[prost(uint64, optional, tag = "7")]
+    pub rotate_every_s: ::core::option::Option<u64>,
+    /// See `SetKeyPolicyRequest.windows`.
+    #[prost(message, optional, tag = "8")]
+    pub windows: ::core::option::Option<PolicyChange>,
+    /// The new limit on uses of each version.
+    #[prost(message, optional, tag = "9")]
+    pub usage_limit: ::core::option::Option<UsageLimit>,
+    /// The oldest version that can be used. It sets both minimum versions of the key's `TransitSettings`.
+    #[prost(uint32, optional, tag = "10")]
+    pub min_version: ::core::option::Option<u32>,
+    /// The new expiry time, as in `SetKeyExpiry`.
+    #[prost(message, optional, tag = "11")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Removes the expiry time.
+    #[prost(bool, tag = "12")]
+    pub never_expires: bool,
+    /// See `SetVersionLimitRequest.max_versions`.
+    #[prost(uint32, optional, tag = "13")]
+    pub max_versions: ::core::option::Option<u32>,
+    /// See `SetCacheAgeRequest.max_cache_age_s`.
+    #[prost(uint32, optional, tag = "14")]
+    pub max_cache_age_s: ::core::option::Option<u32>,
+    /// See `SetMessageFormatRequest.message_format`.
+    #[prost(uint32, optional, tag = "15")]
+    pub message_format: ::core::option::Option<u32>,
+    /// See `SetPublicationRequest.publish_ahead_s`.
+    #[prost(uint64, optional, tag = "16")]
+    pub publish_ahead_s: ::core::option::Option<u64>,
+    /// See `SetPublicationRequest.public_jwks`.
+    #[prost(bool, optional, tag = "17")]
+    pub public_jwks: ::core::option::Option<bool>,
+    /// See `SetPublicationRequest.jwt_algorithm`.
+    #[prost(string, tag = "18")]
+    pub jwt_algorithm: ::prost::alloc::string::String,
+    /// Permanently locks the key against export, as `LockKeyExport` does.
+    #[prost(bool, tag = "19")]
+    pub lock_export: bool,
+    /// Permanently gives the key the approval policy `dual-delete`, as `SetApprovalPolicy` does.
+    #[prost(bool, tag = "20")]
+    pub dual_auth: bool,
+    /// Deletes the versions below this one, as `TrimKey` does, after raising the key's minimum versions as far as necessary.
+    /// The versions are erased after the deletion windows that the key had before this call.
+    #[prost(uint32, optional, tag = "21")]
+    pub trim_below: ::core::option::Option<u32>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetKeyRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListKeysRequest {
     /// Return only keys in these states. Default: all states except Destroyed.
     #[prost(enumeration = "KeyState", repeated, tag = "1")]
@@ -5916,6 +6013,20 @@ pub struct ListKeysRequest {
     /// Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it.
     #[prost(bool, tag = "8")]
     pub duplicate_names: bool,
+    /// Return only keys that have all of these labels, with exactly these values. Release 0.2.0 ignores this field, `count`
+    /// and `scan_limit`.
+    #[prost(btree_map = "string, string", tag = "9")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Also return `total`.
+    #[prost(bool, tag = "10")]
+    pub count: bool,
+    /// About how many keys the node reads for the page, and again for `total`. Default and maximum: 5000. A caller who may
+    /// list only a part of the instance always gets the default.
+    #[prost(uint32, tag = "11")]
+    pub scan_limit: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUpcomingRequest {
@@ -5943,6 +6054,13 @@ pub struct ListKeysAnswer {
     /// Log index of the change, or of the state that was read.
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
+    /// With `count`, the number of keys on all pages together, including those before `cursor`.
+    #[prost(uint64, tag = "4")]
+    pub total: u64,
+    /// True if counting has stopped at `scan_limit`, so that more than `total` keys may match. The total of a whole instance
+    /// is always exact if `states` is the only filter.
+    #[prost(bool, tag = "5")]
+    pub total_is_lower_bound: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyAnswer {
@@ -6766,7 +6884,8 @@ pub mod keys_client {
     ///
     /// A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`)
     /// selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata
-    /// is set, the ID of a key in another instance is not found.
+    /// is set, the ID of a key in another instance is not found. A key, an alias or a key ring can also be given as
+    /// `INSTANCE/NAME`, which overrides the metadata.
     #[derive(Debug, Clone)]
     pub struct KeysClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7148,6 +7267,29 @@ pub mod keys_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Keys", "UpdateKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Changes any combination of a key's settings. All changes take effect or none does, and they share one approval request.
+        /// Each change requires the action and the approvals of the call that makes it alone, and has that call's audit record.
+        pub async fn configure_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ConfigureKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/ConfigureKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "ConfigureKey"));
             self.inner.unary(req, path, codec).await
         }
         /// Enables or disables one key version. An enabled version is usable only if its key is usable. Enabling a version
@@ -7970,6 +8112,12 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::UpdateKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes any combination of a key's settings. All changes take effect or none does, and they share one approval request.
+        /// Each change requires the action and the approvals of the call that makes it alone, and has that call's audit record.
+        async fn configure_key(
+            &self,
+            request: tonic::Request<super::ConfigureKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Enables or disables one key version. An enabled version is usable only if its key is usable. Enabling a version
         /// requires the action `EnableKey` instead of `DisableKey`.
         async fn set_version_enabled(
@@ -8167,7 +8315,8 @@ pub mod keys_server {
     ///
     /// A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`)
     /// selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata
-    /// is set, the ID of a key in another instance is not found.
+    /// is set, the ID of a key in another instance is not found. A key, an alias or a key ring can also be given as
+    /// `INSTANCE/NAME`, which overrides the metadata.
     #[derive(Debug)]
     pub struct KeysServer<T> {
         inner: Arc<T>,
@@ -8796,6 +8945,49 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UpdateKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/ConfigureKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfigureKeySvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::ConfigureKeyRequest>
+                    for ConfigureKeySvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ConfigureKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::configure_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfigureKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12673,6 +12865,9 @@ pub struct SignJwtAnswer {
     /// The header parameter `alg`, such as "ES256".
     #[prost(string, tag = "4")]
     pub algorithm: ::prost::alloc::string::String,
+    /// Likely mistakes in the claims, such as an `exp` in milliseconds. The claims were signed as given.
+    #[prost(string, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -17147,7 +17342,8 @@ pub struct Deadline {
     /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
     /// "node_certificate", "ca_certificate", "kmip_certificate",
     /// "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
-    /// "audit_space", "key_certificate" and "object_end". Later releases may add kinds.
+    /// "audit_space", "key_certificate", "object_end", "last_manager" and "last_operator".
+    /// Later releases may add kinds.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// What it is, for people, such as "the key orders".
@@ -20851,6 +21047,9 @@ pub struct ApprovalPolicy {
     /// the policy must have accepted both. Set only in list responses.
     #[prost(uint32, tag = "8")]
     pub missing_approvers: u32,
+    /// For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty.
+    #[prost(string, tag = "9")]
+    pub scope_name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalPoliciesRequest {}
@@ -22699,6 +22898,9 @@ pub struct ListAuditRequest {
     /// Return only records with this `request_id` or `correlation_id`.
     #[prost(string, tag = "10")]
     pub request: ::prost::alloc::string::String,
+    /// Return only records with this outcome. It requires feature level 15.
+    #[prost(enumeration = "AuditVerdict", tag = "11")]
+    pub verdict: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListAuditAnswer {
@@ -22718,9 +22920,13 @@ pub struct ListAuditAnswer {
     /// IDs of the nodes with damaged records. Damaged records are omitted.
     #[prost(uint32, repeated, tag = "5")]
     pub damaged_nodes: ::prost::alloc::vec::Vec<u32>,
-    /// True if the search had `credential`, `subject` or `request`. A node of an earlier release ignores these fields.
+    /// True if the search had `credential`, `subject`, `request` or `verdict`. A node of an earlier release ignores these
+    /// fields.
     #[prost(bool, tag = "6")]
     pub filtered_by_call: bool,
+    /// True if the search had `verdict`. A node of an earlier release ignores that field.
+    #[prost(bool, tag = "7")]
+    pub filtered_by_verdict: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]

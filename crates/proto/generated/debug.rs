@@ -422,6 +422,7 @@ impl ::core::fmt::Debug for SignJwtAnswer {
             .field("key_id", &self.r#key_id)
             .field("version", &self.r#version)
             .field("algorithm", &self.r#algorithm)
+            .field("warnings", &self.r#warnings)
             .finish_non_exhaustive()
     }
 }

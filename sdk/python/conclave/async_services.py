@@ -67,6 +67,7 @@ class Keys:
         self.enable_key = threads.wrap(service.enable_key)
         self.disable_key = threads.wrap(service.disable_key)
         self.update_key = threads.wrap(service.update_key)
+        self.configure_key = threads.wrap(service.configure_key)
         self.set_version_enabled = threads.wrap(service.set_version_enabled)
         self.delete_key = threads.wrap(service.delete_key)
         self.replace_key = threads.wrap(service.replace_key)

@@ -136,17 +136,17 @@ class Access(Service):
         """Removes a role binding."""
         return self._call("Access/UnbindRole", Effect.CHANGE, v1.UnbindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope), v1.BindingAnswer)
 
-    def list_bindings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+    def list_bindings(self, *, limit: int = 0, cursor: int | None = None, own: bool = False) -> v1.ListBindingsAnswer:
         """Lists all role bindings of the cluster."""
-        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor), v1.ListBindingsAnswer)
+        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor, own=own), v1.ListBindingsAnswer)
 
     def list_key_bindings(self, *, key: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
         """Lists the role bindings that apply to a key: those on the key, its key ring, its instance and the cluster. It omits the bindings of scopes in which the caller lacks the action `ListAccess`."""
         return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
 
-    def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None) -> v1.CheckRoleAnswer:
+    def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None, on_instance: bool = False) -> v1.CheckRoleAnswer:
         """Checks whether a principal's roles permit an action."""
-        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or []), v1.CheckRoleAnswer)
+        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or [], on_instance=on_instance), v1.CheckRoleAnswer)
 
     def create_grant(self, *, request_id: str = "", key: str = "", text: str = "", allowance: v1.Allowance | None = None, retiring_principal: str = "", grantee_may_retire: bool = False, name: str = "") -> v1.AccessDocumentAnswer:
         """Creates a grant, as in AWS KMS. A grant is a narrowed role binding on one key. It does not replace the grantee's other bindings."""
@@ -182,7 +182,7 @@ class Access(Service):
 
 
 class Keys(Service):
-    """Creates keys and manages their lifecycle. Every mutation accepts an optional `request_id` (a UUID) as an idempotency key. A retry with the same ID and body returns the original response; the same ID with a different body is rejected. A request without an ID runs once, but cannot be retried safely. The credential, the role and the node's seal are checked first: if a retry fails one of these checks or is rejected as too old, the error does not tell whether the original request took effect. A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`) selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata is set, the ID of a key in another instance is not found."""
+    """Creates keys and manages their lifecycle. Every mutation accepts an optional `request_id` (a UUID) as an idempotency key. A retry with the same ID and body returns the original response; the same ID with a different body is rejected. A request without an ID runs once, but cannot be retried safely. The credential, the role and the node's seal are checked first: if a retry fails one of these checks or is rejected as too old, the error does not tell whether the original request took effect. A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`) selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata is set, the ID of a key in another instance is not found. A key, an alias or a key ring can also be given as `INSTANCE/NAME`, which overrides the metadata."""
 
     def create_key(self, *, request_id: str = "", alias: str = "", algorithm: str = "", description: str = "", labels: dict[str, str] | None = None, ring: str = "", expires_at: datetime.datetime | None = None, rotate_every_s: int = 0, exportable: bool = False, options: v1.KeyOptions | None = None) -> v1.KeyAnswer:
         """Creates a key with generated key material."""
@@ -212,9 +212,9 @@ class Keys(Service):
         """Returns a key's metadata, without key material."""
         return self._call("Keys/GetKey", Effect.NONE, v1.GetKeyRequest(key=key), v1.KeyAnswer)
 
-    def list_keys(self, *, states: list[v1.KeyState] | None = None, limit: int = 0, cursor: str = "", ring: str = "", search: str = "", text: str = "", order: v1.KeyOrder = v1.KeyOrder.default(), duplicate_names: bool = False) -> v1.ListKeysAnswer:
+    def list_keys(self, *, states: list[v1.KeyState] | None = None, limit: int = 0, cursor: str = "", ring: str = "", search: str = "", text: str = "", order: v1.KeyOrder = v1.KeyOrder.default(), duplicate_names: bool = False, labels: dict[str, str] | None = None, count: bool = False, scan_limit: int = 0) -> v1.ListKeysAnswer:
         """Lists the keys of an instance."""
-        return self._call("Keys/ListKeys", Effect.NONE, v1.ListKeysRequest(states=states or [], limit=limit, cursor=cursor, ring=ring, search=search, text=text, order=order, duplicate_names=duplicate_names), v1.ListKeysAnswer)
+        return self._call("Keys/ListKeys", Effect.NONE, v1.ListKeysRequest(states=states or [], limit=limit, cursor=cursor, ring=ring, search=search, text=text, order=order, duplicate_names=duplicate_names, labels=labels or {}, count=count, scan_limit=scan_limit), v1.ListKeysAnswer)
 
     def list_upcoming(self, *, limit: int = 0) -> v1.ListUpcomingAnswer:
         """Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first. It returns only keys on which the caller has the action `ListKeys`. Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see."""
@@ -235,6 +235,10 @@ class Keys(Service):
     def update_key(self, *, request_id: str = "", key: str = "", description: str | None = None, set_labels: dict[str, str] | None = None, remove_labels: list[str] | None = None, ring: str = "") -> v1.KeyAnswer:
         """Changes a key's description, labels or key ring."""
         return self._call("Keys/UpdateKey", Effect.CHANGE, v1.UpdateKeyRequest(request_id=request_id, key=key, description=description, set_labels=set_labels or {}, remove_labels=remove_labels or [], ring=ring), v1.KeyAnswer)
+
+    def configure_key(self, *, request_id: str = "", key: str = "", description: str | None = None, set_labels: dict[str, str] | None = None, remove_labels: list[str] | None = None, ring: str = "", rotate_every_s: int | None = None, windows: v1.PolicyChange | None = None, usage_limit: v1.UsageLimit | None = None, min_version: int | None = None, expires_at: datetime.datetime | None = None, never_expires: bool = False, max_versions: int | None = None, max_cache_age_s: int | None = None, message_format: int | None = None, publish_ahead_s: int | None = None, public_jwks: bool | None = None, jwt_algorithm: str = "", lock_export: bool = False, dual_auth: bool = False, trim_below: int | None = None) -> v1.KeyAnswer:
+        """Changes any combination of a key's settings. All changes take effect or none does, and they share one approval request. Each change requires the action and the approvals of the call that makes it alone, and has that call's audit record."""
+        return self._call("Keys/ConfigureKey", Effect.CHANGE, v1.ConfigureKeyRequest(request_id=request_id, key=key, description=description, set_labels=set_labels or {}, remove_labels=remove_labels or [], ring=ring, rotate_every_s=rotate_every_s, windows=windows, usage_limit=usage_limit, min_version=min_version, expires_at=expires_at, never_expires=never_expires, max_versions=max_versions, max_cache_age_s=max_cache_age_s, message_format=message_format, publish_ahead_s=publish_ahead_s, public_jwks=public_jwks, jwt_algorithm=jwt_algorithm, lock_export=lock_export, dual_auth=dual_auth, trim_below=trim_below), v1.KeyAnswer)
 
     def set_version_enabled(self, *, request_id: str = "", key: str = "", version: int = 0, enabled: bool = False) -> v1.KeyAnswer:
         """Enables or disables one key version. An enabled version is usable only if its key is usable. Enabling a version requires the action `EnableKey` instead of `DisableKey`."""
@@ -776,9 +780,9 @@ class Approvals(Service):
 class Audit(Service):
     """Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use records cover the data-plane calls on each node."""
 
-    def list_audit(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None, principal: str = "", key: str = "", action: str = "", limit: int = 0, anchors: bool = False, credential: str = "", subject: str = "", request: str = "") -> v1.ListAuditAnswer:
+    def list_audit(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None, principal: str = "", key: str = "", action: str = "", limit: int = 0, anchors: bool = False, credential: str = "", subject: str = "", request: str = "", verdict: v1.AuditVerdict = v1.AuditVerdict.default()) -> v1.ListAuditAnswer:
         """Searches the audit log, newest records first. The responding node also collects the records of the other nodes."""
-        return self._call("Audit/ListAudit", Effect.NONE, v1.ListAuditRequest(from_=from_, before=before, principal=principal, key=key, action=action, limit=limit, anchors=anchors, credential=credential, subject=subject, request=request), v1.ListAuditAnswer)
+        return self._call("Audit/ListAudit", Effect.NONE, v1.ListAuditRequest(from_=from_, before=before, principal=principal, key=key, action=action, limit=limit, anchors=anchors, credential=credential, subject=subject, request=request, verdict=verdict), v1.ListAuditAnswer)
 
     def read_audit(self, *, filter: v1.ListAuditRequest | None = None, after: builtins.bytes = b"", only_new: bool = False) -> v1.ReadAuditAnswer:
         """Reads records in batches, in the order in which they were written. Use it to follow or export the audit log."""

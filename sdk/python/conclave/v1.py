@@ -743,6 +743,8 @@ class Binding:
     """Limits the binding to some actions of the role, or to some encryption contexts. Unset if the binding permits the whole role."""
     source: str = ""
     """`aws-grant:ID` or `aws-policy:ID` if the binding belongs to a grant or an access policy. `UnbindRole` never removes such a binding; use `RevokeGrant` or `RemoveAccessPolicy`."""
+    scope_name: str = ""
+    """For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -833,6 +835,8 @@ class ListBindingsRequest:
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
+    own: bool = False
+    """List only the unexpired bindings of the caller and its groups, in all instances. This requires no role."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -851,6 +855,18 @@ class ListBindingsAnswer:
     """One page of role bindings."""
     next_cursor: int | None = None
     """The `cursor` for the next page. Unset on the last page."""
+    caller: CallerMembership | None = None
+    """Set if the request had `own`. A node of an earlier release ignores that field."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CallerMembership:
+    """What decides, besides its bindings, which roles a caller has."""
+
+    groups: list[str] = dataclasses.field(default_factory=list)
+    """Names of the caller's groups, including those that its JWT asserts."""
+    suspended: bool = False
+    """True if the caller is suspended, so that its roles count only for approvals."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -863,6 +879,8 @@ class CheckRoleRequest:
     """Optional key ID or alias."""
     context: list[ContextPair] = dataclasses.field(default_factory=list)
     """The encryption context of the call. Empty for a call without one."""
+    on_instance: bool = False
+    """Without a key: check the action on the call's instance, instead of on the cluster."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -871,6 +889,8 @@ class CheckRoleAnswer:
     """True if one of the principal's role bindings permits the action."""
     because: str = ""
     """A human-readable explanation of the result."""
+    on_instance: bool = False
+    """Whether the action was checked on the call's instance. A node of an earlier release checks it on the cluster."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2003,6 +2023,54 @@ class UpdateKeyRequest:
 
 
 @dataclasses.dataclass(kw_only=True)
+class ConfigureKeyRequest:
+    """The request of `ConfigureKey`. A field that is unset, false or empty changes nothing."""
+
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID (UUID) or alias."""
+    description: str | None = None
+    """The new description. An empty string removes it."""
+    set_labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Labels to set. Other labels are unchanged."""
+    remove_labels: list[str] = dataclasses.field(default_factory=list)
+    """Names of labels to remove."""
+    ring: str = ""
+    """The key ring to move the key to."""
+    rotate_every_s: int | None = None
+    """Rotation period in seconds. 0 removes the schedule."""
+    windows: PolicyChange | None = None
+    """See `SetKeyPolicyRequest.windows`."""
+    usage_limit: UsageLimit | None = None
+    """The new limit on uses of each version."""
+    min_version: int | None = None
+    """The oldest version that can be used. It sets both minimum versions of the key's `TransitSettings`."""
+    expires_at: datetime.datetime | None = None
+    """The new expiry time, as in `SetKeyExpiry`."""
+    never_expires: bool = False
+    """Removes the expiry time."""
+    max_versions: int | None = None
+    """See `SetVersionLimitRequest.max_versions`."""
+    max_cache_age_s: int | None = None
+    """See `SetCacheAgeRequest.max_cache_age_s`."""
+    message_format: int | None = None
+    """See `SetMessageFormatRequest.message_format`."""
+    publish_ahead_s: int | None = None
+    """See `SetPublicationRequest.publish_ahead_s`."""
+    public_jwks: bool | None = None
+    """See `SetPublicationRequest.public_jwks`."""
+    jwt_algorithm: str = ""
+    """See `SetPublicationRequest.jwt_algorithm`."""
+    lock_export: bool = False
+    """Permanently locks the key against export, as `LockKeyExport` does."""
+    dual_auth: bool = False
+    """Permanently gives the key the approval policy `dual-delete`, as `SetApprovalPolicy` does."""
+    trim_below: int | None = None
+    """Deletes the versions below this one, as `TrimKey` does, after raising the key's minimum versions as far as necessary. The versions are erased after the deletion windows that the key had before this call."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class GetKeyRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
@@ -2026,6 +2094,12 @@ class ListKeysRequest:
     """The order in which keys are returned."""
     duplicate_names: bool = False
     """Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it."""
+    labels: dict[str, str] = dataclasses.field(default_factory=dict)
+    """Return only keys that have all of these labels, with exactly these values. Release 0.2.0 ignores this field, `count` and `scan_limit`."""
+    count: bool = False
+    """Also return `total`."""
+    scan_limit: int = 0
+    """About how many keys the node reads for the page, and again for `total`. Default and maximum: 5000. A caller who may list only a part of the instance always gets the default."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2050,6 +2124,10 @@ class ListKeysAnswer:
     """The `cursor` for the next page. Empty on the last page."""
     log_index: int = 0
     """Log index of the change, or of the state that was read."""
+    total: int = 0
+    """With `count`, the number of keys on all pages together, including those before `cursor`."""
+    total_is_lower_bound: bool = False
+    """True if counting has stopped at `scan_limit`, so that more than `total` keys may match. The total of a whole instance is always exact if `states` is the only filter."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3031,6 +3109,8 @@ class SignJwtAnswer:
     """The key version that signed the token."""
     algorithm: str = ""
     """The header parameter `alg`, such as \"ES256\"."""
+    warnings: list[str] = dataclasses.field(default_factory=list)
+    """Likely mistakes in the claims, such as an `exp` in milliseconds. The claims were signed as given."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4261,7 +4341,7 @@ class Deadline:
     at: datetime.datetime | None = None
     """When the item expires or runs out."""
     kind: str = ""
-    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\", \"key_certificate\" and \"object_end\". Later releases may add kinds."""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\", \"key_certificate\", \"object_end\", \"last_manager\" and \"last_operator\". Later releases may add kinds."""
     subject: str = ""
     """What it is, for people, such as \"the key orders\"."""
     next: str = ""
@@ -4743,6 +4823,8 @@ class ApprovalPolicy:
     """Whether approvals must be signed."""
     missing_approvers: int = 0
     """How many approvers are lacking before the policy can be met. An approver needs the role and a valid credential, and the policy must have accepted both. Set only in list responses."""
+    scope_name: str = ""
+    """For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5136,6 +5218,8 @@ class ListAuditRequest:
     """Return only records of calls whose JWT had this `sub` claim."""
     request: str = ""
     """Return only records with this `request_id` or `correlation_id`."""
+    verdict: AuditVerdict = AuditVerdict.default()
+    """Return only records with this outcome. It requires feature level 15."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5151,7 +5235,9 @@ class ListAuditAnswer:
     damaged_nodes: list[int] = dataclasses.field(default_factory=list)
     """IDs of the nodes with damaged records. Damaged records are omitted."""
     filtered_by_call: bool = False
-    """True if the search had `credential`, `subject` or `request`. A node of an earlier release ignores these fields."""
+    """True if the search had `credential`, `subject`, `request` or `verdict`. A node of an earlier release ignores these fields."""
+    filtered_by_verdict: bool = False
+    """True if the search had `verdict`. A node of an earlier release ignores that field."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -15,7 +15,7 @@ use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::{table, text_file};
 
 const NOT_PREPARED: &str = "this is not a file of public credentials";
-const PASS_PREPARED: &str = "pass the file that conclave principal prepare wrote with --out";
+const PASS_PREPARED: &str = "pass the file that `conclave principal prepare` wrote with --out";
 
 /// Arguments of `principal prepare`.
 #[derive(Debug, Args)]

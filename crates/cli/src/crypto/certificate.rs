@@ -18,7 +18,7 @@ use crate::io::output::{CliResult, CommandOutput};
 #[command(group = ArgGroup::new("names").required(true).multiple(true).args(["subject", "san", "template"]))]
 #[command(override_usage = "conclave key csr [OPTIONS] <KEY>")]
 pub struct CsrArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Subject, such as 'CN=shop.example.org,O=Example' or '/O=Example/CN=shop.example.org'
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -41,7 +41,7 @@ pub struct CsrArgs {
 /// Arguments of `key certificate show`.
 #[derive(Debug, Args)]
 pub struct ShowArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Key version [default: the newest version, unless it is still being published]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

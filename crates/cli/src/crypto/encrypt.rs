@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 /// Arguments of `encrypt`.
 #[derive(Debug, Args)]
 pub struct EncryptArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// File to encrypt; omit it or use `-` for stdin
     file: Option<PathBuf>,

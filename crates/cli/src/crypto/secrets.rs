@@ -21,7 +21,7 @@ use crate::io::{choice, input, table};
 /// Arguments of `decapsulate` and `shared-secret`, and the first ones of `decrypt-asymmetric`.
 #[derive(Debug, Args)]
 pub struct SecretArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// File from the other party: the ciphertext or, for `shared-secret`, the public key. It may be in base64 or hex.
     /// Omit it or use `-` for stdin
@@ -50,7 +50,7 @@ pub struct DecryptAsymmetricArgs {
 /// Arguments of `encapsulate`.
 #[derive(Debug, Args)]
 pub struct EncapsulateArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// Write the shared secret to this file (raw bytes, mode 0600); without this option it is discarded
     #[arg(long, value_name = "FILE")]

@@ -21,7 +21,7 @@ use crate::io::value_formats::text_json;
 /// Arguments of `mac`, and the first ones of `sign`.
 #[derive(Debug, Args)]
 pub struct MacArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// File with the message; omit it or use `-` for stdin
     file: Option<PathBuf>,

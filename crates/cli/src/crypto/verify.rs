@@ -28,7 +28,7 @@ const FOREIGN_SIGNATURES: [(&str, &str, &str); 3] = [
 /// Arguments of `verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Key ID (UUID) or alias
+    /// Key alias, INSTANCE/ALIAS or ID (UUID)
     key: String,
     /// File with the signature or MAC, as the text that `sign` or `mac` printed, or as raw bytes, base64 or hex. An
     /// ECDSA signature may be in DER or JWS form

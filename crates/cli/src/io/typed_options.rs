@@ -9,7 +9,6 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use conclave_formats::text::redact;
 use conclave_formats::values::shell;
-use uuid::Uuid;
 
 const PROGRAM: &str = "conclave ";
 
@@ -23,7 +22,7 @@ const RUN_BY_OTHERS: [&str; 5] =
     ["approval approve", "audit list", "operator unseal", "policy accept", "principal resume"];
 
 /// Says whether a command, given as the text after the program's name, uses the global option with this long name.
-pub(crate) type UsesOption = fn(command: &str, option: &str) -> bool;
+pub(crate) type UsesOption = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 
 static TYPED: OnceLock<TypedOptions> = OnceLock::new();
 
@@ -92,7 +91,11 @@ impl TypedOptions {
     }
 
     fn keeps(&self, command: &str, option: &str, is_for_user: bool) -> bool {
-        let has = |name: &str| command.contains(&format!(" --{name}"));
+        let has = |name: &str| {
+            command
+                .split([' ', '=', ',', '.', ')'])
+                .any(|word| word.strip_prefix("--") == Some(name))
+        };
         if has(option) || !(self.uses)(command, option) {
             return false;
         }
@@ -101,16 +104,7 @@ impl TypedOptions {
             let is_for_others = RUN_BY_OTHERS.iter().any(|other| command.starts_with(other));
             return is_for_user && !is_for_others && !CREDENTIALS.into_iter().any(has);
         }
-
-        // An ID or `INSTANCE/NAME` says the place itself, and that may be another instance. However, an ID does not
-        // override the instance of the environment.
-        let variable = std::env::var_os(conclave_client::environment::INSTANCE);
-        let finds_any_id = variable.is_none_or(|instance| instance.is_empty());
-        let is_complete = |word: &str| {
-            let is_id = Uuid::try_parse(word.trim_start_matches("key:")).is_ok();
-            word.contains('/') || (is_id && finds_any_id)
-        };
-        option != "instance" || !command.split(' ').any(is_complete)
+        true
     }
 }
 
@@ -136,16 +130,37 @@ fn command_starts(text: &str) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::Args;
+
+    /// The options that concern one run only.
+    const NOT_REPEATED: [&str; 5] = ["output", "request-id", "reason", "timeout", "yes"];
+
+    #[test]
+    fn every_global_option_is_repeated_or_deliberately_left_out() {
+        let program = crate::globals::GlobalArgs::augment_args(clap::Command::new("conclave"));
+        let mut defined: Vec<_> = program.get_arguments().filter_map(clap::Arg::get_long).collect();
+        let mut listed = [&CLUSTER[..], &CREDENTIALS, &["instance"], &NOT_REPEATED].concat();
+
+        defined.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(defined, listed);
+    }
 
     #[test]
     fn options_are_added_only_where_they_keep_the_meaning() {
         let values = vec![("instance", "shop".to_owned()), ("token-file", "my token".to_owned())];
-        let typed = TypedOptions { values, uses: |command, _| !command.starts_with("manual") };
+        let typed =
+            TypedOptions { values, uses: Box::new(|command, _| !command.starts_with("manual")) };
 
         for (advice, options) in [
             ("the key's off: conclave@ key enable pay", " --instance shop --token-file 'my token'"),
-            ("conclave@ key enable a/b && conclave@ key show a/b", " --token-file 'my token'"),
+            (
+                "conclave@ key enable a && conclave@ key show a",
+                " --instance shop --token-file 'my token'",
+            ),
             ("conclave@ key list --instance other", " --token-file 'my token'"),
+            ("conclave@ key list --instance=other", " --token-file 'my token'"),
+            ("conclave@ key list --token-file-x", " --instance shop --token-file 'my token'"),
             ("conclave@ audit list --key pay", " --instance shop"),
             ("conclave@ key list --client-cert c", " --instance shop"),
             (r#"the name "conclave status", or 'it'\''s conclave status'"#, ""),

@@ -19,7 +19,7 @@ use crate::io::output::CliResult;
 pub enum CertificateSubcommand {
     /// Store a certificate chain with the key version that it certifies
     Set {
-        /// Key ID (UUID) or alias
+        /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
         /// File with the certificates as PEM, in any order, or with one as DER; omit it or use `-` for stdin
         file: Option<PathBuf>,
@@ -31,7 +31,7 @@ pub enum CertificateSubcommand {
     Show(ShowArgs),
     /// Remove the certificate chain of a key version; this does not revoke the certificate
     Remove {
-        /// Key ID (UUID) or alias
+        /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
         /// Key version
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

@@ -1,12 +1,12 @@
 //! Warns if an argument names a target outside the instance of a typed `--instance`. The argument takes precedence.
 
 use super::narrowing::InstanceFilter;
+use super::scope_place::ScopePlace;
 use super::table::{self, OptionEffect};
 use super::typed::TypedCommand;
 use crate::globals::GlobalArgs;
 use crate::io::output;
 use clap::ArgMatches;
-use uuid::Uuid;
 
 /// Checks the scope, key, instance or approval request that the command line names.
 pub(crate) async fn check_arguments(globals: &GlobalArgs, arguments: &ArgMatches) {
@@ -64,12 +64,5 @@ async fn target(command: &TypedCommand<'_>, globals: &GlobalArgs) -> Option<Stri
 
 /// Whether the text alone shows that `scope` is within `instance`, which saves a call.
 fn is_plainly_within(scope: &str, instance: &str) -> bool {
-    match scope.split_once(':') {
-        Some(("instance", name)) => name == instance,
-        Some(("key" | "ring", name)) => match name.split_once('/') {
-            Some((named, _)) => named == instance,
-            None => Uuid::try_parse(name).is_err(),
-        },
-        _ => false,
-    }
+    [ScopePlace::Selected, ScopePlace::Named(instance)].contains(&ScopePlace::of(scope))
 }

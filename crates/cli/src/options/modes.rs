@@ -100,6 +100,12 @@ pub const MODES: &[Mode] = &[
         explanation: "without --bucket: no off-site backup is restored",
     },
     Mode {
+        commands: &["operator drill"],
+        condition: Without(&["without_site", "bucket"]),
+        ignored: &["request_id"],
+        explanation: "when a share signs the request",
+    },
+    Mode {
         commands: &["operator members add"],
         condition: With(&["member"]),
         ignored: &["witness"],

@@ -3,12 +3,12 @@
 //! The node resolves such a name by itself. However, many commands go on to use the IDs that they have found, and an ID
 //! is not found while another instance is selected.
 
+use super::scope_place::can_name_instance;
 use super::table::{self, OptionEffect};
 use super::typed::TypedCommand;
 use crate::globals::GlobalArgs;
 use crate::io::output;
-use conclave_formats::names::{self, qualified};
-use uuid::Uuid;
+use conclave_formats::names::qualified;
 
 /// Selects the instance in the name of the command's target, if that name has one.
 pub(super) fn select(command: &TypedCommand<'_>, globals: &mut GlobalArgs) {
@@ -17,14 +17,10 @@ pub(super) fn select(command: &TypedCommand<'_>, globals: &mut GlobalArgs) {
     }
     let Some(named) = instance_of_target(command) else { return };
 
-    if globals.instance.as_deref().is_some_and(|selected| selected != named) {
-        if let Some(typed) = globals.typed_instance() {
-            output::warn(&format!(
-                "--instance {typed} has no effect: the arguments name the instance {named}"
-            ));
-        }
-        // Suggested commands then repeat the instance. Without it, an alias in them would mean another key.
-        globals.is_instance_inherited = false;
+    if let Some(typed) = globals.typed_instance().filter(|typed| *typed != named) {
+        output::warn(&format!(
+            "--instance {typed} has no effect: the arguments name the instance {named}"
+        ));
     }
     globals.instance = Some(named.to_owned());
 }
@@ -37,5 +33,5 @@ fn instance_of_target<'a>(command: &TypedCommand<'a>) -> Option<&'a str> {
     let of_new_key = || of_key("alias").flatten().or_else(of_ring);
 
     let named = of_key("key").or_else(|| of_key("into")).unwrap_or_else(of_new_key);
-    named.filter(|text| names::group_name(text).is_ok() || Uuid::try_parse(text).is_ok())
+    named.filter(|text| can_name_instance(text))
 }

@@ -49,22 +49,13 @@ pub fn effect(command: &str, option: &str) -> Option<OptionEffect> {
     }
 }
 
-/// Whether the suggested command at the start of `line`, such as `key show orders`, needs the user's global option.
-pub(crate) fn is_needed_by(line: &str, option: &str) -> bool {
+/// Returns the command with which `line` begins, such as `key show` for `key show orders`.
+pub(super) fn command_at_start(line: &str) -> Option<&'static str> {
     let continues_word = |letter: char| letter.is_alphanumeric() || letter == '-';
     let starts_line = |command: &&str| {
         line.strip_prefix(*command).is_some_and(|rest| !rest.starts_with(continues_word))
     };
-    let command = commands().filter(starts_line).max_by_key(|command| command.len());
-
-    match command.and_then(|command| effect(command, option)) {
-        Some(OptionEffect::Used | OptionEffect::Lookup) => true,
-        // The instance only completes a name, and must not narrow what is suggested.
-        Some(OptionEffect::Narrow | OptionEffect::Compare) => {
-            [" key:", " ring:", " --key "].iter().any(|name| line.contains(name))
-        }
-        _ => false,
-    }
+    commands().filter(starts_line).max_by_key(|command| command.len())
 }
 
 /// Returns the headings, and then each command with its cells.

@@ -60,6 +60,11 @@ impl HtmlDescription {
     pub(crate) fn new(text: &str) -> HtmlDescription {
         HtmlDescription(sentence(text))
     }
+
+    /// Like `new`, for text that must not become a sentence, such as a value or a command.
+    pub(crate) fn verbatim(text: &str) -> HtmlDescription {
+        HtmlDescription(conclave_formats::names::escape_hidden_chars(text))
+    }
 }
 
 impl fmt::Display for HtmlDescription {

@@ -1,5 +1,6 @@
 //! Background jobs on keys, and keys as API messages.
 
+pub(crate) mod argument;
 pub mod holders;
 pub mod impact_report;
 pub mod move_warnings;

@@ -7,6 +7,7 @@ pub mod call_batch;
 pub mod call_context;
 pub mod call_rate_limits;
 pub(crate) mod deadline;
+mod denial;
 pub(crate) mod fair_queue;
 pub mod fair_slots;
 pub mod mutation;

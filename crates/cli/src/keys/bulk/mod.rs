@@ -7,7 +7,7 @@ mod selection;
 
 use super::{KeySubcommand, state_name};
 use crate::globals::GlobalArgs;
-use crate::io::confirm::ConfirmationPrompt;
+use crate::io::confirm::{ConfirmationPrompt, Series};
 use crate::io::output::CliResult;
 use crate::io::value_formats::{parse_seconds, seconds_text};
 use clap::Args;
@@ -167,6 +167,7 @@ pub(super) async fn run(
     };
     let guarded = requests::find_guarded(change, &mut keys, &client_in).await?;
     if keys.iter().any(SelectedKey::is_planned) {
+        let _series = Series::begin();
         question.ask(&report::question(change, &keys)).await?;
         requests::open(change, &guarded, &mut keys, &client_in).await?;
         apply_all(change, &mut keys, client).await;

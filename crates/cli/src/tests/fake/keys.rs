@@ -51,6 +51,7 @@ impl FakeGrpcNode {
         let key = v1::Key {
             id: key_id.clone(),
             aliases: vec![r.alias],
+            instance: "default".to_owned(),
             ring: if r.ring.is_empty() { "default".to_owned() } else { r.ring },
             algorithm: if r.algorithm.is_empty() {
                 "aes-256-gcm-siv".to_owned()

@@ -152,6 +152,7 @@ async fn grants_and_a_native_binding_exist_side_by_side() {
         action: "Encrypt".into(),
         key: key.clone(),
         context,
+        on_instance: false,
     };
     let because = node.admin.check_role(check).await.unwrap().because;
     assert!(
