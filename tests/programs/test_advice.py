@@ -192,7 +192,7 @@ def test_a_retry_is_told_the_expiry_that_the_first_run_has_sent(kms: Site) -> No
 
         repeated = run(command, request, sent)
         assert "REQUEST_ID_REUSED" not in repeated.stdout and "needs --expires" not in repeated.stderr
-        assert re.search('"replayed":true|secret', repeated.stdout), repeated.stdout
+        assert re.search('"replayed":true|shown only once', repeated.stdout), repeated.stdout
 
 
 def test_a_usage_error_shows_what_to_type(kms: Site) -> None:

@@ -4,7 +4,6 @@ import os
 import ssl
 from datetime import datetime
 
-import conclave
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -12,6 +11,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from pkcs11_support import Token, certify
 from support import FULL, read
 from vault_support import start_conclave, start_openbao
+
+import conclave
 
 # Version 3.5 or later, for ML-DSA.
 OPENSSL = os.environ.get("OPENSSL", "openssl")

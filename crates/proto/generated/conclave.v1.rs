@@ -5984,6 +5984,7 @@ pub struct GetKeyRequest {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListKeysRequest {
     /// Return only keys in these states. Default: all states except Destroyed.

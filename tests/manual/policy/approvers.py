@@ -67,7 +67,8 @@ def serve_command(job: str, requester: Signer, words: list[str]) -> str:
     if "--sign-key" not in output:
         raise JobError(f"the advice does not say that approvals must be signed:\n{output}")
     if orders["page_approves"]:
-        write(f"{job}.out", sign(requests[0], requester))
+        warnings = [line for line in read(f"{job}.out").splitlines(keepends=True) if line.startswith("warning: ")]
+        write(f"{job}.out", "".join(warnings) + sign(requests[0], requester))
         return "4"
 
     signers = [requester] if os.path.exists(requester[1]) else []

@@ -30,7 +30,7 @@ async fn key_commands_cover_the_lifecycle() {
     assert_eq!(updated["key"]["labels"], json!({"a": "b"}));
     assert_eq!(updated["key"]["description"], "d");
     assert_eq!(world.run("key versions orders -o json").await.json(), json!({"versions": []}));
-    assert_eq!(world.run("key enable orders").await.stdout, "Enabled key default/orders.\n");
+    assert_eq!(world.run("key enable orders").await.stdout, "Enabled key orders.\n");
     let missing = world.run("key show other").await;
     assert_eq!((missing.code, missing.reason.as_str()), (1, "NOT_FOUND"));
 }

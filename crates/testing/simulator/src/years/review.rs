@@ -5,7 +5,7 @@ use conclave_proto::{rpc, v1};
 use futures::future::join_all;
 
 use super::approvals::ClusterPolicy;
-use super::credentials::unix_ms;
+use super::credentials::{Term, unix_ms};
 use super::site::{ADMINISTRATORS, MANAGERS, Site, answer, principal};
 
 pub(super) const REVIEW_DAYS: u64 = 91;
@@ -32,6 +32,12 @@ impl Site {
             for change in &suggestion.changes {
                 let made = self.make(&name, change.clone()).await;
                 made.map_err(|why| format!("the suggestion {change:?} for {name} fails: {why}"))?;
+            }
+
+            // The narrower bindings have the same end, but their lifetime starts today.
+            if suggestion.changes.iter().any(|it| !it.unbind && it.until.is_some()) {
+                let since_ms = self.now_ms();
+                self.contract = self.contract.map(|term| Term { since_ms, ..term });
             }
             changed.extend((!suggestion.changes.is_empty()).then_some(name));
         }
