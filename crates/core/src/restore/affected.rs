@@ -31,6 +31,7 @@ super::described_enum::described_enum! {
     VersionsUnusable = "versions_unusable": "Keys with versions that are disabled, erased or below a minimum version; see `conclave key version list`",
     TrimCancelled = "trim_cancelled": "Keys whose pending trim is cancelled; trim them again if you still want those versions erased",
     Revoked = "revoked": "KMIP objects that stay revoked; undo that with `conclave kmip reinstate`",
+    DatesChanged = "dates_changed": "KMIP objects that keep dates set after the backup, which limit when they encrypt or decrypt; see `conclave key show`",
     Hidden = "hidden": "KMIP objects that were deleted and stay hidden from their clients; enable those that a client needs at its next start, and delete the others again with `conclave key delete`",
     AttributesLost = "attributes_lost": "KMIP objects that have their earlier attributes again; a client may not find them until it sets their names again",
     NameLost = "name_lost": "KMIP objects that are back without a name, because another object has it; `conclave key show` says how to move the name",

@@ -64,6 +64,10 @@ impl RestoredKey<'_> {
                 }),
             ),
             (
+                P::DatesChanged,
+                statuses.is_some_and(|(was, is)| is.dates.is_some() && is.dates != was.dates),
+            ),
+            (
                 P::AttributesLost,
                 statuses.is_some_and(|(was, is)| was.attribute_changes < is.attribute_changes),
             ),

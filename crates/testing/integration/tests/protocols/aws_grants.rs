@@ -243,10 +243,16 @@ async fn only_those_whom_a_grant_names_retire_it_without_a_role() {
         assert_eq!(listed["Grants"].as_array().unwrap().len(), count, "{}", who.arn);
     }
     app.send("ListGrants", json!({"KeyId": key})).await.has(DENIED).has("ListAccess");
-    let absent = json!({"KeyId": request_id(), "GrantId": request_id()});
+    // The advice repeats the key that the request names.
+    let absent_key = request_id();
+    let absent = json!({"KeyId": absent_key, "GrantId": request_id()});
     assert_eq!(
         outsider.send("RetireGrant", of_retirer.clone()).await.text(),
-        outsider.send("RetireGrant", absent).await.text()
+        outsider
+            .send("RetireGrant", absent)
+            .await
+            .text()
+            .replace(&absent_key, key.rsplit('/').next().unwrap())
     );
     assert_eq!(app.outcome("RetireGrant", of_retirer.clone()).await, DENIED);
     assert!(app.encrypts(&key, json!({})).await);

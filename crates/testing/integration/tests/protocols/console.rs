@@ -155,7 +155,7 @@ async fn the_overview_lists_what_runs_out_with_the_command_that_prevents_it() {
     node.admin.set_version_limit(limit.clone()).await.unwrap();
     let page = Browser::signed_in(&node, &node.admin).await.get("").await.is(200);
     page.has("version limit at the present rate: the key daily")
-        .has(&format!("<code>conclave key update default/{} --max-versions 50</code>", limit.key));
+        .has(&format!("<code>conclave key update default/{} --max-versions 91</code>", limit.key));
 }
 
 #[tokio::test]

@@ -68,6 +68,9 @@ async fn database(node: &Node) -> String {
 
 #[track_caller]
 fn assert_describes_database(shown: &str) {
+    // The console marks up times.
+    let shown = shown.replace("<time datetime=\"", "");
+
     for part in [
         "master",
         "status Active",

@@ -476,6 +476,7 @@ fn an_object_keeps_its_dates_even_in_a_backup_from_before_the_upgrade() {
     assert_eq!(script.key("disk").object_status(), lost.key("disk").object_status());
     assert_eq!(script.level(), 15);
     assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::Revoked));
+    assert!(report.affected.iter().any(|named| named.problem == RestoreProblem::DatesChanged));
 
     let mut reinstated = lost.clone();
     reinstated.admin().send(update_object("disk", ObjectChange::ReinstateWithoutDates)).unwrap();
