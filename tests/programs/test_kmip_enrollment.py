@@ -61,9 +61,9 @@ def test_each_kind_of_certificate(site):
             "kmip", "enroll", name, *(["--cert", "file/client.pem"] if name == "file" else ["--fingerprint", printed])
         )
     for name, options in [
-        ("db", "--days 365"),
-        ("rsa", "--rsa --pki pki --days 365"),
-        ("csr", "--csr FILE --pki pki --days 365"),
+        ("db", "--expires 365d"),
+        ("rsa", "--rsa --pki pki --expires 365d"),
+        ("csr", "--csr FILE --pki pki --expires 365d"),
         ("file", "--cert FILE"),
         ("fingerprint", "--cert FILE"),
     ]:

@@ -91,7 +91,7 @@ def test_pykmip_rotates_a_key_and_reads_its_dates_and_attributes(site):
     shown = site.json("key", "show", second)["key"]["object"]
     assert (shown["replaces"], shown["replaced_by"]) == (first, third)
     assert "active until" in site.run("key", "show", third).stdout
-    assert f"kmip reinstate {third} --remove-dates" in site.run("operator", "upcoming").stdout
+    assert f"kmip reinstate default/{third} --remove-dates" in site.run("operator", "upcoming").stdout
     assert site.json("kmip", "reinstate", third, "--remove-dates")["key"]["object"]["active_until"] is None
 
 

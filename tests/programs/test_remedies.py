@@ -118,7 +118,7 @@ def test_a_renewal_says_where_it_differs_from_its_options_or_the_old_certificate
     assert "issued for 90 days" in notes and "warning: keeping old" in notes
 
     for hosts in [], ["--host=new,old"], ["--host=new", "--drop-host=old"]:
-        assert site.run(*issue, "--renew", *hosts).stderr == ""
+        assert all(line.startswith("moved ") for line in site.run(*issue, "--renew", *hosts).stderr.splitlines())
 
 
 @pytest.mark.slow
