@@ -232,8 +232,10 @@ fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &CliRunner) -> Result
             TIMERS_WITHIN,
             &format!("the policy of the key {alias} in the list"),
             || {
-                let listed =
-                    admin.ok(&["policy", "list"]).map_err(|failure| failure.to_string())?.text();
+                let listed = admin
+                    .ok(&["policy", "list", "-o", "json"])
+                    .map_err(|failure| failure.to_string())?
+                    .text();
                 if id.as_str().is_some_and(|id| listed.contains(id)) { Ok(()) } else { Err(listed) }
             },
         )?;
