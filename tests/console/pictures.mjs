@@ -1,5 +1,5 @@
-// Makes the pictures of docs/guide/console*.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
-import { admin, asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
+// Makes the pictures of docs/guide/console.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
+import { asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
 
 const WIDTH = 1366;
 
@@ -31,19 +31,7 @@ await show("overview");
 const open = () => page.goto(`${here}/console/keys?search=orders`).then(() => press(page, "orders"));
 // Nodes report uses every few seconds.
 for (await open(); !(await page.getByRole("cell", { name: "Encrypt" }).count()); await open()) await page.waitForTimeout(500);
-await show("key");
 await press(page, "Disable…");
 await page.getByLabel("Type orders to confirm").waitFor();
 await show("disable");
-await page.goto(`${here}/console/keys`);
-for (const name of ["orders", "payments"]) await page.getByLabel(`Select default/${name}`).check();
-await show("keys");
-await page.goto(`${here}/console/audit?key=old-backups`);
-await show("audit");
-await page.goto(`${here}/console/policies/edit?scope=instance:default`);
-await show("policy");
-await page.context().clearCookies();
-await signIn(page, admin);
-await page.goto(`${here}/console/access/principal?principal=rita`);
-await show("principal");
 await stop();
