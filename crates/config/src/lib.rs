@@ -108,7 +108,7 @@ settings! {
         /// The API address of any node of a running cluster, through which this node joins. Set it instead of
         /// `cluster.initial_members`. After joining, the node asks there for the members' addresses whenever it reaches
         /// no quorum.
-        pub join: Option<String> = None => HostPort,
+        pub join: Option<String> = None => HostPort(7400),
         /// The file that holds the join token from `conclave operator members add`. A node with a token joins only the
         /// token's cluster, and never forms one. The token is used once, and the file can then be deleted.
         pub join_token_file: Option<PathBuf> = None => Path,
@@ -123,9 +123,9 @@ settings! {
         /// The member's `node.id`.
         pub id: u32 => NODE_ID,
         /// The address at which the other nodes reach this member.
-        pub peer: String => HostPort,
+        pub peer: String => HostPort(7401),
         /// The address at which clients reach this member.
-        pub api: String => HostPort,
+        pub api: String => HostPort(7400),
         /// The member's site, which initializing the cluster records. Change it later with `conclave operator members site`.
         pub site: Option<String> = None => ClusterName,
         /// Whether initializing the cluster makes the member a witness, which never holds keys.
@@ -144,10 +144,10 @@ settings! {
     /// The `[api]` configuration section: the listener for clients.
     pub struct ApiListenerConfig {
         /// Where the node listens for clients.
-        pub listen: String = "0.0.0.0:7400".to_owned() => Listen,
+        pub listen: String = "0.0.0.0:7400".to_owned() => Listen(7400),
         /// The address at which clients reach this node. If unset, the node uses its entry in
         /// `cluster.initial_members`, or else `api.listen`.
-        pub advertise: Option<String> = None => HostPort,
+        pub advertise: Option<String> = None => HostPort(7400),
         /// The number of threads that serve clients. If unset, the node starts one for each core, but at most 4.
         pub workers: Option<usize> = None => Number(1, 64),
         /// The proxies that are trusted to report a client's address, in `X-Forwarded-For` or with the PROXY protocol.
@@ -158,10 +158,10 @@ settings! {
     /// The `[peer]` configuration section: the listener for other cluster members.
     pub struct PeerListenerConfig {
         /// Where the node listens for the other nodes.
-        pub listen: String = "0.0.0.0:7401".to_owned() => Listen,
+        pub listen: String = "0.0.0.0:7401".to_owned() => Listen(7401),
         /// The address at which the other nodes reach this node. If unset, the node uses its entry in
         /// `cluster.initial_members`, or else `peer.listen`.
-        pub advertise: Option<String> = None => HostPort,
+        pub advertise: Option<String> = None => HostPort(7401),
         /// The IDs of nodes with which this node exchanges no messages. Use it to isolate a compromised node until you
         /// have removed that node. A reload applies a change without a restart.
         pub refuse: BTreeSet<u32> = BTreeSet::new() => NodeIds,
@@ -177,7 +177,7 @@ settings! {
     pub struct MetricsListenerConfig {
         /// Where the node serves `/metrics` over TLS, also while it is sealed. If unset, metrics are available only at
         /// `local.listen`.
-        pub listen: Option<String> = None => Listen,
+        pub listen: Option<String> = None => Listen(7403),
         /// Whether a client of `metrics.listen` must present a principal's or an operator's certificate. Metrics show
         /// the names of instances, the alarms and which nodes are sealed.
         pub require_client_cert: bool = true => Flag,
@@ -186,7 +186,7 @@ settings! {
     /// The `[kmip]` configuration section: the listener for KMIP clients.
     pub struct KmipListenerConfig {
         /// Where the node serves KMIP, by convention on port 5696. If unset, it does not.
-        pub listen: Option<String> = None => Listen,
+        pub listen: Option<String> = None => Listen(5696),
         /// The file with the certificate chain that this listener presents, from any CA. If unset, that is `tls.cert`.
         pub cert: Option<PathBuf> = None => Path,
         /// The file with the private key of `kmip.cert`. Other users must not be able to read it.
@@ -218,7 +218,7 @@ settings! {
         pub enabled: bool = false => Flag,
         /// The console's URL, for links in email. If unset and the console is enabled, it is `/console` at
         /// `api.advertise`.
-        pub url: Option<String> = None => Url,
+        pub url: Option<String> = None => Url("https://kms.example.org/console"),
         /// The name of the issuer (see `conclave issuer add`) through which users can sign in to the console. The
         /// issuer's audience is the console's client ID.
         pub sso_issuer: Option<String> = None => Text,
@@ -302,7 +302,7 @@ settings! {
         /// `endpoint`, `credentials_file` and `recipient`.
         pub bucket: Option<String> = None => Text,
         /// The URL of the storage service, without the bucket's name.
-        pub endpoint: Option<String> = None => Url,
+        pub endpoint: Option<String> = None => Url("https://s3.example.org"),
         /// The bucket's region. Without it, requests are signed for `us-east-1`.
         pub region: Option<String> = None => Text,
         /// How requests name the bucket: `path` as in `https://HOST/BUCKET/`, or `virtual-hosted` as in
@@ -372,10 +372,10 @@ settings! {
         /// The file with the authentication token for an HTTPS sink.
         pub token_file: Option<PathBuf> = None => Path,
         /// The HTTP header that carries the token.
-        pub token_header: String = "Authorization".to_owned() => HttpToken,
+        pub token_header: String = "Authorization".to_owned() => HttpToken("X-Api-Key"),
         /// The word before the token. If unset, it is `Bearer` in the header `Authorization`, and other headers carry
         /// only the token.
-        pub token_scheme: Option<String> = None => HttpToken,
+        pub token_scheme: Option<String> = None => HttpToken("Splunk"),
         /// The file with the CA certificates in PEM that verify a TLS or HTTPS sink. If unset, the node uses the
         /// system's CAs.
         pub ca_cert: Option<PathBuf> = None => Path,

@@ -41,12 +41,12 @@ pub enum ValueKind {
     ClusterName,
     /// A path.
     Path,
-    /// A listen address, `IP:PORT`.
-    Listen,
+    /// A listen address, `IP:PORT`. The number is the port of the example in error messages.
+    Listen(u16),
     /// `IP:PORT` on the loopback interface.
     Loopback,
-    /// A `HOST:PORT` address that other machines can reach.
-    HostPort,
+    /// A `HOST:PORT` address that other machines can reach. The number is the port of the example.
+    HostPort(u16),
     /// An integer between two bounds, both included.
     Number(i64, i64),
     /// `true` or `false`.
@@ -71,10 +71,10 @@ pub enum ValueKind {
     Host,
     /// An email address.
     Mail,
-    /// An HTTPS URL, or an HTTP URL on loopback.
-    Url,
-    /// An HTTP header name or authentication scheme.
-    HttpToken,
+    /// An HTTPS URL, or an HTTP URL on loopback. The string is an example.
+    Url(&'static str),
+    /// An HTTP header name or authentication scheme. The string is an example.
+    HttpToken(&'static str),
     /// Any non-empty string.
     Text,
 }
@@ -125,16 +125,15 @@ impl ValueKind {
         match self {
             Self::ClusterName => "1 to 63 characters of a-z 0-9 -, not starting with -".to_owned(),
             Self::Path => "a non-empty path".to_owned(),
-            Self::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
+            Self::Listen(port) => format!("\"IP:PORT\", such as \"0.0.0.0:{port}\""),
             Self::Loopback => {
                 "a loopback address \"IP:PORT\", such as \"127.0.0.1:7402\"".to_owned()
             }
-            Self::HostPort => {
-                "\"HOST:PORT\" that other hosts can reach, such as \"kms-1.example.org:7400\""
-                    .to_owned()
-            }
+            Self::HostPort(port) => format!(
+                "\"HOST:PORT\" that other hosts can reach, such as \"kms-1.example.org:{port}\""
+            ),
             Self::Number(least, most) => format!("an integer from {least} to {most}"),
-            Self::Url => "a URL such as \"https://kms.example.org/console\"".to_owned(),
+            Self::Url(example) => format!("a URL such as \"{example}\""),
             Self::Flag => "true or false".to_owned(),
             Self::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
             Self::Members => {
@@ -158,7 +157,7 @@ impl ValueKind {
             }
             Self::Host => "a host name or IP address, such as \"mail.example.org\"".to_owned(),
             Self::Mail => "an email address, such as \"conclave@example.org\"".to_owned(),
-            Self::HttpToken => "one word, such as \"Splunk\" or \"X-Api-Key\"".to_owned(),
+            Self::HttpToken(example) => format!("one word, such as \"{example}\""),
             Self::Text => "a non-empty string".to_owned(),
         }
     }
@@ -170,9 +169,9 @@ impl ValueKind {
             self,
             Self::ClusterName
                 | Self::Path
-                | Self::Listen
+                | Self::Listen(_)
                 | Self::Loopback
-                | Self::HostPort
+                | Self::HostPort(_)
                 | Self::OneOf(_)
                 | Self::Host
                 | Self::Mail
@@ -264,19 +263,21 @@ impl ValueKind {
                 Some("the path has an invisible character")
             }
             Self::Path | Self::Text => text.is_empty().then_some("empty"),
-            Self::HttpToken => {
+            Self::HttpToken(_) => {
                 http::HeaderName::try_from(text).is_err().then_some("not a single word")
             }
-            Self::Url => (!is_safe_url(text)).then_some("not an https URL"),
+            Self::Url(_) => (!is_safe_url(text)).then_some("not an https URL"),
             Self::Host => (!is_host(text)).then_some("not a host"),
             Self::Mail => names::mail(text).is_err().then_some("not an email address"),
-            Self::Listen => listen_address(text).is_none().then_some("not a valid listen address"),
+            Self::Listen(_) => {
+                listen_address(text).is_none().then_some("not a valid listen address")
+            }
             Self::Loopback => {
                 let loopback =
                     listen_address(text).is_some_and(|address| address.ip().is_loopback());
                 (!loopback).then_some("not a loopback address")
             }
-            Self::HostPort => reachable(text).err(),
+            Self::HostPort(_) => reachable(text).err(),
             Self::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
             Self::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
             _ => Some("wrong type"),

@@ -47,7 +47,7 @@ fn normalize_value(field: &ConfigField, value: &mut Value) {
 
 fn meant(field: &ConfigField, text: &str) -> Option<Value> {
     Some(match field.kind {
-        ValueKind::HostPort | ValueKind::Listen | ValueKind::Loopback => {
+        ValueKind::HostPort(_) | ValueKind::Listen(_) | ValueKind::Loopback => {
             Address::parse(text).ok()?.to_string().into()
         }
         ValueKind::OneOf(words) => (*choose("value", text, words).ok()?).into(),

@@ -371,3 +371,18 @@ fn other_spellings_of_a_value_give_the_same_setting() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+#[test]
+fn the_example_in_an_error_fits_the_setting() {
+    for (name, example) in [
+        ("offsite.endpoint", "https://s3.example.org"),
+        ("console.url", "https://kms.example.org/console"),
+        ("peer.listen", "0.0.0.0:7401"),
+        ("peer.advertise", "kms-1.example.org:7401"),
+        ("metrics.listen", "0.0.0.0:7403"),
+        ("kmip.listen", "0.0.0.0:5696"),
+    ] {
+        let message = refused(&format!("{name} = true"));
+        assert!(message.contains(&format!("such as \"{example}\"")), "{message}");
+    }
+}
