@@ -79,7 +79,7 @@ pub enum CliCommand {
     /// Create the certificate authority (CA) and the TLS certificates of a cluster
     #[command(subcommand)]
     Pki(pki::PkiSubcommand),
-    /// Migrate data from an earlier release, or keys from Vault
+    /// Copy keys from Vault or a KMIP server, or convert old data
     #[command(subcommand)]
     Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell

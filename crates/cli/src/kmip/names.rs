@@ -38,7 +38,7 @@ pub enum NameSubcommand {
     /// The object that loses the name keeps its bytes and its ID, and a search for keys still finds it by that name. A client
     /// that knows only the name can no longer read what it has written under that object.
     Move(MoveArgs),
-    /// List the objects that an earlier release has stored under the same name
+    /// List the objects that share a name within their key ring
     ///
     /// The list covers every instance whose keys you can list, unless you select one.
     Duplicates,

@@ -60,8 +60,8 @@ pub struct SettingsArgs {
     /// use a cached key; `off` forbids it
     #[arg(long, value_name = "DURATION|off", value_parser = parse_cache_age)]
     max_cache_age: Option<u32>,
-    /// The format in which the SDKs write local messages. Format 2 supports lookups and needs fewer branch keys, but the SDKs
-    /// of release 0.2.0 cannot read it
+    /// The format in which the SDKs write local messages. Format 2 supports lookups and needs fewer branch keys, but the SDK
+    /// of every reader must support it
     #[arg(long, value_name = "1|2", value_parser = parse_message_format)]
     message_format: Option<MessageFormat>,
     /// Publish each new version of a signing key for this time, at most 30d, before it signs; with `off`, the newest version
