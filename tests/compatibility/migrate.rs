@@ -240,7 +240,7 @@ fn dev_refuses_a_folder_of_format_1_and_changes_nothing() -> Result<()> {
     ensure(files()? == before, || "the folder has changed".into())
 }
 
-/// Follows the steps of `docs/operations/migrate.md`, then checks that the cluster is fully usable.
+/// Follows the steps of `docs/operations/upgrade.md`, then checks that the cluster is fully usable.
 #[test]
 fn the_other_nodes_join_and_the_cluster_is_fully_usable() -> Result<()> {
     let mut unpacked = ReleaseFixture::of(RELEASE, FixtureShutdown::Killed)?.cluster()?;

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Hidden steps of docs/operations/migrate.md.
+# Hidden steps of docs/operations/upgrade.md.
 
 # Puts the stopped cluster of release 05cb57e on the hosts, with the new package in /root.
 provide-old-cluster() {
