@@ -6,7 +6,7 @@ from . import page
 from .page import Command, Element, File, Illustration, PageError
 
 # Readers copy these pages block by block.
-COVERED = ("docs/tutorial.md", "docs/recipes/", "docs/clients/")
+COVERED = ("docs/tutorial.md", "docs/guide/jwt.md", "docs/recipes/", "docs/clients/")
 
 
 def is_covered(name: str) -> bool:
