@@ -234,10 +234,10 @@ def test_dry_runs_follow_the_model_and_are_no_use_of_a_key(site):
 
 def test_the_manual_lists_every_operation_and_the_unsupported_ones_fail(kms):
     """The Rust tests compare the supported operations with the router."""
-    page = (Path(__file__).parents[2] / "docs/clients/aws-endpoints.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/clients/aws-reference.md").read_text()
     supported, unsupported = (
         {name for cell in re.findall(r"^\| (`.*?) \|", part, re.MULTILINE) for name in re.findall(r"\w+", cell)}
-        for part in page.split("## Not supported")
+        for part in page.split("### Use keys")[1].split("### Not supported")
     )
     assert unsupported == set(kms.meta.service_model.operation_names) - supported
     for name in unsupported:

@@ -11,8 +11,10 @@ use conclave_transit::{KeyOperation, MountOperation, SystemOperation};
 use http::Request;
 use std::collections::BTreeSet;
 
+/// The heading of the first table of requests. These tables fill the rest of the page.
+const SUPPORTED: &str = "### Use keys";
 /// The heading below which a page lists the requests that fail.
-const UNSUPPORTED: &str = "## Not supported";
+const UNSUPPORTED: &str = "### Not supported";
 /// Suits all requests about mounts. The others are refused before their body matters.
 const BODY: &str = r#"{"type": "transit", "from": "shop", "to": "store"}"#;
 
@@ -25,7 +27,7 @@ macro_rules! router {
 
 #[tokio::test]
 async fn the_transit_page_lists_every_endpoint_with_its_actions() {
-    let page = Page::read("vault-endpoints.md", "/v1/");
+    let page = Page::read("vault-reference.md", "/v1/");
     let operations = router!("Mount", MountOperation)
         .chain(router!("Key", KeyOperation))
         .chain(router!("System", SystemOperation));
@@ -53,7 +55,7 @@ async fn the_transit_page_lists_every_endpoint_with_its_actions() {
 
 #[tokio::test]
 async fn the_key_protect_page_lists_every_endpoint_with_its_actions() {
-    let page = Page::read("key-protect-endpoints.md", "/api/v2/");
+    let page = Page::read("key-protect.md", "/api/v2/");
     let operations =
         router!("", conclave_key_protect::Operation).chain(router!("", ControllerOperation));
     page.check_actions(operations.collect(), &key_protect::rows());
@@ -62,7 +64,7 @@ async fn the_key_protect_page_lists_every_endpoint_with_its_actions() {
 
 #[test]
 fn the_aws_kms_page_lists_every_operation_with_its_actions() {
-    let page = Page::read("aws-endpoints.md", "");
+    let page = Page::read("aws-reference.md", "");
     let of_sts = ["aws-sts:GetCallerIdentity", "aws-sts:AssumeRoleWithWebIdentity"];
     let operations =
         router!("", conclave_aws_kms::Operation).chain(of_sts.map(|name| (name.to_owned(), name)));
@@ -95,7 +97,8 @@ impl Page {
     fn read(name: &'static str, base: &'static str) -> Page {
         let path = format!("{}/../../../docs/clients/{name}", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).unwrap();
-        let (supported, unsupported) = text.split_once(UNSUPPORTED).unwrap();
+        let (_, tables) = text.split_once(SUPPORTED).unwrap();
+        let (supported, unsupported) = tables.split_once(UNSUPPORTED).unwrap();
         let first_span = |cell: &str| code_spans(cell).next().unwrap_or_default().to_owned();
         let supported = table_lines(supported).into_iter().map(|cells| Endpoint {
             request: first_span(cells[0]),
