@@ -24,7 +24,7 @@ for kind in --loaded-session --transient-object; do tpm2_flushcontext --tcti="${
 exec /usr/bin/systemd-creds "$@"
 """
 ROOT = Path(__file__).parents[2]
-MANUAL = ROOT / "docs/operations/auto-unseal.md"
+MANUAL = ROOT / "docs/operations/restart.md"
 # The options with which the manual creates an AES key and an RSA key pair.
 NEW_AES_KEY, NEW_RSA_KEY = (it.split() for it in re.findall(r"`(--key(?:pair)?gen [^`]+)`", MANUAL.read_text()))
 OLD_SHARES = ["--share-file=shares/share-1.txt", "--share-file=shares/share-2.txt"]

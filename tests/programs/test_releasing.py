@@ -141,7 +141,7 @@ def test_the_manuals_commands_accept_only_unchanged_artifacts_and_the_right_key(
         site.run("key", "create", key, "--algorithm", "ecdsa-p256")
         site.run("key", "public-key", key, "--out", f"{key}.pem")
     environment = site.environment | {"PATH": f"{Path(CONCLAVE).parent}:{ENVIRONMENT['PATH']}"}
-    page = read(ROOT / "docs/operations/verify.md").splitlines()
+    page = read(ROOT / "docs/operations/packages.md").splitlines()
     commands = [line[2:] for line in page if line.startswith(("$ openssl", "$ sha256sum"))]
     assert len(commands) == 2
 

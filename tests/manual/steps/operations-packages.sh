@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Hidden steps of docs/operations/verify.md.
+# Hidden steps of docs/operations/packages.md.
 
 # Fills a writable directory with two of the built artifacts. The others are large.
 copy-artifacts() {
@@ -17,9 +17,4 @@ download-release() {
     mv publisher.pem download/releases.pem
     rm download/*.whl
     cd download || return
-}
-
-return-to-checkout() {
-    cd .. || return
-    copy-artifacts target/dist
 }
