@@ -102,7 +102,7 @@ fn the_unit_allows_the_sinks_that_the_manual_shows() {
     let setting =
         |name: &str| unit.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let writable = format!("/var/log/{}/", setting("LogsDirectory").unwrap());
-    let page = include_str!("../../docs/operations/audit-sinks.md");
+    let page = include_str!("../../docs/operations/audit.md");
     let paths: Vec<_> = page.split("to = \"file://").skip(1).collect();
     assert!(!paths.is_empty() && paths.iter().all(|path| path.starts_with(&writable)));
     assert_eq!(setting("LogRateLimitIntervalSec"), Some("0"));

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034 # The page uses the variables.
 # shellcheck source=ceremonies-common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/ceremonies-common.sh"
 
@@ -7,4 +7,20 @@ verify-others() {
     age -d -i ann.key new-shares/share-1.age | conclave operator rekey prove --share-file -
     age -d -i eve.key new-shares/share-3.age | conclave operator rekey prove --share-file -
     cp new-shares/share-2.age .
+}
+
+# Sets `id` and the reader's `share`, and submits the other shares that the rekey requires.
+submit-others() {
+    local shares=conclave-dev/shares
+    id=$(conclave operator rekey status -o json | jq -er .seal.renewal.id)
+    share=$shares/share-2.txt
+    conclave operator rekey share --id "$id" --share-file $shares/share-1.txt --share-file $shares/share-3.txt
+}
+
+# Does the same for the rotation, which follows the rekey and so needs two of the new shares.
+submit-other-new-share() {
+    id=$(conclave operator rotate-wrapping-key status -o json | jq -er .seal.renewal.id)
+    share=share-2.txt
+    age -d -i custodian.key -o $share share-2.age
+    age -d -i ann.key new-shares/share-1.age | conclave operator rotate-wrapping-key share --id "$id" --share-file -
 }

@@ -13,18 +13,3 @@ change-after-backup() {
     # A read makes node 1 apply the change, even if it is a follower.
     CONCLAVE_ADDR=kms-1.example.org:7400 conclave key show drafts
 }
-
-lose-all-nodes() {
-    local node
-    for node in 1 2 3; do
-        kill-node $node
-        on kms-$node rm -r /var/lib/conclave/data
-    done
-}
-
-# Also checks that the restore has applied the ledger and is waiting for confirmation.
-unseal-restored() {
-    unseal
-    wait-prints Disabled conclave key show drafts
-    wait-prints restore_unconfirmed conclave status -o json
-}

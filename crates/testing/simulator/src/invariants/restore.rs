@@ -1,6 +1,6 @@
 //! Invariant: restoring a backup loses no usable key and revives nothing that was revoked.
 //!
-//! From docs/operations/backup.md. The restore uses the revocation log of a node that has applied the whole Raft log,
+//! From docs/operations/restore.md. The restore uses the revocation log of a node that has applied the whole Raft log,
 //! so that node's final state defines the expected result, independently of the revocation log:
 //!
 //! * A usable version that is in the backup can be made to decrypt. It decrypts immediately if its key has not changed

@@ -4,7 +4,7 @@ use conclave_core::restore::affected::RestoreProblem;
 use conclave_core::restore::command_rules::ReappliedChange;
 use std::collections::BTreeSet;
 
-const PAGE: &str = include_str!("../../../../../../docs/operations/restore-rules.md");
+const PAGE: &str = include_str!("../../../../../../docs/operations/restore.md");
 
 /// Returns the names in one column of the tables.
 fn names_in(column: &str) -> BTreeSet<&'static str> {

@@ -1,0 +1,26 @@
+# shellcheck shell=bash
+# Hidden steps of docs/operations/restore.md.
+
+lose-all-nodes() {
+    local node
+    for node in 1 2 3; do
+        kill-node $node
+        on kms-$node rm -r /var/lib/conclave/data
+    done
+}
+
+# Also checks that the restore has applied the ledger and is waiting for confirmation.
+unseal-restored() {
+    unseal
+    wait-prints Disabled conclave key show drafts
+    wait-prints restore_unconfirmed conclave status -o json
+}
+
+lose-all-sites() {
+    local node
+    for node in 1 2 3 4; do
+        kill-node $node
+        on kms-$node rm -r /var/lib/conclave/data{,.old} --force
+    done
+    on kms-1 install -o conclave -m 0400 /dev/stdin /run/backup.identity <backup.identity
+}
