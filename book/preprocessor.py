@@ -2,6 +2,7 @@
 
 - A link to a README.md leads to the index.html that mdBook makes of it.
 - A file outside docs/ that a page links to becomes a page of the appendix, so that the book works offline.
+- A link to a page for contributors leads to the section that says where those are, and names the file.
 - The attributes `file=` and `on=` of a code block become its caption.
 """
 
@@ -18,11 +19,13 @@ Chapter = dict[str, Any]
 
 ROOT = Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
+SUMMARY = (DOCS / "SUMMARY.md").read_text()
+FOR_CONTRIBUTORS = "index.md#design-and-development"
 # The folder of the appendix in the book. book.toml leaves it out of the search.
 APPENDIX = Path("repository")
 APPENDIX_TITLE = "Files from the repository"
-# A code span, which only has to be skipped, or the path of a relative link.
-LINK = re.compile(r"`[^`]*`|(?<=\]\()(?P<path>[\w./@-]+)(?=[#)])")
+# A code span, which only has to be skipped, or the target of a relative link with its closing parenthesis.
+LINK = re.compile(r"`[^`]*`|(?<=\]\()(?P<path>[\w./@-]+)(?P<anchor>#[\w-]*)?\)")
 FENCE = re.compile(r"(?P<indent> *)```(?P<language>\S*)(?P<attributes>.*)")
 CAPTIONS = {"file": "File", "on": "On"}
 # Other files, such as the large OpenAPI description, are shown without highlighting.
@@ -60,6 +63,13 @@ def place_in_book(file: Path) -> Path:
     return place if is_picture or file.suffix == ".md" else place.with_name(f"{file.name}.md")
 
 
+def is_for_contributors(file: Path) -> bool:
+    """Whether a file is a page that stays out of the book."""
+    if file.is_relative_to(DOCS):
+        return file.suffix == ".md" and f"]({file.relative_to(DOCS)})" not in SUMMARY
+    return file.suffix == ".md" and file not in (ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "SECURITY.md")
+
+
 def adapted(text: str, page: Path, outside: list[Path]) -> str:
     """Returns a page as the book needs it. Adds the files outside docs/ that it links to to `outside`."""
 
@@ -68,10 +78,15 @@ def adapted(text: str, page: Path, outside: list[Path]) -> str:
             return link[0]
         target = Path(os.path.normpath(page.parent / link["path"]))
         if not (target.is_relative_to(ROOT) and target.is_file()):
-            sys.exit(f"error: {page.relative_to(ROOT)} links to {link[0]}, which is not a file of the repository")
+            sys.exit(f"error: {page.relative_to(ROOT)} links to {link['path']}, which is no file of the repository")
+
+        folder = place_in_book(page).parent
+        if is_for_contributors(target):
+            return f"{os.path.relpath(FOR_CONTRIBUTORS, folder)}) (`{target.relative_to(ROOT)}`)"
+
         if not target.is_relative_to(DOCS) and target not in outside:
             outside.append(target)
-        return os.path.relpath(place_in_book(target), place_in_book(page).parent)
+        return f"{os.path.relpath(place_in_book(target), folder)}{link['anchor'] or ''})"
 
     lines, in_code = [], False
     for line in text.splitlines():

@@ -134,4 +134,4 @@ jobs:
         run: >-
           gh release create "$GITHUB_REF_NAME" dist/* --repo "$GITHUB_REPOSITORY" --verify-tag
           --title "Conclave ${GITHUB_REF_NAME#v}"
-          --notes "Read the [changelog]($FILES/CHANGELOG.md), and [verify]($FILES/docs/operations/verify.md) what you download."
+          --notes "Read the [changelog]($FILES/CHANGELOG.md), and [verify]($FILES/docs/operations/packages.md#verify-a-download) what you download."

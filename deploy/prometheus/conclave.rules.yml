@@ -38,8 +38,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is sealed"
-          description: "For what to do, run: conclave manual errors/SEALED#what-to-do"
-          runbook: docs/errors/SEALED.md#what-to-do
+          description: "For what to do, run: conclave manual errors#sealed"
+          runbook: docs/errors/README.md#sealed
 
       # While nobody is ready this is no news.
       - alert: ConclaveSurvivesNoFailure
@@ -59,8 +59,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} cannot write use records to its audit log"
-          description: "For what to do, run: conclave manual errors/AUDIT_BLOCKED#what-to-do"
-          runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
+          description: "For what to do, run: conclave manual errors#audit_blocked"
+          runbook: docs/errors/README.md#audit_blocked
 
       - alert: ConclaveDisk
         expr: max by (cluster, node, kind) (conclave_alarm{kind=~"disk_.+", kind!="disk_runs_out"}) == 1
@@ -115,8 +115,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.cluster }} is losing its {{ $labels.kind }}; see `conclave operator upcoming`"
-          description: "For what to do, run: conclave manual operations/upcoming#warnings"
-          runbook: docs/operations/upcoming.md#warnings
+          description: "For what to do, run: conclave manual operations/monitoring#warnings"
+          runbook: docs/operations/monitoring.md#warnings
 
       # Node certificates and shares have alarms that other alerts cover. The end of a role binding is deliberate.
       - alert: ConclaveDeadline
@@ -128,8 +128,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.cluster }} has a deadline of the kind {{ $labels.kind }}; see `conclave operator upcoming`"
-          description: "For what to do, run: conclave manual operations/upcoming#warnings"
-          runbook: docs/operations/upcoming.md#warnings
+          description: "For what to do, run: conclave manual operations/monitoring#warnings"
+          runbook: docs/operations/monitoring.md#warnings
 
       # Whatever has no alert above.
       - alert: ConclaveAlarm

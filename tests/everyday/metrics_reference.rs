@@ -17,7 +17,7 @@ const FOLLOWS_WITHIN: Duration = Duration::from_secs(60);
 const INTRODUCTION: &str = "# Metrics
 
 This page lists every Prometheus metric of a node. [Monitoring](../operations/monitoring.md) explains how to scrape them and
-which alerts to set up. The [Kubernetes plugin](../clients/kubernetes-plugin.md) has metrics of its own.
+which alerts to set up. The [Kubernetes plugin](../clients/kubernetes.md#health-and-metrics) has metrics of its own.
 
 If you watch only a few metrics, choose `conclave_ready`, `conclave_failures_survivable` and `conclave_alarm`.
 

@@ -18,7 +18,7 @@ pub const SECTION: Section = Section {
            record, called a tombstone. An instance that has reached the limit on tombstones cannot create keys until you raise its quota.",
     limits: &[
         count(
-            "Versions per key, unless you [choose a limit](../guide/key-limits.md#version-limit) ([`VERSION_LIMIT`](../errors/VERSION_LIMIT.md))",
+            "Versions per key, unless you [choose a limit](../guide/rotation.md#version-limit) ([`VERSION_LIMIT`](../errors/README.md#version_limit))",
             state::VERSIONS_PER_KEY as usize,
             Count(|node, n| match n {
                 1 => node.call("Keys/CreateKey", json!({"alias": "rotated"})),

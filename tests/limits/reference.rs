@@ -7,7 +7,7 @@ use conclave_testkit::generated_pages::check_page;
 const INTRODUCTION: &str = "# Limits
 
 This page lists the limits that are built into Conclave and cannot be configured. A request that exceeds one changes nothing.
-It fails with [`INVALID_ARGUMENT`](../errors/INVALID_ARGUMENT.md) or [`TOO_LARGE`](../errors/TOO_LARGE.md), unless its
+It fails with [`INVALID_ARGUMENT`](../errors/README.md#invalid_argument) or [`TOO_LARGE`](../errors/README.md#too_large), unless its
 section or row names another result.
 
 You can configure [quotas](../guide/instances.md#quotas) and [request rates](settings.md#limits). Time limits, such as the

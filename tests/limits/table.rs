@@ -56,7 +56,7 @@ const KMIP_TESTS: Probe = In("tests/programs/test_kmip_limits.py");
 pub const SECTIONS: &[Section] = &[
     Section {
         title: "Requests",
-        text: "To encrypt more data than these limits allow, use [a stream](../clients/streams.md). To sign more, sign its digest.",
+        text: "To encrypt more data than these limits allow, use [a stream](../clients/local-encryption.md#encrypt-large-data). To sign more, sign its digest.",
         limits: &[
             size(
                 "Size of a request",
@@ -512,7 +512,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Rates",
-        text: "Further calls fail with [`RATE_LIMITED`](../errors/RATE_LIMITED.md). Valid shares are never limited.",
+        text: "Further calls fail with [`RATE_LIMITED`](../errors/README.md#rate_limited). Valid shares are never limited.",
         limits: &[
             count(
                 "Invalid shares from one address, in a burst",
@@ -540,7 +540,7 @@ pub const SECTIONS: &[Section] = &[
                 BY_ITS_BURST,
             ),
             count(
-                "Ceremonies that one share can cancel per day. Further attempts fail with [`TOO_EARLY`](../errors/TOO_EARLY.md).",
+                "Ceremonies that one share can cancel per day. Further attempts fail with [`TOO_EARLY`](../errors/README.md#too_early).",
                 state::CANCELS_PER_DAY,
                 In("crates/api/src/operator/tests/seal/renewing.rs"),
             ),
@@ -548,7 +548,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Connections",
-        text: "[The page on ports](../operations/ports.md#limits-on-unauthenticated-clients) says what a node does when it reaches one of these limits.",
+        text: "[The page on ports](../operations/configure.md#limits-on-unauthenticated-clients) says what a node does when it reaches one of these limits.",
         limits: &[
             count("Connections per node", server::MAX_CONNECTIONS, NoRefusal),
             count(
@@ -661,7 +661,7 @@ pub const SECTIONS: &[Section] = &[
                 NoRefusal,
             ),
             count(
-                "Keys in a node's [calendar](../operations/upcoming.md). It keeps those whose warnings start first.",
+                "Keys in a node's [calendar](../operations/monitoring.md#what-expires-or-runs-out). It keeps those whose warnings start first.",
                 service::CALENDAR_KEYS,
                 NoRefusal,
             ),

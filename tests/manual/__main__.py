@@ -13,6 +13,7 @@ from pathlib import Path
 
 from ..python.harness.scale import FULL
 from . import coverage, page
+from .part import Part, parts_of
 
 CLONE = Path(__file__).resolve().parents[2]
 PAGE_TIMEOUT_S = 600
@@ -49,19 +50,21 @@ def main() -> int:
     if problems := [it for path in options.pages or tracked_files() if (it := unused_block(path))]:
         print(*problems, sep="\n")
         return 1
-    pages = options.pages or tracked_pages()
+
+    named = [part for path in options.pages for part in named_parts(path)]
+    parts = without_continued(named if options.pages else tracked_parts())
     if options.policy and not options.pages:
-        pages = with_cluster(pages)
+        parts = with_cluster(parts)
 
     with ThreadPoolExecutor(options.jobs) as pool:
         try:
-            results = list(pool.map(lambda path: run_page(path, options), pages))
+            results = list(pool.map(lambda part: run_part(part, options), parts))
         except KeyboardInterrupt:
             pool.shutdown(cancel_futures=True)
             return 130
     failed = sum(not result.passed for result in results)
     ran, substituted = sum(result.ran for result in results), sum(result.substituted for result in results)
-    print(f"manual: {len(pages)} pages, {failed} failed; {ran} commands ran, {substituted} were substituted")
+    print(f"manual: {len(parts)} runs, {failed} failed; {ran} commands ran, {substituted} were substituted")
     return 1 if failed else 0
 
 
@@ -78,44 +81,57 @@ def unused_block(path: Path) -> str | None:
     """Describes a block that nothing runs, on a page whose blocks all have to run."""
     try:
         if coverage.is_covered(name_of(path)):
-            coverage.check_blocks(path.read_text(), CLONE)
+            for part in parts_of(path):
+                coverage.check_blocks(part.text, CLONE)
     except page.PageError as error:
         return f"{name_of(path)}:{error.line}: {error}"
     return None
 
 
-def tracked_pages() -> list[Path]:
-    """Returns the tracked pages that have commands, starting with the slowest: online pages, then those with hosts."""
-    pages = [path for path in tracked_files() if page.has_commands(path.read_text()) and not needs_more(path)]
-    if not FULL:
-        pages = [path for path in pages if not page.is_for_full_scale(path.read_text())]
-    # These run as the beginning of the page that continues them.
-    continued = {page.earlier_page(path, path.read_text()) for path in pages}
-    pages = [path for path in pages if path not in continued]
-    return sorted(pages, key=lambda it: (not is_online(it), environment_of(it) != "hosts"))
+def parts_with_commands(pages: list[Path]) -> list[Part]:
+    return [part for path in pages for part in parts_of(path) if page.has_commands(part.text)]
 
 
-def with_cluster(pages: list[Path]) -> list[Path]:
-    """Returns the pages on which a policy can be set, and prints why the others are left out."""
-    reasons = {path: "it starts no cluster" for path in pages if not page.has_cluster(path, path.read_text())}
-    reasons |= {path: "it needs Kubernetes or real systemd" for path in tracked_files() if needs_more(path)}
-
-    for path, reason in reasons.items():
-        print(f"note   {name_of(path)}: left out: {reason}")
-    return [path for path in pages if path not in reasons]
+def named_parts(path: Path) -> list[Part]:
+    """Returns the parts to run for a page that was named. A page with only slow parts runs at any scale."""
+    parts = parts_with_commands([path])
+    return at_this_scale(parts) or parts
 
 
-def environment_of(path: Path) -> str:
-    return page.first_environment(path, path.read_text())
+def at_this_scale(parts: list[Part]) -> list[Part]:
+    return [part for part in parts if FULL or not page.is_for_full_scale(part.text)]
 
 
-def needs_more(path: Path) -> bool:
-    """Whether a page needs Kubernetes or real systemd. `.ci/run kubernetes systemd` runs those."""
-    return environment_of(path) == "kubernetes" or path.is_relative_to(CLONE / "tests/systemd")
+def tracked_parts() -> list[Part]:
+    """Returns the parts of all tracked pages, starting with the slowest: online ones, then those with hosts."""
+    parts = at_this_scale([part for part in parts_with_commands(tracked_files()) if not needs_more(part)])
+    return sorted(parts, key=lambda part: (not is_online(part), part.environment() != "hosts"))
 
 
-def is_online(path: Path) -> bool:
-    return environment_of(path) == "online"
+def without_continued(parts: list[Part]) -> list[Part]:
+    """Leaves out each part that runs as the beginning of another."""
+    continued = {part.earlier() for part in parts}
+    return [part for part in parts if part not in continued]
+
+
+def with_cluster(parts: list[Part]) -> list[Part]:
+    """Returns the parts in which a policy can be set, and prints why the others are left out."""
+    reasons = {part: "it starts no cluster" for part in parts if not part.has_cluster()}
+    for part in filter(needs_more, parts_with_commands(tracked_files())):
+        reasons[part] = "it needs Kubernetes or real systemd"
+
+    for part, reason in reasons.items():
+        print(f"note   {name_of(part.path)}:{part.line}: left out: {reason}")
+    return [part for part in parts if part not in reasons]
+
+
+def needs_more(part: Part) -> bool:
+    """Whether a part needs Kubernetes or real systemd. `.ci/run kubernetes systemd` runs those."""
+    return part.environment() == "kubernetes" or part.path.is_relative_to(CLONE / "tests/systemd")
+
+
+def is_online(part: Part) -> bool:
+    return part.environment() == "online"
 
 
 def new_cgroup() -> Path:
@@ -125,11 +141,11 @@ def new_cgroup() -> Path:
     return Path(tempfile.mkdtemp(prefix="conclave-manual-", dir=mount + own))
 
 
-def run_page(path: Path, options: argparse.Namespace) -> Result:
-    """Runs one page and prints its report. All its processes and files vanish with its namespaces."""
-    name = name_of(path)
+def run_part(part: Part, options: argparse.Namespace) -> Result:
+    """Runs one part of a page and prints its report. All its processes and files vanish with its namespaces."""
+    name = name_of(part.path)
     command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--kill-child", "--mount-proc"]
-    command += [] if is_online(path) else ["--net"]
+    command += [] if is_online(part) else ["--net"]
     command += [str(CLONE / "tests/manual/sandbox.sh"), str(options.bin.resolve()), str(options.examples.resolve())]
     command += [str(options.packages.resolve()), sys.executable, "-B", "-m", "tests.manual.runner", name]
     command += ["--verbose"] if options.verbose else []
@@ -139,7 +155,7 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
     started = time.monotonic()
     try:
         done = subprocess.run(
-            command, cwd=CLONE, input=path.read_text(), capture_output=True, text=True, timeout=PAGE_TIMEOUT_S
+            command, cwd=CLONE, input=part.text, capture_output=True, text=True, timeout=PAGE_TIMEOUT_S
         )
         result, report = Result(done.returncode == 0, **json.loads(done.stdout or "{}")), done.stderr
     except subprocess.TimeoutExpired:
@@ -149,7 +165,7 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
             subprocess.run(["find", cgroup, "-depth", "-type", "d", "-delete"], check=False)
     requests = f"{result.approved} requests, " if options.policy else ""
     counts = f"{result.ran} ran, {result.substituted} substituted, {requests}{time.monotonic() - started:.1f} s"
-    print(f"{report}{'ok    ' if result.passed else 'FAILED'} {name} ({counts})\n", end="", flush=True)
+    print(f"{report}{'ok    ' if result.passed else 'FAILED'} {name}:{part.line} ({counts})\n", end="", flush=True)
     return result
 
 

@@ -91,25 +91,6 @@ def is_for_full_scale(text: str) -> bool:
     return found is not None and found[1] == "full"
 
 
-def earlier_page(path: Path, text: str) -> Path | None:
-    """Returns the page that this one continues with `env: after PAGE`."""
-    kind, arguments = environment(text)
-    return (path.parent / arguments).resolve() if kind == "after" else None
-
-
-def first_environment(path: Path, text: str) -> str:
-    """Returns the name of the environment in which the page runs, which for `after` is that of the first page."""
-    earlier = earlier_page(path, text)
-    return first_environment(earlier, earlier.read_text()) if earlier else environment(text)[0]
-
-
-def has_cluster(path: Path, text: str) -> bool:
-    """Whether the page's environment has a cluster, or the page connects to one of its own."""
-    if first_environment(path, text) != "empty":
-        return True
-    return any(isinstance(element, Command) and "conclave-dev/env" in element.text for element in parse(text))
-
-
 def has_commands(text: str) -> bool:
     return re.search(r"^ *`{3,}(sh|console)\b", text, re.MULTILINE) is not None
 

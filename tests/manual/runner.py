@@ -12,6 +12,7 @@ from pathlib import Path
 
 from . import machines, page
 from .page import Element, Heading, PageError
+from .part import Part, parts_of
 from .policy.session import PolicySession
 from .session import Session
 
@@ -27,7 +28,7 @@ SLOW_TIMEOUT_S = 240
 
 def main(name: str, *flags: str) -> int:
     text = sys.stdin.read()
-    kind = page.first_environment(Path(name), text)
+    kind = Part(Path(name), 1, text).environment()
     is_online = kind == "online"
     if kind != "hosts":
         available = machines.workstation(is_online)
@@ -84,7 +85,7 @@ def set_up(session: Session, name: str, kind: str, arguments: str) -> None:
 
 def play_earlier(session: Session, name: str) -> None:
     """Plays the page that another one continues. Its commands count, because it gets no run of its own."""
-    text = (machines.CLONE / name).read_text()
+    text = parts_of(machines.CLONE / name)[0].text
     set_up(session, name, *page.environment(text))
     try:
         session.play(name, list(page.parse(text)))

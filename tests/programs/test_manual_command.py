@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import tomllib
 from pathlib import Path
 
 from support import CONCLAVE
@@ -19,8 +20,8 @@ def manual(*arguments):
     return json.loads(done.stdout)
 
 
-def test_the_program_lists_every_page():
-    paths = [str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md") if path.name != "SUMMARY.md"]
+def test_the_program_lists_every_page_of_the_book():
+    paths = re.findall(r"\]\((.+)\)", (DOCS / "SUMMARY.md").read_text())
     names = [path.removesuffix(".md").removesuffix("/README") for path in paths]
     assert sorted(it["page"] for it in manual()["pages"]) == sorted(names)
 
@@ -35,7 +36,7 @@ def test_a_page_has_the_text_of_its_file_without_the_hidden_steps():
 
 def test_a_search_result_can_be_printed():
     best = manual("--search", "stolen", "shares")["matches"][0]["page"]
-    assert manual(best)["page"] == "ceremonies/lost-shares"
+    assert manual(best)["page"] == "ceremonies/rekey"
 
 
 def test_every_page_that_is_named_exists():
@@ -45,3 +46,19 @@ def test_every_page_that_is_named_exists():
     named = {name: line.split("\0")[0] for line in lines for name in REFERENCE.findall(line)}
     assert "operations/certificates" in named and "docs/operations/monitoring.md#alerts" in named
     assert {name: file for name, file in named.items() if "error" in manual(name)} == {}
+
+
+def test_every_name_that_a_release_prints_still_resolves():
+    lines = (ROOT / "tests/book/released_names.txt").read_text().splitlines()
+    names = [line for line in lines if not line.startswith("#")]
+    assert "errors/SEALED#what-to-do" in names
+    assert [name for name in names if "error" in manual(name)] == []
+
+    assert manual("errors/SEALED")["text"].startswith("### SEALED\n")
+    assert manual("reference/formats")["page"] == "design/formats"
+
+
+def test_every_redirect_of_a_section_leads_somewhere():
+    redirects = tomllib.loads((ROOT / "book/book.toml").read_text())["output"]["html"]["redirect"]
+    names = [former.replace("index.html", "README").replace(".html", "") for former in redirects if "#" in former]
+    assert names and [name for name in names if "error" in manual(name)] == []

@@ -1,4 +1,4 @@
-"""Compares this checkout's interfaces with those of each release. See docs/reference/compatibility.md."""
+"""Compares this checkout's interfaces with those of each release. See docs/operations/upgrade.md#compatibility."""
 
 
 class GuardError(Exception):

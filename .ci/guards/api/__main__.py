@@ -32,7 +32,7 @@ def main() -> int:
         print(f"api: {error}", file=sys.stderr)
         return 2
     if failures:
-        advice = "api: failed; restore these items, or see docs/reference/compatibility.md"
+        advice = "api: failed; restore these items, or see docs/operations/upgrade.md#compatibility"
         print(*failures, advice, sep="\n", file=sys.stderr)
         return 1
     print(f"api: passed ({', '.join(arguments.only)})")

@@ -1,7 +1,7 @@
 //! Finds the key in a file: PEM, DER, OpenSSH or JWK, also in base64, with a passphrase, or inside JSON and YAML.
 //!
 //! Nodes use this crate for imports and for their TLS key. Only the command line decrypts, so no passphrase reaches a node.
-//! The crate reads no files and checks no key's strength. `docs/reference/key-files.md` describes its rules.
+//! The crate reads no files and checks no key's strength. `docs/reference/input.md#key-files` describes its rules.
 //!
 //! Tests: `.ci/test key-file`.
 

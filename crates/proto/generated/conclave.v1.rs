@@ -235,8 +235,7 @@ pub mod add_credential_request {
         #[prost(bytes, tag = "5")]
         SigningKey(::prost::alloc::vec::Vec<u8>),
         /// `ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither
-        /// another pattern nor a subject of another principal. A node of an earlier release refuses this field, whereas it
-        /// stores `jwt_subject` as one literal subject.
+        /// another pattern nor a subject of another principal.
         #[prost(string, tag = "6")]
         JwtSubjectPattern(::prost::alloc::string::String),
         /// The SHA-256 fingerprint of one client certificate from any issuer. Only the KMIP listener accepts such a pinned
@@ -428,7 +427,7 @@ pub struct Token {
     #[prost(bool, tag = "11")]
     pub child: bool,
     /// When the token last authenticated a call on any node. Calls in a session that was started with the token count too.
-    /// Nodes report this every few seconds. Unset if no use is recorded; releases before 0.2.0 recorded none.
+    /// Nodes report this every few seconds. Unset if no use is recorded.
     #[prost(message, optional, tag = "12")]
     pub last_used_at: ::core::option::Option<::prost_types::Timestamp>,
 }
@@ -542,7 +541,7 @@ pub struct RenewTokenRequest {
     pub keep_secret: bool,
     /// The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response
     /// loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps
-    /// the secret of the first request. A node of release 0.2.0 does not know this field.
+    /// the secret of the first request.
     #[prost(bytes = "vec", tag = "4")]
     pub new_secret_sha256: ::prost::alloc::vec::Vec<u8>,
 }
@@ -614,7 +613,7 @@ pub struct CallerAnswer {
     /// When the token or the JWT expires. A session ends no later than the credential that started it.
     #[prost(message, optional, tag = "4")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// The feature level of the cluster. `LogIn` requires level 14.
+    /// The feature level of the cluster.
     #[prost(uint32, tag = "5")]
     pub feature_level: u32,
     /// The ID of the instance that `Principal.home_instance` names.
@@ -624,8 +623,7 @@ pub struct CallerAnswer {
     /// if no renewal can extend the credential.
     #[prost(uint64, optional, tag = "7")]
     pub renew_after_ms: ::core::option::Option<u64>,
-    /// Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring. Unset from earlier
-    /// releases.
+    /// Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring.
     #[prost(bool, optional, tag = "8")]
     pub may_create_keys: ::core::option::Option<bool>,
 }
@@ -903,7 +901,7 @@ pub struct ListBindingsAnswer {
     /// The `cursor` for the next page. Unset on the last page.
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
-    /// Set if the request had `own`. A node of an earlier release ignores that field.
+    /// Set if the request had `own`.
     #[prost(message, optional, tag = "8")]
     pub caller: ::core::option::Option<CallerMembership>,
 }
@@ -944,7 +942,7 @@ pub struct CheckRoleAnswer {
     /// A human-readable explanation of the result.
     #[prost(string, tag = "2")]
     pub because: ::prost::alloc::string::String,
-    /// Whether the action was checked on the call's instance. A node of an earlier release checks it on the cluster.
+    /// Whether the action was checked on the call's instance.
     #[prost(bool, tag = "3")]
     pub on_instance: bool,
 }
@@ -1055,7 +1053,7 @@ pub struct Allowance {
     #[prost(bool, tag = "4")]
     pub exact_context: bool,
     /// Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are
-    /// neither granted nor stored. Earlier releases ignore this field.
+    /// neither granted nor stored.
     #[prost(string, repeated, tag = "5")]
     pub held_actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1312,7 +1310,7 @@ pub mod access_client {
         }
         /// Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does.
         /// The caller needs the permission for each part, and one approval request covers them all. If the principal exists and
-        /// already has everything, the call succeeds and changes nothing. It requires feature level 15.
+        /// already has everything, the call succeeds and changes nothing.
         pub async fn onboard_principal(
             &mut self,
             request: impl tonic::IntoRequest<super::OnboardPrincipalRequest>,
@@ -1846,8 +1844,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "CreateToken"));
             self.inner.unary(req, path, codec).await
         }
-        /// Like `CreateToken`, with a maximum lifetime that renewals cannot exceed. This is a separate call because a node of
-        /// an earlier release would ignore a new field of `CreateToken`, and create a token that can be renewed for a year.
+        /// Like `CreateToken`, with a maximum lifetime that renewals cannot exceed.
         pub async fn create_limited_token(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateLimitedTokenRequest>,
@@ -1994,9 +1991,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "BindRole"));
             self.inner.unary(req, path, codec).await
         }
-        /// Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts. This
-        /// is a separate call because a node of an earlier release would ignore a new field of `BindRole`, and grant the whole
-        /// role.
+        /// Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts.
         pub async fn bind_narrowed_role(
             &mut self,
             request: impl tonic::IntoRequest<super::BindNarrowedRoleRequest>,
@@ -2346,7 +2341,7 @@ pub mod access_server {
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
         /// Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does.
         /// The caller needs the permission for each part, and one approval request covers them all. If the principal exists and
-        /// already has everything, the call succeeds and changes nothing. It requires feature level 15.
+        /// already has everything, the call succeeds and changes nothing.
         async fn onboard_principal(
             &self,
             request: tonic::Request<super::OnboardPrincipalRequest>,
@@ -2480,8 +2475,7 @@ pub mod access_server {
             tonic::Response<super::CreateTokenAnswer>,
             tonic::Status,
         >;
-        /// Like `CreateToken`, with a maximum lifetime that renewals cannot exceed. This is a separate call because a node of
-        /// an earlier release would ignore a new field of `CreateToken`, and create a token that can be renewed for a year.
+        /// Like `CreateToken`, with a maximum lifetime that renewals cannot exceed.
         async fn create_limited_token(
             &self,
             request: tonic::Request<super::CreateLimitedTokenRequest>,
@@ -2526,9 +2520,7 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::BindRoleRequest>,
         ) -> std::result::Result<tonic::Response<super::BindingAnswer>, tonic::Status>;
-        /// Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts. This
-        /// is a separate call because a node of an earlier release would ignore a new field of `BindRole`, and grant the whole
-        /// role.
+        /// Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts.
         async fn bind_narrowed_role(
             &self,
             request: tonic::Request<super::BindNarrowedRoleRequest>,
@@ -4706,17 +4698,16 @@ pub struct Key {
     /// Whether the key is permanently locked against export. See `LockKeyExport`.
     #[prost(bool, tag = "29")]
     pub export_locked: bool,
-    /// How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100.
+    /// How many versions the key may have. See `SetVersionLimit`.
     #[prost(uint32, tag = "30")]
     pub max_versions: u32,
-    /// How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases.
+    /// How many versions the key has, including trimmed ones that are not erased yet.
     #[prost(uint32, tag = "31")]
     pub version_count: u32,
-    /// How the key's public keys reach its verifiers. Set only for signing keys, and not by earlier releases.
+    /// How the key's public keys reach its verifiers. Set only for signing keys.
     #[prost(message, optional, tag = "32")]
     pub publication: ::core::option::Option<Publication>,
     /// The version that signs by default. It is lower than `primary_version` only while a new version is published ahead.
-    /// It is 0 from earlier releases.
     #[prost(uint32, tag = "33")]
     pub signing_version: u32,
     /// See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it.
@@ -4726,17 +4717,17 @@ pub struct Key {
     #[prost(message, optional, tag = "35")]
     pub object: ::core::option::Option<StoredObject>,
     /// See `SetMessageFormatRequest.message_format`. It is 0 if the key has never allowed local encryption or selected a
-    /// format, and from earlier releases. Both mean format 1.
+    /// format, which means format 1.
     #[prost(uint32, tag = "36")]
     pub message_format: u32,
     /// Until when clients may write local messages or index values under a version older than the primary one. Unset once
-    /// that time has passed, and from earlier releases.
+    /// that time has passed.
     #[prost(message, optional, tag = "37")]
     pub old_versions_written_until: ::core::option::Option<::prost_types::Timestamp>,
     /// What to know before rotating the key, for people. Set only if its ciphertexts are deterministic.
     #[prost(string, tag = "38")]
     pub rotation_warning: ::prost::alloc::string::String,
-    /// The dates of each alias that `AddAlias` has created. Earlier releases recorded none.
+    /// The dates of each alias that `AddAlias` has created. An alias whose dates were not recorded is missing.
     #[prost(btree_map = "string, message", tag = "50")]
     pub alias_dates: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -4947,7 +4938,7 @@ pub struct KeyPairAnswer {
     /// Whether the private key can be exported, or may have been exportable before it was locked.
     #[prost(bool, tag = "10")]
     pub may_have_been_exported: bool,
-    /// Whether the key has the label `created-with=pkcs11`. Always false from earlier releases.
+    /// Whether the key has the label `created-with=pkcs11`.
     #[prost(bool, tag = "11")]
     pub created_with_pkcs11: bool,
 }
@@ -4972,8 +4963,7 @@ pub struct SetCertificateRequest {
     #[prost(bool, tag = "5")]
     pub remove: bool,
     /// Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key
-    /// has the label `created-with=pkcs11`. Approval policies for either action apply. It requires feature level 15, and earlier
-    /// releases ignore it.
+    /// has the label `created-with=pkcs11`. Approval policies for either action apply.
     #[prost(bool, tag = "6")]
     pub as_creator: bool,
 }
@@ -5038,16 +5028,14 @@ pub struct KeyOptions {
     /// Makes the key a transit key.
     #[prost(message, optional, tag = "4")]
     pub transit: ::core::option::Option<NewTransitKey>,
-    /// For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies. Check
-    /// `Key.awaits_import` in the response: earlier releases ignore this field.
+    /// For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies.
     #[prost(bool, tag = "5")]
     pub awaits_import: bool,
     /// The key's access policy, as for `PutAccessPolicy`. If it names a principal, the call also requires the action BindRole
-    /// and its approvals. Earlier releases ignore this field, and then bind nothing.
+    /// and its approvals.
     #[prost(message, optional, tag = "6")]
     pub access_policy: ::core::option::Option<AccessPolicy>,
-    /// How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key. Check `Key.max_versions` in
-    /// the response: earlier releases ignore this field.
+    /// How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key.
     #[prost(uint32, tag = "7")]
     pub max_versions: u32,
 }
@@ -5364,12 +5352,10 @@ pub struct ImportKeyRequest {
     /// holds only the public key of this material, it receives the private key, and no version is added.
     #[prost(uint32, tag = "15")]
     pub version: u32,
-    /// Rejects material that has fewer bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases
-    /// ignore this field.
+    /// Rejects material that has fewer bytes after unwrapping. 0 leaves the limit to the algorithm.
     #[prost(uint32, tag = "16")]
     pub min_length: u32,
-    /// Rejects material that has more bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore
-    /// this field.
+    /// Rejects material that has more bytes after unwrapping. 0 leaves the limit to the algorithm.
     #[prost(uint32, tag = "17")]
     pub max_length: u32,
     #[prost(oneof = "import_key_request::Material", tags = "10, 11")]
@@ -5584,8 +5570,7 @@ pub struct DeleteKeyRequest {
     /// instance.
     #[prost(string, tag = "5")]
     pub move_aliases_to: ::prost::alloc::string::String,
-    /// Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one. Earlier
-    /// releases ignore this field, so set it only once the cluster's feature level is 12.
+    /// Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one.
     #[prost(uint64, tag = "6")]
     pub min_grace_s: u64,
 }
@@ -5617,8 +5602,7 @@ pub struct AliasRequest {
     /// For `RemoveAlias`: removes the alias even if the key is pending deletion or destroyed.
     #[prost(bool, tag = "4")]
     pub force: bool,
-    /// For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance. Earlier releases
-    /// ignore both fields, so set them only once the cluster's feature level is 12.
+    /// For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance.
     #[prost(string, tag = "5")]
     pub move_to: ::prost::alloc::string::String,
 }
@@ -6004,18 +5988,16 @@ pub struct ListKeysRequest {
     /// visible objects, set `ring` to search for these.
     #[prost(string, tag = "5")]
     pub search: ::prost::alloc::string::String,
-    /// Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier
-    /// releases ignore this field and `order`.
+    /// Return only keys whose description or a label, written as `name=value`, contains this string in any case.
     #[prost(string, tag = "6")]
     pub text: ::prost::alloc::string::String,
     /// The order in which keys are returned.
     #[prost(enumeration = "KeyOrder", tag = "7")]
     pub order: i32,
-    /// Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it.
+    /// Return only objects that have `duplicate_names`.
     #[prost(bool, tag = "8")]
     pub duplicate_names: bool,
-    /// Return only keys that have all of these labels, with exactly these values. Release 0.2.0 ignores this field, `count`
-    /// and `scan_limit`.
+    /// Return only keys that have all of these labels, with exactly these values.
     #[prost(btree_map = "string, string", tag = "9")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -6099,8 +6081,7 @@ pub struct ErasureAnswer {
     /// The responding node's statement of what was erased at which log index, and which nodes have to attest it.
     #[prost(message, optional, tag = "2")]
     pub statement: ::core::option::Option<SignedText>,
-    /// What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond or runs an
-    /// older release is missing.
+    /// What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond is missing.
     #[prost(message, repeated, tag = "3")]
     pub passes: ::prost::alloc::vec::Vec<ErasurePass>,
 }
@@ -6134,7 +6115,8 @@ pub struct ErasurePass {
 /// The removal of secret data from the state, which every node repeats in its files.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Erasure {
-    /// "purge", "restore_window_ended", "trim", "wrapping_key_retired", or "upgrade" for all that earlier releases have removed.
+    /// "purge", "restore_window_ended", "trim", "wrapping_key_retired", or "upgrade" for everything that was removed before
+    /// the cluster supported erasure.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     /// Empty unless the erasure is that of a key.
@@ -6275,8 +6257,8 @@ pub struct SetMessageFormatRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups, but the SDKs of
-    /// release 0.2.0 cannot read it.
+    /// The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups. Select it only if the
+    /// SDK of every reader supports it.
     #[prost(uint32, tag = "3")]
     pub message_format: u32,
 }
@@ -6355,7 +6337,7 @@ pub struct StoredObject {
     /// The names that other objects have taken from this one, by a move or while it was hidden.
     #[prost(string, repeated, tag = "18")]
     pub lost_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The names that another visible object of the key ring has too, as release 0.2.0 allowed. Set only within a `Key`.
+    /// The names that another visible object of the key ring has too. Set only within a `Key`.
     #[prost(string, repeated, tag = "19")]
     pub duplicate_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// One warning for each name that is lost, would be lost or is a duplicate. Set only within a `Key`.
@@ -6483,7 +6465,7 @@ pub struct CreateObjectRequest {
     /// When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation.
     #[prost(message, optional, tag = "11")]
     pub active_from: ::core::option::Option<::prost_types::Timestamp>,
-    /// The dates that limit the object's use. A node of release 0.2.0 ignores them, so during an upgrade use `UpdateObject`.
+    /// The dates that limit the object's use.
     #[prost(message, optional, tag = "13")]
     pub dates: ::core::option::Option<ObjectDates>,
     /// With `completes`, the values of the private key's attribute `Name`.
@@ -12195,8 +12177,8 @@ pub struct CachedUse {
     /// See `BranchKeyAnswer.seal_generation`.
     #[prost(uint64, tag = "6")]
     pub seal_generation: u64,
-    /// Opaque, and not secret: the permissions and key versions on which the branch keys depend. Nodes set it from feature
-    /// level 15 on, when all of them understand it. Leave it out of JSON if it is empty, because older nodes refuse the field.
+    /// Opaque, and not secret: the permissions and key versions on which the branch keys depend. Leave it out of JSON if it
+    /// is empty.
     #[prost(bytes = "vec", tag = "7")]
     pub basis: ::prost::alloc::vec::Vec<u8>,
 }
@@ -12559,12 +12541,12 @@ pub struct EncryptRequest {
     /// Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB.
     #[prost(bytes = "vec", tag = "3")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
-    /// Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID.
-    /// Decryption requires the same context. Check `derived` in the response: earlier releases ignore this field.
+    /// Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID. Decryption
+    /// requires the same context.
     #[prost(bytes = "vec", tag = "4")]
     pub context: ::prost::alloc::vec::Vec<u8>,
     /// The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv`
-    /// accepts it. Default: the primary version. Check `version` in the response: earlier releases ignore this field.
+    /// accepts it. Default: the primary version.
     #[prost(uint32, tag = "5")]
     pub version: u32,
 }
@@ -12798,15 +12780,13 @@ pub struct SignRequest {
     #[prost(string, tag = "5")]
     pub padding: ::prost::alloc::string::String,
     /// Returns an ECDSA signature as r and s side by side, as JWS and WebCrypto need it (RFC 7518, section 3.4). Other
-    /// signatures have only one form. Check `jws` in the response: earlier releases ignore this field.
+    /// signatures have only one form.
     #[prost(bool, tag = "6")]
     pub jws: bool,
-    /// The key version. Default: the key's `signing_version`. Check `version` in the response: earlier releases ignore this
-    /// field.
+    /// The key version. Default: the key's `signing_version`.
     #[prost(uint32, tag = "7")]
     pub version: u32,
-    /// The length of the salt in bytes, for RSA-PSS. Default: the length of the digest. Check `salt_length` in the response:
-    /// earlier releases ignore this field.
+    /// The length of the salt in bytes, for RSA-PSS. Default: the length of the digest.
     #[prost(uint32, optional, tag = "8")]
     pub salt_length: ::core::option::Option<u32>,
 }
@@ -12949,8 +12929,7 @@ pub struct VerifyAnswer {
     /// The version that matched or, if none did, the first one that was tried.
     #[prost(uint32, tag = "3")]
     pub version: u32,
-    /// How many versions were tried, at most 100. It is 0 from earlier releases, which try only the named or the primary
-    /// version.
+    /// How many versions were tried, at most 100.
     #[prost(uint32, tag = "4")]
     pub versions_tried: u32,
 }
@@ -12963,7 +12942,7 @@ pub struct MacRequest {
     /// The message, at most 512 KiB.
     #[prost(bytes = "vec", tag = "2")]
     pub message: ::prost::alloc::vec::Vec<u8>,
-    /// The key version. Default: the primary version. Check `version` in the response: earlier releases ignore this field.
+    /// The key version. Default: the primary version.
     #[prost(uint32, tag = "3")]
     pub version: u32,
 }
@@ -13033,7 +13012,7 @@ pub struct DecryptAsymmetricRequest {
     #[prost(bytes = "vec", tag = "5")]
     pub label: ::prost::alloc::vec::Vec<u8>,
     /// If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is
-    /// still one use of the key, with one approval and one audit record. The field is ignored below feature level 15.
+    /// still one use of the key, with one approval and one audit record.
     #[prost(bool, tag = "6")]
     pub any_version: bool,
 }
@@ -16551,8 +16530,7 @@ pub struct InitRequest {
     /// Allows a threshold of 1.
     #[prost(bool, tag = "6")]
     pub allow_single_share: bool,
-    /// One custodian's name per share, or none. Names require feature level 15. Check `InitAnswer.custodians`, because a
-    /// node of an earlier release ignores this field.
+    /// One custodian's name per share, or none.
     #[prost(string, repeated, tag = "7")]
     pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -16669,7 +16647,7 @@ pub struct DrillRequest {
     /// The challenge from `GetChallenge`.
     #[prost(bytes = "vec", tag = "3")]
     pub challenge: ::prost::alloc::vec::Vec<u8>,
-    /// An Ed25519 signature by the key derived from the share. See `conclave manual reference/formats`.
+    /// An Ed25519 signature by the key derived from the share. See `conclave manual design/formats`.
     #[prost(bytes = "vec", tag = "4")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }
@@ -16690,7 +16668,7 @@ pub struct DrillAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReviewCeremonyRequest {
-    /// A share's signature of a review of the subject. See `conclave manual reference/formats-keys`.
+    /// A share's signature of a review of the subject. See `conclave manual design/formats-keys`.
     #[prost(message, optional, tag = "1")]
     pub proof: ::core::option::Option<DrillRequest>,
     #[prost(oneof = "review_ceremony_request::Subject", tags = "2, 3")]
@@ -16788,11 +16766,10 @@ pub mod submit_proof_request {
         /// Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result.
         #[prost(message, tag = "8")]
         EnableAutoUnseal(super::UnsealDevice),
-        /// Starts a recovery that will appoint these approvers. It requires feature level 15.
+        /// Starts a recovery that will appoint these approvers.
         #[prost(message, tag = "9")]
         Appoint(super::Appointment),
         /// States that the custodian with this name holds the share. It cannot change a name that `Init` or `Rekey` assigned.
-        /// It requires feature level 15.
         #[prost(string, tag = "10")]
         Acknowledge(::prost::alloc::string::String),
     }
@@ -16879,7 +16856,7 @@ pub struct DisableAutoUnsealAnswer {
     #[prost(bool, tag = "2")]
     pub replayed: bool,
 }
-/// A token that the caller generated and keeps. See `conclave manual reference/formats` for the format.
+/// A token that the caller generated and keeps. See `conclave manual design/formats` for the format.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
 pub struct RecoveryToken {
@@ -16942,8 +16919,7 @@ pub struct RekeyRequest {
     /// Indexes of lost or stolen old shares. These shares cannot be submitted for this rekey or used to cancel it.
     #[prost(uint32, repeated, tag = "6")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
-    /// One custodian's name per new share, or none. Names require feature level 15. Check `ClusterStatus.feature_level`
-    /// first, because a node of an earlier release ignores this field.
+    /// One custodian's name per new share, or none.
     #[prost(string, repeated, tag = "7")]
     pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -17101,7 +17077,7 @@ pub struct ChangeMemberRequest {
     #[prost(bool, tag = "4")]
     pub force: bool,
     /// Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout
-    /// must pass the check of the sites. Below feature level 15, only `node` is promoted, so send a request for each.
+    /// must pass the check of the sites.
     #[prost(uint32, repeated, tag = "5")]
     pub promoted_together: ::prost::alloc::vec::Vec<u32>,
 }
@@ -17777,7 +17753,7 @@ pub struct NodeStatus {
     /// Whether the node has stored the current wrapping keys under a device that works.
     #[prost(bool, optional, tag = "15")]
     pub can_auto_unseal: ::core::option::Option<bool>,
-    /// The erasure pass that the node is running. Unset if it runs none, or is of an older release.
+    /// The erasure pass that the node is running. Unset if it runs none.
     #[prost(message, optional, tag = "16")]
     pub erasure_pass: ::core::option::Option<ErasurePass>,
     /// When the node last used its auto-unseal device. If that failed, the node has the alarm `auto_unseal_fails`.
@@ -21810,7 +21786,7 @@ pub mod approvals_client {
         /// Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists
         /// the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that
         /// has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that
-        /// is in no request. The caller needs the action of that call. Requires feature level 15.
+        /// is in no request. The caller needs the action of that call.
         pub async fn request_key_changes(
             &mut self,
             request: impl tonic::IntoRequest<super::RequestKeyChangesRequest>,
@@ -22055,7 +22031,7 @@ pub mod approvals_server {
         /// Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists
         /// the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that
         /// has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that
-        /// is in no request. The caller needs the action of that call. Requires feature level 15.
+        /// is in no request. The caller needs the action of that call.
         async fn request_key_changes(
             &self,
             request: tonic::Request<super::RequestKeyChangesRequest>,
@@ -22899,7 +22875,7 @@ pub struct ListAuditRequest {
     /// Return only records with this `request_id` or `correlation_id`.
     #[prost(string, tag = "10")]
     pub request: ::prost::alloc::string::String,
-    /// Return only records with this outcome. It requires feature level 15.
+    /// Return only records with this outcome.
     #[prost(enumeration = "AuditVerdict", tag = "11")]
     pub verdict: i32,
 }
@@ -22921,11 +22897,10 @@ pub struct ListAuditAnswer {
     /// IDs of the nodes with damaged records. Damaged records are omitted.
     #[prost(uint32, repeated, tag = "5")]
     pub damaged_nodes: ::prost::alloc::vec::Vec<u32>,
-    /// True if the search had `credential`, `subject`, `request` or `verdict`. A node of an earlier release ignores these
-    /// fields.
+    /// True if the search had `credential`, `subject`, `request` or `verdict`.
     #[prost(bool, tag = "6")]
     pub filtered_by_call: bool,
-    /// True if the search had `verdict`. A node of an earlier release ignores that field.
+    /// True if the search had `verdict`.
     #[prost(bool, tag = "7")]
     pub filtered_by_verdict: bool,
 }
@@ -23033,8 +23008,7 @@ pub struct AuditRecord {
     /// `about` in human-readable form, with names instead of IDs. Omits the details that have their own field.
     #[prost(string, tag = "19")]
     pub about_text: ::prost::alloc::string::String,
-    /// The caller's IP address, copied from `about\["source"\]`. Empty if there was no caller or an older release wrote
-    /// the record.
+    /// The caller's IP address, copied from `about\["source"\]`. Empty if there was no caller, or if the address was not recorded.
     #[prost(string, tag = "20")]
     pub source: ::prost::alloc::string::String,
     /// The names of the approvers in `about\["approved_by"\]`.

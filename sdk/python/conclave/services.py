@@ -17,7 +17,7 @@ class Access(Service):
         return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
 
     def onboard_principal(self, *, request_id: str = "", name: str = "", email: str = "", cert_san: str = "", jwt_subject: str = "", signing_key: builtins.bytes = b"", cert_sha256: builtins.bytes = b"", token_sha256: builtins.bytes = b"", token_ttl_s: int = 0, groups: list[str] | None = None, home_ring: str = "", create_home_ring: bool = False, roles: list[v1.OnboardingRole] | None = None, allow_existing: bool = False, cert_details: v1.PinDetails | None = None) -> v1.PrincipalAnswer:
-        """Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does. The caller needs the permission for each part, and one approval request covers them all. If the principal exists and already has everything, the call succeeds and changes nothing. It requires feature level 15."""
+        """Creates a principal together with its credentials, groups, home ring and roles. All of them take effect or none does. The caller needs the permission for each part, and one approval request covers them all. If the principal exists and already has everything, the call succeeds and changes nothing."""
         return self._call("Access/OnboardPrincipal", Effect.CHANGE, v1.OnboardPrincipalRequest(request_id=request_id, name=name, email=email, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, cert_sha256=cert_sha256, token_sha256=token_sha256, token_ttl_s=token_ttl_s, groups=groups or [], home_ring=home_ring, create_home_ring=create_home_ring, roles=roles or [], allow_existing=allow_existing, cert_details=cert_details), v1.PrincipalAnswer)
 
     def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
@@ -105,7 +105,7 @@ class Access(Service):
         return self._call("Access/CreateToken", Effect.CHANGE, v1.CreateTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256), v1.CreateTokenAnswer)
 
     def create_limited_token(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0, bind_certificate_sha256: builtins.bytes = b"", max_ttl_s: int = 0) -> v1.CreateTokenAnswer:
-        """Like `CreateToken`, with a maximum lifetime that renewals cannot exceed. This is a separate call because a node of an earlier release would ignore a new field of `CreateToken`, and create a token that can be renewed for a year."""
+        """Like `CreateToken`, with a maximum lifetime that renewals cannot exceed."""
         return self._call("Access/CreateLimitedToken", Effect.CHANGE, v1.CreateLimitedTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256, max_ttl_s=max_ttl_s), v1.CreateTokenAnswer)
 
     def create_access_key(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0) -> v1.CreateAccessKeyAnswer:
@@ -129,7 +129,7 @@ class Access(Service):
         return self._call("Access/BindRole", Effect.CHANGE, v1.BindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until), v1.BindingAnswer)
 
     def bind_narrowed_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None, restriction: v1.Restriction | None = None) -> v1.BindingAnswer:
-        """Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts. This is a separate call because a node of an earlier release would ignore a new field of `BindRole`, and grant the whole role."""
+        """Like `BindRole`, but grants only some of the role's actions, or grants them only for some encryption contexts."""
         return self._call("Access/BindNarrowedRole", Effect.CHANGE, v1.BindNarrowedRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until, restriction=restriction), v1.BindingAnswer)
 
     def unbind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "") -> v1.BindingAnswer:
@@ -749,7 +749,7 @@ class Approvals(Service):
         return self._call("Approvals/AcceptApprovers", Effect.CHANGE, v1.AcceptApproversRequest(request_id=request_id, scope=scope, principals=principals or [], indexes=indexes or []), v1.ApprovalPolicyAnswer)
 
     def request_key_changes(self, *, request_id: str = "", change: str = "", keys: str = "", dry_run: bool = False) -> v1.RequestKeyChangesAnswer:
-        """Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that is in no request. The caller needs the action of that call. Requires feature level 15."""
+        """Opens one approval request to enable, disable or rotate up to 10,000 keys of the call's instance. The request lists the keys whose change needs approval. After the last approval, the cluster changes them in batches and skips any that has changed meanwhile. The call itself changes no key: use `EnableKey`, `DisableKey` or `RotateKey` for each key that is in no request. The caller needs the action of that call."""
         return self._call("Approvals/RequestKeyChanges", Effect.CHANGE, v1.RequestKeyChangesRequest(request_id=request_id, change=change, keys=keys, dry_run=dry_run), v1.RequestKeyChangesAnswer)
 
     def list_approval_keys(self, *, id: str = "", limit: int = 0, cursor: str = "") -> v1.ListApprovalKeysAnswer:

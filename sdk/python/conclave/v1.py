@@ -368,7 +368,7 @@ class AddCredentialRequest:
     signing_key: builtins.bytes | None = dataclasses.field(default=None, repr=False)
     """A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate."""
     jwt_subject_pattern: str | None = None
-    """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal. A node of an earlier release refuses this field, whereas it stores `jwt_subject` as one literal subject."""
+    """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal."""
     cert_sha256: builtins.bytes | None = dataclasses.field(default=None, repr=False)
     """The SHA-256 fingerprint of one client certificate from any issuer. Only the KMIP listener accepts such a pinned certificate."""
 
@@ -519,7 +519,7 @@ class Token:
     child: bool = False
     """Whether this is a child token, created by `LogIn`."""
     last_used_at: datetime.datetime | None = None
-    """When the token last authenticated a call on any node. Calls in a session that was started with the token count too. Nodes report this every few seconds. Unset if no use is recorded; releases before 0.2.0 recorded none."""
+    """When the token last authenticated a call on any node. Calls in a session that was started with the token count too. Nodes report this every few seconds. Unset if no use is recorded."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -597,7 +597,7 @@ class RenewTokenRequest:
     keep_secret: bool = False
     """Only extend the token, by default by its first lifetime. The response has no secret."""
     new_secret_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps the secret of the first request. A node of release 0.2.0 does not know this field."""
+    """The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps the secret of the first request."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -654,13 +654,13 @@ class CallerAnswer:
     expires_at: datetime.datetime | None = None
     """When the token or the JWT expires. A session ends no later than the credential that started it."""
     feature_level: int = 0
-    """The feature level of the cluster. `LogIn` requires level 14."""
+    """The feature level of the cluster."""
     home_instance_id: str = ""
     """The ID of the instance that `Principal.home_instance` names."""
     renew_after_ms: int | None = None
     """The time until the token should be renewed, which is when half of its lifetime remains. Zero if that is now. Unset if no renewal can extend the credential."""
     may_create_keys: bool | None = None
-    """Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring. Unset from earlier releases."""
+    """Whether the caller's roles permit `CreateKey` in the selected instance, without naming a key ring."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -856,7 +856,7 @@ class ListBindingsAnswer:
     next_cursor: int | None = None
     """The `cursor` for the next page. Unset on the last page."""
     caller: CallerMembership | None = None
-    """Set if the request had `own`. A node of an earlier release ignores that field."""
+    """Set if the request had `own`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -890,7 +890,7 @@ class CheckRoleAnswer:
     because: str = ""
     """A human-readable explanation of the result."""
     on_instance: bool = False
-    """Whether the action was checked on the call's instance. A node of an earlier release checks it on the cluster."""
+    """Whether the action was checked on the call's instance."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -980,7 +980,7 @@ class Allowance:
     exact_context: bool = False
     """As in `Restriction`."""
     held_actions: list[str] = dataclasses.field(default_factory=list)
-    """Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are neither granted nor stored. Earlier releases ignore this field."""
+    """Actions that the principal's roles must already permit on the key, or the call fails with `INVALID_ARGUMENT`. They are neither granted nor stored."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1154,25 +1154,25 @@ class Key:
     export_locked: bool = False
     """Whether the key is permanently locked against export. See `LockKeyExport`."""
     max_versions: int = 0
-    """How many versions the key may have. See `SetVersionLimit`. It is 0 from earlier releases, whose limit is 100."""
+    """How many versions the key may have. See `SetVersionLimit`."""
     version_count: int = 0
-    """How many versions the key has, including trimmed ones that are not erased yet. It is 0 from earlier releases."""
+    """How many versions the key has, including trimmed ones that are not erased yet."""
     publication: Publication | None = None
-    """How the key's public keys reach its verifiers. Set only for signing keys, and not by earlier releases."""
+    """How the key's public keys reach its verifiers. Set only for signing keys."""
     signing_version: int = 0
-    """The version that signs by default. It is lower than `primary_version` only while a new version is published ahead. It is 0 from earlier releases."""
+    """The version that signs by default. It is lower than `primary_version` only while a new version is published ahead."""
     max_cache_age_s: int = 0
     """See `SetCacheAgeRequest.max_cache_age_s`. A usage limit or approval of uses overrides it."""
     object: StoredObject | None = None
     """Set if the key is an object."""
     message_format: int = 0
-    """See `SetMessageFormatRequest.message_format`. It is 0 if the key has never allowed local encryption or selected a format, and from earlier releases. Both mean format 1."""
+    """See `SetMessageFormatRequest.message_format`. It is 0 if the key has never allowed local encryption or selected a format, which means format 1."""
     old_versions_written_until: datetime.datetime | None = None
-    """Until when clients may write local messages or index values under a version older than the primary one. Unset once that time has passed, and from earlier releases."""
+    """Until when clients may write local messages or index values under a version older than the primary one. Unset once that time has passed."""
     rotation_warning: str = ""
     """What to know before rotating the key, for people. Set only if its ciphertexts are deterministic."""
     alias_dates: dict[str, AliasDates] = dataclasses.field(default_factory=dict)
-    """The dates of each alias that `AddAlias` has created. Earlier releases recorded none."""
+    """The dates of each alias that `AddAlias` has created. An alias whose dates were not recorded is missing."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1336,7 +1336,7 @@ class KeyPairAnswer:
     may_have_been_exported: bool = False
     """Whether the private key can be exported, or may have been exportable before it was locked."""
     created_with_pkcs11: bool = False
-    """Whether the key has the label `created-with=pkcs11`. Always false from earlier releases."""
+    """Whether the key has the label `created-with=pkcs11`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1352,7 +1352,7 @@ class SetCertificateRequest:
     remove: bool = False
     """Removes the chain of `version`. `chain` must then be empty."""
     as_creator: bool = False
-    """Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key has the label `created-with=pkcs11`. Approval policies for either action apply. It requires feature level 15, and earlier releases ignore it."""
+    """Lets the principal that created the key make the change with the action `CreateKey` instead of `UpdateKey`, if the key has the label `created-with=pkcs11`. Approval policies for either action apply."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1404,11 +1404,11 @@ class KeyOptions:
     transit: NewTransitKey | None = None
     """Makes the key a transit key."""
     awaits_import: bool = False
-    """For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies. Check `Key.awaits_import` in the response: earlier releases ignore this field."""
+    """For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies."""
     access_policy: AccessPolicy | None = None
-    """The key's access policy, as for `PutAccessPolicy`. If it names a principal, the call also requires the action BindRole and its approvals. Earlier releases ignore this field, and then bind nothing."""
+    """The key's access policy, as for `PutAccessPolicy`. If it names a principal, the call also requires the action BindRole and its approvals."""
     max_versions: int = 0
-    """How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key. Check `Key.max_versions` in the response: earlier releases ignore this field."""
+    """How many versions the key may have, up to 10000. Default: 100, or 10000 for a transit key."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1640,9 +1640,9 @@ class ImportKeyRequest:
     version: int = 0
     """With `into`: the number that the new version must get. That is either the key's next number, which is the default, or the number of a version that a restore from a backup has lost. If the named version (by default the primary one) holds only the public key of this material, it receives the private key, and no version is added."""
     min_length: int = 0
-    """Rejects material that has fewer bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore this field."""
+    """Rejects material that has fewer bytes after unwrapping. 0 leaves the limit to the algorithm."""
     max_length: int = 0
-    """Rejects material that has more bytes after unwrapping. 0 leaves the limit to the algorithm. Earlier releases ignore this field."""
+    """Rejects material that has more bytes after unwrapping. 0 leaves the limit to the algorithm."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1783,7 +1783,7 @@ class DeleteKeyRequest:
     move_aliases_to: str = ""
     """Moves the key's aliases to the key with this ID instead of removing them. That key must be usable and in the same instance."""
     min_grace_s: int = 0
-    """Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one. Earlier releases ignore this field, so set it only once the cluster's feature level is 12."""
+    """Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -1807,7 +1807,7 @@ class AliasRequest:
     force: bool = False
     """For `RemoveAlias`: removes the alias even if the key is pending deletion or destroyed."""
     move_to: str = ""
-    """For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance. Earlier releases ignore both fields, so set them only once the cluster's feature level is 12."""
+    """For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2089,13 +2089,13 @@ class ListKeysRequest:
     search: str = ""
     """Return only the key with this ID and keys with an alias that contains this string. The names, lost names and earlier identifier of an object count like aliases, as do a PKCS #11 key's text ID and freed aliases. In a large instance without visible objects, set `ring` to search for these."""
     text: str = ""
-    """Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier releases ignore this field and `order`."""
+    """Return only keys whose description or a label, written as `name=value`, contains this string in any case."""
     order: KeyOrder = KeyOrder.default()
     """The order in which keys are returned."""
     duplicate_names: bool = False
-    """Return only objects that have `duplicate_names`. It requires feature level 15, and earlier releases ignore it."""
+    """Return only objects that have `duplicate_names`."""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
-    """Return only keys that have all of these labels, with exactly these values. Release 0.2.0 ignores this field, `count` and `scan_limit`."""
+    """Return only keys that have all of these labels, with exactly these values."""
     count: bool = False
     """Also return `total`."""
     scan_limit: int = 0
@@ -2159,7 +2159,7 @@ class ErasureAnswer:
     statement: SignedText | None = None
     """The responding node's statement of what was erased at which log index, and which nodes have to attest it."""
     passes: list[ErasurePass] = dataclasses.field(default_factory=list)
-    """What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond or runs an older release is missing."""
+    """What the nodes whose receipts are awaited are doing, ascending by node ID. A node that does not respond is missing."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2187,7 +2187,7 @@ class Erasure:
     """The removal of secret data from the state, which every node repeats in its files."""
 
     kind: str = ""
-    """\"purge\", \"restore_window_ended\", \"trim\", \"wrapping_key_retired\", or \"upgrade\" for all that earlier releases have removed."""
+    """\"purge\", \"restore_window_ended\", \"trim\", \"wrapping_key_retired\", or \"upgrade\" for everything that was removed before the cluster supported erasure."""
     key_id: str = ""
     """Empty unless the erasure is that of a key."""
     wrapping_key: int = 0
@@ -2295,7 +2295,7 @@ class SetMessageFormatRequest:
     key: str = ""
     """Key ID (UUID) or alias."""
     message_format: int = 0
-    """The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups, but the SDKs of release 0.2.0 cannot read it."""
+    """The format of new local messages, 1 or 2. Format 2 derives its branch keys and supports lookups. Select it only if the SDK of every reader supports it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2353,7 +2353,7 @@ class StoredObject:
     lost_names: list[str] = dataclasses.field(default_factory=list)
     """The names that other objects have taken from this one, by a move or while it was hidden."""
     duplicate_names: list[str] = dataclasses.field(default_factory=list)
-    """The names that another visible object of the key ring has too, as release 0.2.0 allowed. Set only within a `Key`."""
+    """The names that another visible object of the key ring has too. Set only within a `Key`."""
     name_warnings: list[str] = dataclasses.field(default_factory=list)
     """One warning for each name that is lost, would be lost or is a duplicate. Set only within a `Key`."""
     fetched: bool | None = None
@@ -2455,7 +2455,7 @@ class CreateObjectRequest:
     active_from: datetime.datetime | None = None
     """When the object becomes active; the Unix epoch stands for now. Without it, the object waits for its activation."""
     dates: ObjectDates | None = None
-    """The dates that limit the object's use. A node of release 0.2.0 ignores them, so during an upgrade use `UpdateObject`."""
+    """The dates that limit the object's use."""
     private_key_names: list[ObjectAttribute] = dataclasses.field(default_factory=list)
     """With `completes`, the values of the private key's attribute `Name`."""
 
@@ -2862,7 +2862,7 @@ class CachedUse:
     seal_generation: int = 0
     """See `BranchKeyAnswer.seal_generation`."""
     basis: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Opaque, and not secret: the permissions and key versions on which the branch keys depend. Nodes set it from feature level 15 on, when all of them understand it. Leave it out of JSON if it is empty, because older nodes refuse the field."""
+    """Opaque, and not secret: the permissions and key versions on which the branch keys depend. Leave it out of JSON if it is empty."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2886,9 +2886,9 @@ class EncryptRequest:
     associated_data: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB."""
     context: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID. Decryption requires the same context. Check `derived` in the response: earlier releases ignore this field."""
+    """Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID. Decryption requires the same context."""
     version: int = 0
-    """The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv` accepts it. Default: the primary version. Check `version` in the response: earlier releases ignore this field."""
+    """The key version, to search for rows from before a rotation. Only a key with the deterministic cipher `aes-256-siv` accepts it. Default: the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3062,11 +3062,11 @@ class SignRequest:
     padding: str = ""
     """\"pss\" (the default) or \"pkcs1\", for RSA."""
     jws: bool = False
-    """Returns an ECDSA signature as r and s side by side, as JWS and WebCrypto need it (RFC 7518, section 3.4). Other signatures have only one form. Check `jws` in the response: earlier releases ignore this field."""
+    """Returns an ECDSA signature as r and s side by side, as JWS and WebCrypto need it (RFC 7518, section 3.4). Other signatures have only one form."""
     version: int = 0
-    """The key version. Default: the key's `signing_version`. Check `version` in the response: earlier releases ignore this field."""
+    """The key version. Default: the key's `signing_version`."""
     salt_length: int | None = None
-    """The length of the salt in bytes, for RSA-PSS. Default: the length of the digest. Check `salt_length` in the response: earlier releases ignore this field."""
+    """The length of the salt in bytes, for RSA-PSS. Default: the length of the digest."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3170,7 +3170,7 @@ class VerifyAnswer:
     version: int = 0
     """The version that matched or, if none did, the first one that was tried."""
     versions_tried: int = 0
-    """How many versions were tried, at most 100. It is 0 from earlier releases, which try only the named or the primary version."""
+    """How many versions were tried, at most 100."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3180,7 +3180,7 @@ class MacRequest:
     message: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The message, at most 512 KiB."""
     version: int = 0
-    """The key version. Default: the primary version. Check `version` in the response: earlier releases ignore this field."""
+    """The key version. Default: the primary version."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3232,7 +3232,7 @@ class DecryptAsymmetricRequest:
     label: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The OAEP label, if one was used."""
     any_version: bool = False
-    """If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is still one use of the key, with one approval and one audit record. The field is ignored below feature level 15."""
+    """If `version` does not decrypt the ciphertext, also tries the usable ones among the key's newest 100 versions. That is still one use of the key, with one approval and one audit record."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3722,7 +3722,7 @@ class InitRequest:
     allow_single_share: bool = False
     """Allows a threshold of 1."""
     custodians: list[str] = dataclasses.field(default_factory=list)
-    """One custodian's name per share, or none. Names require feature level 15. Check `InitAnswer.custodians`, because a node of an earlier release ignores this field."""
+    """One custodian's name per share, or none."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3810,7 +3810,7 @@ class DrillRequest:
     challenge: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The challenge from `GetChallenge`."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """An Ed25519 signature by the key derived from the share. See `conclave manual reference/formats`."""
+    """An Ed25519 signature by the key derived from the share. See `conclave manual design/formats`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3828,7 +3828,7 @@ class DrillAnswer:
 @dataclasses.dataclass(kw_only=True)
 class ReviewCeremonyRequest:
     proof: DrillRequest | None = None
-    """A share's signature of a review of the subject. See `conclave manual reference/formats-keys`."""
+    """A share's signature of a review of the subject. See `conclave manual design/formats-keys`."""
     ceremony: str | None = None
     """ID of a recovery, rekey or wrapping key rotation in progress."""
     approval: str | None = None
@@ -3888,9 +3888,9 @@ class SubmitProofRequest:
     enable_auto_unseal: UnsealDevice | None = None
     """Votes to enable auto-unseal with this device, like `VoteAutoUnseal`, which also returns each node's result."""
     appoint: Appointment | None = None
-    """Starts a recovery that will appoint these approvers. It requires feature level 15."""
+    """Starts a recovery that will appoint these approvers."""
     acknowledge: str | None = None
-    """States that the custodian with this name holds the share. It cannot change a name that `Init` or `Rekey` assigned. It requires feature level 15."""
+    """States that the custodian with this name holds the share. It cannot change a name that `Init` or `Rekey` assigned."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3967,7 +3967,7 @@ class DisableAutoUnsealAnswer:
 
 @dataclasses.dataclass(kw_only=True)
 class RecoveryToken:
-    """A token that the caller generated and keeps. See `conclave manual reference/formats` for the format."""
+    """A token that the caller generated and keeps. See `conclave manual design/formats` for the format."""
 
     id: str = ""
     """ID of the token, a UUID."""
@@ -4016,7 +4016,7 @@ class RekeyRequest:
     excluded: list[int] = dataclasses.field(default_factory=list)
     """Indexes of lost or stolen old shares. These shares cannot be submitted for this rekey or used to cancel it."""
     custodians: list[str] = dataclasses.field(default_factory=list)
-    """One custodian's name per new share, or none. Names require feature level 15. Check `ClusterStatus.feature_level` first, because a node of an earlier release ignores this field."""
+    """One custodian's name per new share, or none."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4136,7 +4136,7 @@ class ChangeMemberRequest:
     force: bool = False
     """Make the change even if the loss of a site would then do more harm."""
     promoted_together: list[int] = dataclasses.field(default_factory=list)
-    """Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout must pass the check of the sites. Below feature level 15, only `node` is promoted, so send a request for each."""
+    """Further learners to promote in the same change, with one approval. Each must be responding, and only the final layout must pass the check of the sites."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4676,7 +4676,7 @@ class NodeStatus:
     can_auto_unseal: bool | None = None
     """Whether the node has stored the current wrapping keys under a device that works."""
     erasure_pass: ErasurePass | None = None
-    """The erasure pass that the node is running. Unset if it runs none, or is of an older release."""
+    """The erasure pass that the node is running. Unset if it runs none."""
     auto_unseal_checked_at: datetime.datetime | None = None
     """When the node last used its auto-unseal device. If that failed, the node has the alarm `auto_unseal_fails`."""
     auto_unseal_warnings: list[DeviceWarning] = dataclasses.field(default_factory=list)
@@ -5219,7 +5219,7 @@ class ListAuditRequest:
     request: str = ""
     """Return only records with this `request_id` or `correlation_id`."""
     verdict: AuditVerdict = AuditVerdict.default()
-    """Return only records with this outcome. It requires feature level 15."""
+    """Return only records with this outcome."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5235,9 +5235,9 @@ class ListAuditAnswer:
     damaged_nodes: list[int] = dataclasses.field(default_factory=list)
     """IDs of the nodes with damaged records. Damaged records are omitted."""
     filtered_by_call: bool = False
-    """True if the search had `credential`, `subject`, `request` or `verdict`. A node of an earlier release ignores these fields."""
+    """True if the search had `credential`, `subject`, `request` or `verdict`."""
     filtered_by_verdict: bool = False
-    """True if the search had `verdict`. A node of an earlier release ignores that field."""
+    """True if the search had `verdict`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5309,7 +5309,7 @@ class AuditRecord:
     about_text: str = ""
     """`about` in human-readable form, with names instead of IDs. Omits the details that have their own field."""
     source: str = ""
-    """The caller's IP address, copied from `about[\"source\"]`. Empty if there was no caller or an older release wrote the record."""
+    """The caller's IP address, copied from `about[\"source\"]`. Empty if there was no caller, or if the address was not recorded."""
     approved_by: list[str] = dataclasses.field(default_factory=list)
     """The names of the approvers in `about[\"approved_by\"]`."""
     key_aliases: list[str] = dataclasses.field(default_factory=list)

@@ -17,7 +17,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-# What is not served, and why; see docs/clients/key-protect-endpoints.md. Everything else must pass.
+# What is not served, and why; see docs/clients/key-protect.md#endpoints. Everything else must pass.
 REFUSED = {
     "kmip": "Conclave has no KMIP adapters",
 }

@@ -41,8 +41,8 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: three, why: audit_blocked}
             exp_annotations:
               summary: "three of cluster c cannot write use records to its audit log"
-              description: "For what to do, run: conclave manual errors/AUDIT_BLOCKED#what-to-do"
-              runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
+              description: "For what to do, run: conclave manual errors#audit_blocked"
+              runbook: docs/errors/README.md#audit_blocked
       - alertname: ConclaveAlarm
         eval_time: 9m
         exp_alerts:
@@ -101,16 +101,16 @@ tests:
           - exp_labels: {severity: critical, cluster: c, kind: last_administrator}
             exp_annotations:
               summary: "Cluster c is losing its last_administrator; see `conclave operator upcoming`"
-              description: "For what to do, run: conclave manual operations/upcoming#warnings"
-              runbook: docs/operations/upcoming.md#warnings
+              description: "For what to do, run: conclave manual operations/monitoring#warnings"
+              runbook: docs/operations/monitoring.md#warnings
       - alertname: ConclaveDeadline
         eval_time: 16m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, kind: disk_space}
             exp_annotations:
               summary: "Cluster c has a deadline of the kind disk_space; see `conclave operator upcoming`"
-              description: "For what to do, run: conclave manual operations/upcoming#warnings"
-              runbook: docs/operations/upcoming.md#warnings
+              description: "For what to do, run: conclave manual operations/monitoring#warnings"
+              runbook: docs/operations/monitoring.md#warnings
       - alertname: ConclaveDisk
         eval_time: 16m
         exp_alerts: []

@@ -4,17 +4,19 @@ use conclave_formats::nearest;
 use conclave_formats::text::redact;
 
 use super::page::{Page, name_of};
+use super::redirects::Redirect;
 use crate::error::CliError;
 
 /// The file that lists the pages in reading order. The book's navigation is built from it too.
 const SUMMARY: &str = "SUMMARY.md";
 
-/// The former and the present name of each page that has moved. Messages of earlier releases use the former names.
-const MOVED: [(&str, &str); 1] = [("operations/lost-quorum", "operations/recovery")];
-
-/// The pages in reading order.
+/// Every name that the command accepts.
 pub(super) struct Contents {
+    /// The pages of the book, in reading order.
     pub(super) entries: Vec<Entry>,
+    /// The pages for contributors, which can be printed, but are neither listed nor searched.
+    unlisted: Vec<Entry>,
+    redirects: Vec<Redirect>,
 }
 
 /// A line of the table of contents.
@@ -28,7 +30,7 @@ pub(super) struct Entry {
 }
 
 impl Contents {
-    pub(super) fn new(files: &[(&'static str, &'static str)]) -> Self {
+    pub(super) fn new(files: &[(&'static str, &'static str)], redirects: Vec<Redirect>) -> Self {
         let page = |wanted: &str| {
             let &(path, source) = files.iter().find(|(path, _)| *path == wanted)?;
             Some(Page { path, source })
@@ -45,28 +47,75 @@ impl Contents {
                 entries.push(Entry { part, indent, title, page });
             }
         }
-        Self { entries }
+
+        let is_listed = |path: &str| entries.iter().any(|entry| entry.page.path == path);
+        let others = files.iter().filter(|(path, _)| *path != SUMMARY && !is_listed(path));
+        let unlisted = others
+            .map(|&(path, source)| {
+                let title = source.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or(path);
+                Entry { part: "", indent: 0, title, page: Page { path, source } }
+            })
+            .collect();
+
+        Self { entries, unlisted, redirects }
     }
 
-    /// Finds a page by its name, by its path in the repository, or by the end of its name if only one page has that.
-    /// Letter case does not matter.
-    pub(super) fn find(&self, name: &str) -> Result<&Entry, CliError> {
+    /// Returns the page and the anchor at which a reference such as `guide/keys#aliases` is found today.
+    pub(super) fn find<'a>(&self, reference: &'a str) -> Result<(&Entry, &'a str), CliError> {
+        let (typed, anchor) = reference.split_once('#').unwrap_or((reference, ""));
+        let name = self.full_name(typed)?;
+
+        if let Some(entry) = self.entry(name) {
+            let moved = self.follow(name, anchor).filter(|_| !entry.page.has_section(anchor));
+            return Ok(moved.unwrap_or((entry, anchor)));
+        }
+        if let Some(moved) = self.follow(name, anchor) {
+            return Ok(moved);
+        }
+
+        // A section without a redirect of its own has moved with its page, and may have kept its heading.
+        let (entry, start) = self.follow(name, "").ok_or_else(|| self.unknown(typed))?;
+        Ok((entry, if entry.page.has_section(anchor) { anchor } else { start }))
+    }
+
+    fn entry(&self, name: &str) -> Option<&Entry> {
+        self.entries.iter().chain(&self.unlisted).find(|entry| entry.page.name() == name)
+    }
+
+    fn follow(&self, name: &str, anchor: &str) -> Option<(&Entry, &'static str)> {
+        let mut of_page = self.redirects.iter().filter(|redirect| redirect.from.page == name);
+        let redirect =
+            of_page.find(|redirect| redirect.from.anchor.eq_ignore_ascii_case(anchor))?;
+        Some((self.entry(&redirect.to.page)?, redirect.to.anchor))
+    }
+
+    /// Takes the present or former name of a page, its path in the repository, or the end of its name if only one page
+    /// has that. Letter case does not matter.
+    fn full_name(&self, name: &str) -> Result<&str, CliError> {
         let path = name.rsplit_once("docs/").map_or(name, |(_, path)| path);
         let wanted = name_of(path.trim().trim_matches('/')).to_lowercase();
-        let moved = MOVED.iter().find(|(former, _)| *former == wanted);
-        let wanted = moved.map_or(wanted.as_str(), |(_, present)| present);
-        let named = |matches: &dyn Fn(&str) -> bool| -> Vec<&Entry> {
-            self.entries.iter().filter(|it| matches(&it.page.name().to_lowercase())).collect()
-        };
-        let mut found = named(&|known| known == wanted);
-        if found.is_empty() {
-            found = named(&|known| known.ends_with(&format!("/{wanted}")));
+
+        let moved_pages = self.redirects.iter().filter(|redirect| redirect.from.anchor.is_empty());
+        let by_precedence: [Vec<&str>; 3] = [
+            self.entries.iter().map(|entry| entry.page.name()).collect(),
+            self.unlisted.iter().map(|entry| entry.page.name()).collect(),
+            moved_pages.map(|redirect| redirect.from.page.as_str()).collect(),
+        ];
+        let mut all = by_precedence.iter().flatten().copied();
+        if let Some(exact) = all.find(|known| known.eq_ignore_ascii_case(&wanted)) {
+            return Ok(exact);
         }
-        match found[..] {
+
+        let ending = format!("/{wanted}");
+        let mut matches = by_precedence.into_iter().map(|mut names| {
+            names.retain(|known| known.to_lowercase().ends_with(&ending));
+            names
+        });
+        let names = matches.find(|names| !names.is_empty()).unwrap_or_default();
+        match names[..] {
             [only] => Ok(only),
             [] => Err(self.unknown(name)),
             _ => {
-                let names: Vec<_> = found.iter().map(|entry| entry.page.name()).collect();
                 let message = format!("several pages are named {name:?}");
                 Err(CliError::usage(message, format!("name one of these: {}", names.join(", "))))
             }

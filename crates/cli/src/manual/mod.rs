@@ -4,6 +4,7 @@
 
 mod contents;
 mod page;
+mod redirects;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,7 @@ pub type ManualFiles = &'static [(&'static str, &'static str)];
 /// Arguments of `manual`.
 #[derive(Debug, Default, Args)]
 pub struct ManualArgs {
-    /// Page to print, such as operations/backup, or one section of it, such as errors/SEALED#what-to-do. Without a
+    /// Page to print, such as operations/backup, or one section of it, such as errors#sealed. Without a
     /// page, the command lists all pages
     page: Option<String>,
     /// List the pages that have a section with all of these words, the best match first
@@ -51,7 +52,7 @@ pub fn run(
 }
 
 fn execute(args: &ManualArgs, files: ManualFiles) -> CliResult {
-    let contents = Contents::new(files);
+    let contents = Contents::new(files, redirects::parse(redirects::BOOK));
     match &args.page {
         Some(reference) => show(&contents, reference),
         None if args.search.is_empty() => Ok(list(&contents)),
@@ -76,8 +77,7 @@ fn list(contents: &Contents) -> CommandOutput {
 }
 
 fn show(contents: &Contents, reference: &str) -> CliResult {
-    let (name, anchor) = reference.split_once('#').unwrap_or((reference, ""));
-    let entry = contents.find(name)?;
+    let (entry, anchor) = contents.find(reference)?;
     let (name, sections) = (entry.page.name(), entry.page.sections());
     let Some(shown) = page::select(&sections, anchor) else {
         let anchors: Vec<_> = sections.iter().map(|it| it.anchor.as_str()).collect();

@@ -51,31 +51,36 @@ impl Page {
         sections
     }
 
+    /// Whether the page has this section. An empty anchor stands for the whole page.
+    pub(super) fn has_section(&self, anchor: &str) -> bool {
+        select(&self.sections(), anchor).is_some()
+    }
+
     fn with_page_names(&self, line: &str) -> String {
         let mut parts = line.split("](");
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (target, rest) = part.split_at(part.find([')', '#']).unwrap_or(0));
             let is_page = target.ends_with(".md") && !target.contains("://");
-            let name = if is_page { self.resolve(target) } else { None };
+            let name = if is_page { linked_page(self.path, target) } else { None };
             text += &format!("]({}{rest}", name.as_deref().unwrap_or(target));
         }
         text
     }
+}
 
-    /// Returns the name of the page that a relative link leads to, or `None` if the link leaves the manual.
-    fn resolve(&self, link: &str) -> Option<String> {
-        let mut path: Vec<_> = self.path.split('/').collect();
-        path.pop();
-        for component in link.split('/').filter(|component| *component != ".") {
-            if component == ".." {
-                path.pop()?;
-            } else {
-                path.push(component);
-            }
+/// Returns the name of the page that a link in the file `from` leads to, or `None` if the link leaves the manual.
+pub(super) fn linked_page(from: &str, link: &str) -> Option<String> {
+    let mut path: Vec<_> = from.split('/').collect();
+    path.pop();
+    for component in link.split('/').filter(|component| *component != ".") {
+        if component == ".." {
+            path.pop()?;
+        } else {
+            path.push(component);
         }
-        Some(name_of(&path.join("/")).to_owned())
     }
+    Some(name_of(&path.join("/")).to_owned())
 }
 
 /// Returns the name of the page with this path: `guide/keys` for `guide/keys.md`, and `errors` for `errors/README.md`.

@@ -9,6 +9,7 @@ const FILES: ManualFiles = &[
          - [Errors](errors/README.md)\n  - [SEALED](errors/SEALED.md)\n- [Key calls](api/keys.md)\n",
     ),
     ("api/keys.md", "# Key calls\n\n## Errors\n\nFirst.\n\n## Errors\n\nSecond.\n"),
+    ("design/seal.md", "# The seal\n\nNo search finds this custodian, who can unseal.\n"),
     ("errors/README.md", "# Errors\n\nA custodian can unseal a node.\n"),
     ("errors/SEALED.md", "# SEALED\n\n## Unseal the node\n\nAsk a custodian.\n"),
     (
@@ -89,8 +90,25 @@ fn search_needs_all_words_and_ranks_a_heading_above_text() {
 }
 
 #[test]
-fn a_page_that_has_moved_is_found_under_its_former_name() {
-    let summary = ("SUMMARY.md", "# Summary\n- [Recover](operations/recovery.md)\n");
-    let contents = Contents::new(&[summary, ("operations/recovery.md", "# Recover\n")]);
-    assert_eq!(contents.find("operations/lost-quorum").unwrap().title, "Recover");
+fn a_page_or_section_that_has_moved_is_found_under_its_former_name() {
+    let book = r#"
+"/recipes/rotation.html" = "../guide/keys.html#rotate-a-key"
+"/recipes/rotation.html#failures" = "../errors/index.html"
+"/guide/keys.html#removal" = "keys.html#delete-a-key"
+"/design/seal.html" = "../index.html"
+"#;
+    let contents = Contents::new(FILES, redirects::parse(book));
+
+    for (reference, name, section) in [
+        ("recipes/rotation", "guide/keys", "rotate-a-key"),
+        ("Rotation", "guide/keys", "rotate-a-key"),
+        ("docs/recipes/rotation.md#if-it-fails", "guide/keys", "if-it-fails"),
+        ("recipes/rotation#merged-away", "guide/keys", "rotate-a-key"),
+        ("recipes/rotation#failures", "errors", ""),
+        ("guide/keys#removal", "guide/keys", "delete-a-key"),
+        ("design/seal", "design/seal", ""),
+    ] {
+        let (entry, anchor) = contents.find(reference).unwrap();
+        assert_eq!((entry.page.name(), anchor), (name, section), "{reference}");
+    }
 }

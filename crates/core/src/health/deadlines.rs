@@ -2,7 +2,7 @@
 //!
 //! The table in this file says for each kind which alarm it raises, who sees it and who is notified. The calendar,
 //! alarms, metrics and notifications all follow from it. A new kind needs a row here, a source and advice in the
-//! service's `health/deadlines`, and a line in `docs/operations/upcoming.md`.
+//! service's `health/deadlines`, and a line in `docs/operations/monitoring.md#what-expires-or-runs-out`.
 
 use super::alarms::AlarmKind;
 use crate::access::grant::{Grant, Scope, Subject};

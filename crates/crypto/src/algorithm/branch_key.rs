@@ -1,5 +1,5 @@
 //! The derived branch keys of message format 2, and the message keys and index values that follow from them; see
-//! `docs/reference/local-messages.md`.
+//! `docs/design/local-messages.md`.
 
 use super::aead::{AeadKey, DecryptError};
 use crate::canonical::CanonicalEncoder;

@@ -1,4 +1,4 @@
-//! Format 2 of local messages, whose branch keys are derived; see `docs/reference/local-messages.md`.
+//! Format 2 of local messages, whose branch keys are derived; see `docs/design/local-messages.md`.
 //!
 //! ```text
 //! offset  length  field

@@ -1,4 +1,4 @@
-//! The values of a keyed index, by which a database finds encrypted rows; see `docs/reference/local-messages.md`.
+//! The values of a keyed index, by which a database finds encrypted rows; see `docs/design/local-messages.md`.
 
 use super::derived::concatenate;
 use crate::limits::MAX_PLAINTEXT;

@@ -1,4 +1,4 @@
-//! Format 1 of local messages, which carry their branch key; see `docs/reference/local-messages.md`.
+//! Format 1 of local messages, which carry their branch key; see `docs/design/local-messages.md`.
 //!
 //! ```text
 //! offset  length  field

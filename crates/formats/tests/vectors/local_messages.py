@@ -1,6 +1,6 @@
 """Writes the vectors of message format 2 and of the index next to this file.
 
-It follows docs/reference/local-messages.md, shares no code with the node or an SDK, and needs `cryptography`.
+It follows docs/design/local-messages.md, shares no code with the node or an SDK, and needs `cryptography`.
 """
 
 import hmac
@@ -87,7 +87,7 @@ def index(version: int, column: str, value: bytes) -> Vector:
 
 
 def write(name: str, title: str, vectors: list[Vector]) -> None:
-    lines = [f"# {title}, in hex; see docs/reference/local-messages.md. Written by local_messages.py."]
+    lines = [f"# {title}, in hex; see docs/design/local-messages.md. Written by local_messages.py."]
     for vector in vectors:
         lines += ["", *(f"{field} = {value.hex()}".rstrip() for field, value in vector.items())]
 

@@ -118,7 +118,7 @@ impl RefusalKind {
             }
             Self::NameTooLong => "use a shorter prefix in the bucket's URL",
             Self::Unsupported => {
-                "check that the endpoint is the service's S3 API, and that the service has the features in `conclave manual operations/offsite-backups`"
+                "check that the endpoint is the service's S3 API, and that the service has the features in `conclave manual operations/backup#off-site-backups`"
             }
             Self::InvalidRequest => {
                 "check the endpoint, the region and the URL style, and that no proxy changes requests"

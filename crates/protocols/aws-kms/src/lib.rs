@@ -1,4 +1,4 @@
-//! The API of AWS KMS, for unmodified clients. `docs/clients/aws-differences.md` lists the differences.
+//! The API of AWS KMS, for unmodified clients. `docs/clients/aws-reference.md` lists the differences.
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls that carry the request's signature.
 //! The service verifies it with each call, so Conclave's roles, limits, approvals and auditing apply.

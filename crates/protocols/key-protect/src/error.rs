@@ -90,7 +90,7 @@ impl RestError {
     /// Creates the error for a Key Protect feature that Conclave does not implement.
     pub(crate) fn absent(what: &str) -> Self {
         let message = format!(
-            "Conclave does not support {what}; see `conclave manual clients/key-protect-differences`"
+            "Conclave does not support {what}; see `conclave manual clients/key-protect#differences-from-ibm`"
         );
         Self::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
     }

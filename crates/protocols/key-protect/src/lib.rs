@@ -1,4 +1,4 @@
-//! IBM Key Protect's REST API, for unmodified Key Protect clients. See `docs/clients/key-protect-differences.md`.
+//! IBM Key Protect's REST API, for unmodified Key Protect clients. See `docs/clients/key-protect.md#differences-from-ibm`.
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's credentials, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.

@@ -1,4 +1,4 @@
-//! The plugin's Prometheus metrics. `docs/clients/kubernetes-plugin.md` explains each.
+//! The plugin's Prometheus metrics. `docs/clients/kubernetes.md#health-and-metrics` explains each.
 
 use crate::deadlines::Deadline;
 use prometheus_client::encoding::text::encode;

@@ -1,4 +1,4 @@
-//! The HTTP API of Vault's transit engine, for unmodified clients. See `docs/clients/vault-differences.md`.
+//! The HTTP API of Vault's transit engine, for unmodified clients. See `docs/clients/vault-reference.md`.
 //!
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's token, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.

@@ -92,10 +92,11 @@ fn section(command: &Command) -> Vec<String> {
     blocks
 }
 
-fn manual_link(page: &str) -> String {
+fn manual_link(reference: &str) -> String {
+    let (page, anchor) = reference.split_at(reference.find('#').unwrap_or(reference.len()));
     let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let file = if docs.join(page).is_dir() { format!("{page}/README") } else { page.to_owned() };
-    format!("Manual: [{page}](../../{file}.md)\n")
+    format!("Manual: [{reference}](../../{file}.md{anchor})\n")
 }
 
 fn subcommand_tables(command: &Command) -> Vec<String> {

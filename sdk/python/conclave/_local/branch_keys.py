@@ -1,4 +1,4 @@
-"""The cryptography of both message formats and of the index. See `conclave manual reference/local-messages`."""
+"""The cryptography of both message formats and of the index. See `conclave manual design/local-messages`."""
 
 import hmac
 import os

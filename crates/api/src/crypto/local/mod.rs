@@ -1,4 +1,4 @@
-//! The calls of local encryption; see `docs/reference/local-messages.md`.
+//! The calls of local encryption; see `docs/design/local-messages.md`.
 
 mod branch_keys;
 mod disclosed_uses;

@@ -3,7 +3,7 @@
 //!
 //! This module defines the record format, the hash chain and the trait for writing the files. Each chain hash (link)
 //! covers its record and the 32 bytes before it, which are the previous link, so a sequential reader needs nothing else
-//! to verify them. `docs/reference/formats.md` describes the files.
+//! to verify them. `docs/design/formats.md` describes the files.
 
 pub mod call_filter;
 pub mod file_reader;

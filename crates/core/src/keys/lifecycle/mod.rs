@@ -1,5 +1,5 @@
 //! The key lifecycle: the single table that decides state transitions and the actions that each state allows. Presets
-//! reproduce the lifecycles of NAVER Cloud KMS and IBM Key Protect; see `docs/guide/keys.md`.
+//! reproduce the lifecycles of NAVER Cloud KMS and IBM Key Protect; see `docs/guide/deletion.md`.
 
 mod allowed_actions;
 mod deletion_policy;

@@ -76,7 +76,7 @@ impl Module {
             DeviceError::new(
                 format!("the PKCS #11 module cannot start: {}", describe(&error)),
                 "check that the device is running, and that the helper has the module's configuration, variables and \
-                 directories (see `conclave manual operations/auto-unseal`); the node retries",
+                 directories (see `conclave manual operations/restart#auto-unseal`); the node retries",
             )
         })?;
         Ok(self.0.insert(library))

@@ -340,7 +340,7 @@ pub fn needs_migration(path: &Path) -> Option<(String, String)> {
 fn migration_advice(path: &Path) -> String {
     format!(
         "stop all nodes and convert one of them: conclave migrate data --from {} --data-dir NEW \
-         (see `conclave manual operations/migrate`)",
+         (see `conclave manual operations/upgrade#from-data-format-1`)",
         path.display()
     )
 }

@@ -1,4 +1,4 @@
-//! Grants and key policies, which are translated into role bindings. `docs/clients/aws-grant-rules.md` has the rules.
+//! Grants and key policies, which are translated into role bindings. `docs/clients/aws-reference.md#what-grants-and-key-policies-can-allow` has the rules.
 
 pub(crate) mod grants;
 mod operations;

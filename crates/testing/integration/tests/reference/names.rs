@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const INTRODUCTION: &str = "# Names
 
 This page gives the rules for the names that you choose. A node rejects an invalid name with
-[`INVALID_ARGUMENT`](../errors/INVALID_ARGUMENT.md). Names are case-sensitive: `Orders` and `orders` are different aliases.
+[`INVALID_ARGUMENT`](../errors/README.md#invalid_argument). Names are case-sensitive: `Orders` and `orders` are different aliases.
 You can refer to a key, a key ring or an instance either by its name or by its ID, which is a UUID, so their names must not
 look like one.
 

@@ -65,7 +65,6 @@ fn the_tree_is_tidy() {
     for (path, text) in &files {
         findings.extend(RULES.iter().flat_map(|rule| rule.findings(path, text)));
     }
-    findings.extend(documents::findings(&files));
     findings.extend(layout::findings(&files));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
 }

@@ -1,6 +1,6 @@
 //! Invariant: no principal ever binds a role to itself, whatever its permissions and whatever faults occur.
 //!
-//! From docs/errors/SAME_PRINCIPAL.md ("Nobody changes their own roles or groups"): otherwise a principal that may bind
+//! From docs/errors/README.md#same_principal ("Nobody changes their own roles or groups"): otherwise a principal that may bind
 //! roles could grant itself every permission without a second person.
 //!
 //! Not detected: indirect routes that no simulated client tries, such as binding a role to one's own group. The tests

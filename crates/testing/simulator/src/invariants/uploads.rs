@@ -1,6 +1,6 @@
 //! Invariant: wherever an upload stops, the bucket restores at least what it did before, and its names are true.
 //!
-//! From docs/operations/offsite-backups.md. The check replays the bucket's history, so it covers every moment of the run:
+//! From docs/operations/backup.md#off-site-backups. The check replays the bucket's history, so it covers every moment of the run:
 //!
 //! * The newest log index that can be restored never decreases.
 //! * The origin of a recovered cluster precedes its backups, and a term marker precedes the parts.

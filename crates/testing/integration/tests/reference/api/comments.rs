@@ -14,8 +14,9 @@ pub struct Comments {
 
 impl Comments {
     pub fn new(mut targets: BTreeMap<String, String>) -> Comments {
-        targets
-            .extend(Reason::ALL.iter().map(|it| (it.to_string(), format!("../../errors/{it}.md"))));
+        targets.extend(Reason::ALL.iter().map(|it| {
+            (it.to_string(), format!("../../errors/README.md#{}", it.as_str().to_lowercase()))
+        }));
         Comments { targets, missing: Vec::new() }
     }
 

@@ -1,4 +1,4 @@
-//! The keys that a node returns are those of `docs/reference/local-messages.md`, for every cipher.
+//! The keys that a node returns are those of `docs/design/local-messages.md`, for every cipher.
 
 use super::world::{Tenant, WRAPPED_KEY, World, outcome, summary, wrapped};
 use aws_lc_rs::hmac;

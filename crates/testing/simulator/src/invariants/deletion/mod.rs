@@ -1,7 +1,7 @@
 //! Invariant: key deletion follows its schedule. No key is destroyed, erased or purged early, late, or despite a
 //! blocking registration. A purged key never returns, and a deleted key is never used.
 //!
-//! From docs/guide/keys.md: the deletion pipeline with its four durations ("Permissions include their boundary,
+//! From docs/guide/deletion.md: the deletion pipeline with its four durations ("Permissions include their boundary,
 //! destroying timers fire strictly after it"), the order of the checks on a deletion, and "Replication-safe time". Only
 //! the workload's short-lived keys are checked, in two ways:
 //!
