@@ -548,7 +548,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Connections",
-        text: "[The page on ports](../operations/configure.md#limits-on-unauthenticated-clients) says what a node does when it reaches one of these limits.",
+        text: "[The section on ports](../operations/configure.md#limits-on-unauthenticated-clients) says what a node does when it reaches one of these limits.",
         limits: &[
             count("Connections per node", server::MAX_CONNECTIONS, NoRefusal),
             count(
