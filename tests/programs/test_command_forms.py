@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import subprocess
 import time
 from datetime import UTC, datetime
 from pathlib import Path
@@ -71,6 +72,24 @@ def test_the_roles_of_a_principal_include_those_of_its_groups(shell):
     assert roles(shell.json("role list --principal app --key unrelated")) == ["Verifier"]
     assert [found["name"] for found in shell.json("principal list --group services")["principals"]] == ["app"]
     assert "NOT_FOUND" in shell.error("role list --principal nobody", 1)
+
+
+def test_principal_update_changes_groups(shell):
+    assert shell.json("principal update app --add-group batch")["principal"]["groups"] == ["batch", "services"]
+    assert shell.json("principal update app --remove-group batch")["principal"]["groups"] == ["services"]
+
+
+def test_a_certificate_is_removed_by_setting_none(shell):
+    shell.text("key create web --algorithm ecdsa-p256")
+    shell.text("key csr web --subject CN=web --out web.csr")
+    authority = "req -x509 -newkey ed25519 -nodes -subj /CN=ca -keyout ca.key -out ca.crt"
+    for line in authority, "x509 -req -in web.csr -CA ca.crt -CAkey ca.key -out web.crt":
+        subprocess.run(["openssl", *line.split()], cwd=shell.site.directory, check=True, capture_output=True)
+    shell.text("key certificate set web web.crt")
+
+    assert "--version" in shell.error("key certificate set web --none")
+    shell.text("key certificate set web --none --version 1")
+    assert "NOT_FOUND" in shell.error("key certificate show web", 1)
 
 
 def test_role_revoke_removes_a_role(shell):

@@ -56,7 +56,7 @@ def test_deleting_an_active_object_warns_asks_and_raises_an_alarm(site):
         assert all(fact in shown for fact in FACTS), shown
     assert has_alarm()
 
-    [deletion] = site.json("kmip", "deleted")["deletions"]
+    [deletion] = site.json("kmip", "list", "--deleted")["deletions"]
     for command in deletion["undo"].split(" && "):
         site.run(*shlex.split(command)[1:])
     assert client.get(uid) == material and not has_alarm()

@@ -60,7 +60,7 @@ def test_a_name_leads_to_one_key_through_repeated_scripts_and_an_undone_deletion
     assert client.locate(named(NAME)) == [old] and search() == {old, new}
     assert "lost name" in site.run("key", "show", new).stdout and "lost" not in site.run("key", "show", old).stdout
     assert client.get(new) != client.get(old)
-    assert site.json("kmip", "name", "duplicates") == {"duplicates": []}
+    assert site.json("kmip", "list", "--duplicates") == {"duplicates": []}
 
     for name in NAME, "login":
         hint = site.run("key", "show", "--", name, check=False).stderr.partition("ID with: conclave ")[2]

@@ -65,6 +65,7 @@ def principals(s: Session) -> None:
         retired = s.ok("kmip create retired-key --ring kmip-mysql")["key"]["id"]
         s.ok("key delete {key} --yes", key=retired)
         s.ok("kmip deleted")
+        s.ok("kmip list --deleted")
         s.ok("kmip acknowledge {key}", key=retired)
     if s.offers("role suggest"):
         s.ok("role suggest app")

@@ -31,15 +31,21 @@ pub enum PrincipalSubcommand {
     /// This command needs no cluster. The token works once an Administrator has passed your public credentials to
     /// `conclave principal create`, or custodians have passed them to `conclave operator recover start`.
     Prepare(public_credentials::PrepareArgs),
-    /// Change the email address of a principal, or the home ring into which its new keys go
+    /// Change a principal's groups, its email address, or the home ring into which its new keys go
     ///
     /// Vault and AWS clients cannot name a key ring when they create a key. If such a client has a role on only one
     /// ring, make that ring its home ring. A principal has at most one home ring in each instance. Setting a home ring
     /// grants no role.
-    #[command(group = clap::ArgGroup::new("change").required(true).args(["email", "home_ring", "no_home_ring"]))]
+    #[command(group = clap::ArgGroup::new("change").required(true).args(["add_group", "remove_group", "email", "home_ring", "no_home_ring"]))]
     Update {
         /// Name or ID
         name: String,
+        /// Add the principal to this group
+        #[arg(long, value_name = "GROUP")]
+        add_group: Option<String>,
+        /// Remove the principal from this group
+        #[arg(long, value_name = "GROUP")]
+        remove_group: Option<String>,
         /// Email address; an empty string stops email notifications
         #[arg(long, value_name = "ADDRESS")]
         email: Option<String>,
@@ -75,8 +81,8 @@ pub enum PrincipalSubcommand {
     /// Older form of `principal update --home-ring`
     #[command(hide = true)]
     Home(home_ring::HomeRingArgs),
-    /// Manage group membership
-    #[command(subcommand)]
+    /// Older form of `principal update --add-group` and `--remove-group`
+    #[command(subcommand, hide = true)]
     Group(GroupMemberSubcommand),
     /// Add and revoke the credentials with which a principal authenticates or signs
     #[command(subcommand)]
@@ -162,7 +168,21 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
         PrincipalSubcommand::Create(args) => {
             create_principal::run(*args, globals, &connect()?).await?
         }
-        PrincipalSubcommand::Update { name, email: None, home_ring: ring, no_home_ring: clear } => {
+        PrincipalSubcommand::Update { name, add_group: Some(group), .. } => {
+            let request = group_request(request_id, GroupMembershipArgs { group, name });
+            connect()?.add_to_group(request).await?
+        }
+        PrincipalSubcommand::Update { name, remove_group: Some(group), .. } => {
+            let request = group_request(request_id, GroupMembershipArgs { group, name });
+            connect()?.remove_from_group(request).await?
+        }
+        PrincipalSubcommand::Update {
+            name,
+            email: None,
+            home_ring: ring,
+            no_home_ring: clear,
+            ..
+        } => {
             let args = home_ring::HomeRingArgs { name, ring, clear };
             return home_ring::run(args, request_id, &connect()?).await;
         }

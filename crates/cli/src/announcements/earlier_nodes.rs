@@ -54,6 +54,7 @@ fn of_unasked(command: &TypedCommand<'_>) -> &'static [&'static str] {
         | "principal group remove"
         | "principal credential revoke"
         | "issuer remove" => &[UNCHECKED],
+        "principal update" if command.has("remove_group") => &[UNCHECKED],
         "role unbind" | "role revoke" if command.text("role").is_some_and(is_essential) => {
             &[UNCHECKED]
         }

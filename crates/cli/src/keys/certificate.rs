@@ -17,7 +17,7 @@ use crate::io::output::CliResult;
 /// Verbs of `key certificate`.
 #[derive(Debug, Subcommand)]
 pub enum CertificateSubcommand {
-    /// Store a certificate chain with the key version that it certifies
+    /// Store a certificate chain with the key version that it certifies, or remove it
     Set {
         /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
@@ -26,10 +26,14 @@ pub enum CertificateSubcommand {
         /// Key version [default: the one among the newest ten whose public key is in the file]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         version: Option<u32>,
+        /// Remove the chain of --version; this does not revoke the certificate
+        #[arg(long, requires = "version", conflicts_with = "file")]
+        none: bool,
     },
     /// Print the certificate chain of a key version as PEM
     Show(ShowArgs),
-    /// Remove the certificate chain of a key version; this does not revoke the certificate
+    /// Older form of `key certificate set --none`
+    #[command(hide = true)]
     Remove {
         /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
@@ -46,8 +50,11 @@ pub(super) async fn run(
 ) -> CliResult {
     let (key, version, chain) = match verb {
         CertificateSubcommand::Show(args) => return show(args, globals, client).await,
-        CertificateSubcommand::Remove { key, version } => (key, version, Vec::new()),
-        CertificateSubcommand::Set { key, file, version } => {
+        CertificateSubcommand::Remove { key, version }
+        | CertificateSubcommand::Set { key, version: Some(version), none: true, .. } => {
+            (key, version, Vec::new())
+        }
+        CertificateSubcommand::Set { key, file, version, .. } => {
             // Only the certificates are sent, because their file may also hold a private key.
             let found =
                 Certificates::read(&read_whole(file.as_deref()).await?).map_err(|error| {

@@ -1,4 +1,4 @@
-//! `conclave kmip deleted` and `conclave kmip acknowledge`.
+//! `conclave kmip list --deleted` and `conclave kmip acknowledge`.
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
@@ -15,7 +15,7 @@ use crate::options::narrowing::InstanceFilter;
 /// Arguments of `kmip acknowledge`.
 #[derive(Debug, Args)]
 pub struct AcknowledgeArgs {
-    /// ID of a deleted object or of a closed instance, as `conclave kmip deleted` lists it
+    /// ID of a deleted object or of a closed instance, as `conclave kmip list --deleted` lists it
     #[arg(value_name = "ID", required_unless_present = "all")]
     ids: Vec<Uuid>,
     /// Acknowledge every listed deletion
@@ -54,7 +54,7 @@ pub(super) async fn acknowledge(
         return Err(Error::new(
             Reason::NotFound,
             message,
-            "list the deletions: conclave kmip deleted",
+            "list the deletions: conclave kmip list --deleted",
         )
         .into());
     }

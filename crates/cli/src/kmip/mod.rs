@@ -35,12 +35,24 @@ pub enum KmipSubcommand {
     ///
     /// If such a key already has the name, the command shows that key and creates nothing.
     Create(create::CreateArgs),
-    /// Add or remove the names of objects, and find duplicates
+    /// Add, remove or move the names of objects
     #[command(subcommand)]
     Name(names::NameSubcommand),
-    /// List deleted objects that clients may still need, with the commands that bring them back
+    /// List the objects that need attention: deleted ones, or those with duplicate names
     ///
-    /// These deletions raise the alarm object_deleted until they are undone or acknowledged.
+    /// The list covers every instance that you can see, unless you select one. `conclave key list` shows all objects.
+    #[command(group = clap::ArgGroup::new("problem").required(true))]
+    List {
+        /// Deleted objects that clients may still need, with the commands that bring them back. They raise the alarm
+        /// object_deleted until the deletion is undone or acknowledged
+        #[arg(long, group = "problem")]
+        deleted: bool,
+        /// Objects that share a name within their key ring
+        #[arg(long, group = "problem")]
+        duplicates: bool,
+    },
+    /// Older form of `kmip list --deleted`
+    #[command(hide = true)]
     Deleted,
     /// Confirm that no client needs a deleted object, which ends its alarm
     ///
@@ -62,7 +74,12 @@ pub(crate) async fn run(verb: KmipSubcommand, globals: &GlobalArgs) -> CliResult
         KmipSubcommand::Enroll(args) => return enroll::run(args, globals, &client).await,
         KmipSubcommand::Create(args) => return create::run(&args, globals, &client).await,
         KmipSubcommand::Name(verb) => return names::run(verb, globals, &client).await,
-        KmipSubcommand::Deleted => return deleted::list(globals, &client).await,
+        KmipSubcommand::List { deleted: false, duplicates: true } => {
+            return names::duplicates(globals, &client).await;
+        }
+        KmipSubcommand::List { .. } | KmipSubcommand::Deleted => {
+            return deleted::list(globals, &client).await;
+        }
         KmipSubcommand::Acknowledge(args) => {
             return deleted::acknowledge(args, globals, &client).await;
         }

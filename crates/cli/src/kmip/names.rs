@@ -38,9 +38,8 @@ pub enum NameSubcommand {
     /// The object that loses the name keeps its bytes and its ID, and a search for keys still finds it by that name. A client
     /// that knows only the name can no longer read what it has written under that object.
     Move(MoveArgs),
-    /// List the objects that share a name within their key ring
-    ///
-    /// The list covers every instance whose keys you can list, unless you select one.
+    /// Older form of `kmip list --duplicates`
+    #[command(hide = true)]
     Duplicates,
 }
 
@@ -223,7 +222,7 @@ fn removals(object: &v1::StoredObject, name: &str) -> Vec<Change> {
     indexes.into_iter().map(removal).collect()
 }
 
-async fn duplicates(globals: &GlobalArgs, client: &Client) -> CliResult {
+pub(super) async fn duplicates(globals: &GlobalArgs, client: &Client) -> CliResult {
     if globals.instance.is_some() {
         return Ok(report(&duplicates_in(client).await?));
     }

@@ -29,7 +29,7 @@ pub(super) fn alarm(state: &State<'_>) -> Option<(AlarmKind, String, String)> {
         let at_least = if count == MAX_COUNTED { "at least " } else { "" };
         let deletions = counted(count as u64, "deletion");
         let text = format!("KMIP clients may fail at their next start, after {at_least}{deletions} of objects that were not revoked");
-        let next = "list the deletions, and undo or acknowledge each: conclave kmip deleted";
+        let next = "list the deletions, and undo or acknowledge each: conclave kmip list --deleted";
         (AlarmKind::ObjectDeleted, text, next.to_owned())
     })
 }

@@ -44,7 +44,7 @@ fn warnings(state: &State<'_>, key: &KeyRecord, taken: &[(&str, KeyId)]) -> Vec<
     let of_taken = taken.iter().map(|(name, holder)| {
         let result = if !object.status.is_hidden {
             "a client may get the wrong key; either key may protect data, so delete neither, and see: \
-             conclave kmip name duplicates"
+             conclave kmip list --duplicates"
         } else if state.machine().feature_level() >= feature_levels::UNIQUE_NAMES {
             "this object will be without the name once it is usable again"
         } else {
