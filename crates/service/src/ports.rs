@@ -130,6 +130,9 @@ pub struct DiagnosticFinding {
     pub next: &'static str,
 }
 
+/// The name of the host check for `metrics.listen`, which is reported among the requirements for production.
+pub const METRICS_CHECK: &str = "metrics";
+
 /// An optional callback that runs the node's host checks. It may block for a while.
 #[derive(Clone, Default)]
 pub struct HostCheckHook(pub Option<Arc<dyn Fn() -> Vec<DiagnosticFinding> + Send + Sync>>);

@@ -26,7 +26,7 @@ pub mod request_charges;
 mod resource;
 pub mod restriction;
 pub mod rights_tracker;
-pub(crate) mod role_holders;
+pub mod role_holders;
 pub mod roles;
 pub(crate) mod shared_logins;
 pub mod subject_patterns;

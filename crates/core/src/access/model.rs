@@ -65,6 +65,26 @@ impl Encodable for PrincipalRecord {}
 pub type HomeRings = BTreeMap<InstanceId, RingId>;
 
 impl PrincipalRecord {
+    /// Returns an enabled principal without credentials or groups.
+    pub(crate) fn new(id: PrincipalId, name: String) -> Self {
+        Self {
+            id,
+            name,
+            disabled: false,
+            groups: BTreeSet::new(),
+            certificate: None,
+            tokens: 0,
+            since: None,
+            credentials: None,
+            mail: None,
+            until_ms: None,
+            joined: None,
+            home_rings: None,
+            home_instance: None,
+            suspended: None,
+        }
+    }
+
     /// Whether the principal is suspended.
     pub fn is_suspended(&self) -> bool {
         self.suspended == Some(true)
@@ -191,6 +211,32 @@ pub struct PreviousTokenSecret {
 }
 
 impl TokenRecord {
+    /// Returns a plain API token that never expires.
+    pub(crate) fn new(
+        id: TokenId,
+        principal: PrincipalId,
+        hash: [u8; 32],
+        created_at_ms: u64,
+    ) -> Self {
+        Self {
+            id,
+            principal,
+            hash,
+            created_at_ms,
+            expires_at_ms: None,
+            revoked: false,
+            over_ms: None,
+            bound_certificate: None,
+            session: None,
+            since: None,
+            former: None,
+            inherited: None,
+            extended_from_ms: None,
+            access_key: None,
+            max_expires_at_ms: None,
+        }
+    }
+
     /// Returns the time beyond which no renewal extends the token.
     pub fn latest_expiry_ms(&self) -> u64 {
         let longest_ms = self.created_at_ms.saturating_add(crate::limits::TOKEN_LIFE_MS);
@@ -203,7 +249,7 @@ impl TokenRecord {
     }
 
     /// Whether this is an API token that is neither revoked nor expired at `now_ms`.
-    pub(crate) fn is_live_api_token(&self, now_ms: u64) -> bool {
+    pub fn is_live_api_token(&self, now_ms: u64) -> bool {
         self.is_api_token() && !self.revoked && self.expires_at_ms.is_none_or(|end| now_ms < end)
     }
 

@@ -8,7 +8,7 @@ use crate::state::State;
 use std::collections::BTreeSet;
 
 /// Returns the roles that are bound in the whole cluster, without a restriction, to somebody who can log in at `now_ms`.
-pub(crate) fn usable_roles(state: &State<'_>, now_ms: u64) -> BTreeSet<Role> {
+pub fn usable_roles(state: &State<'_>, now_ms: u64) -> BTreeSet<Role> {
     let tokens = state.tokens(None, usize::MAX).into_iter();
     let is_live = |token: &TokenRecord| token.is_live_api_token(now_ms);
     let with_token: BTreeSet<_> = tokens.filter(is_live).map(|token| token.principal).collect();

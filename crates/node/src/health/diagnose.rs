@@ -6,13 +6,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_config::Config;
 use conclave_core::ports::platform::Clock;
-use conclave_service::ports::{DiagnosticFinding, FindingSeverity, HostCheckHook};
+use conclave_service::ports::{DiagnosticFinding, FindingSeverity, HostCheckHook, METRICS_CHECK};
 use conclave_storage::{FsDisk, sync_repeatedly};
 use rustix::process::{Resource, geteuid, getrlimit};
 
 use super::self_check::nearly_full;
 use crate::limits::SLOW_COMMIT;
+use crate::live_config::LiveConfig;
 use crate::process::clock_and_entropy::SystemClock;
 
 /// The temporary file used to measure fsync latency.
@@ -24,10 +26,18 @@ const SYNC_WARNING_LATENCY: Duration = Duration::from_millis(20);
 /// The number of file descriptors that a node may need at once. A lower limit causes a warning.
 const OPEN_FILES: u64 = 4_096;
 
-/// Returns a callback that checks disk space, fsync latency and resource limits for this data directory's host.
-pub fn of(data_dir: &Path) -> HostCheckHook {
-    let data_dir = data_dir.to_owned();
-    HostCheckHook(Some(Arc::new(move || look(&data_dir))))
+/// Returns a callback that checks the host's disk space, fsync latency and resource limits, and runs `check_file` for its
+/// configuration.
+pub fn of(
+    config: LiveConfig,
+    check_file: impl Fn() -> DiagnosticFinding + Send + Sync + 'static,
+) -> HostCheckHook {
+    HostCheckHook(Some(Arc::new(move || {
+        let mut findings = look(&config.current().node.data_dir);
+        findings.push(check_file());
+        findings.push(metrics(&config.current()));
+        findings
+    })))
 }
 
 fn look(data_dir: &Path) -> Vec<DiagnosticFinding> {
@@ -109,6 +119,20 @@ fn open_files() -> DiagnosticFinding {
             let limit = limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
             ok(what, format!("open file limit: {limit}"))
         }
+    }
+}
+
+fn metrics(config: &Config) -> DiagnosticFinding {
+    let node = config.node.id;
+    if config.metrics.listen.is_some() {
+        return ok(METRICS_CHECK, format!("node {node} has a metrics port"));
+    }
+
+    DiagnosticFinding {
+        what: METRICS_CHECK,
+        level: FindingSeverity::Warning,
+        text: format!("node {node} has no metrics port for a Prometheus on another host"),
+        next: "set metrics.listen in its configuration, and apply that: conclave operator reload",
     }
 }
 

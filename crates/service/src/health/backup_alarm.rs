@@ -48,11 +48,13 @@ pub(crate) fn missing(
     Some((AlarmKind::BackupMissing, text, next.to_owned()))
 }
 
-fn writes(report: &NodeReport) -> bool {
+/// Whether the node can write scheduled backups.
+pub(super) fn writes(report: &NodeReport) -> bool {
     !report.sealed && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::BackupFails)
 }
 
-fn uploads(report: &NodeReport) -> bool {
+/// Whether the node has uploaded an off-site backup, and still can.
+pub(super) fn uploads(report: &NodeReport) -> bool {
     report.offsite_index > Some(0)
         && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::OffsiteBackupFails)
 }

@@ -1,13 +1,14 @@
-//! The `Diagnose` RPC: reports the results of this node's host checks and the cluster's alarms.
+//! The `Diagnose` RPC: reports this node's host checks, the cluster's alarms, and what it lacks for production.
 
-use super::ClusterHealth;
+use super::{ClusterHealth, production};
 use crate::error::ApiError;
 use crate::limits::REPORT_TIMEOUT;
-use crate::ports::FindingSeverity;
+use crate::ports::{FindingSeverity, METRICS_CHECK};
 use crate::request::call_context::CallContext;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::AlarmKind;
+use conclave_core::state::State;
 use conclave_proto::v1;
 
 impl ClusterHealth {
@@ -46,9 +47,18 @@ impl ClusterHealth {
             text: found.text,
             next: found.next.to_owned(),
         });
+        let (metrics, looked): (Vec<_>, Vec<_>) =
+            looked.partition(|found| found.what == METRICS_CHECK);
+
+        let now_ms = self.ctx.local().now.rights_ms();
+        let mut production =
+            production::check(&State(&*self.ctx.replica().state()), &reports, now_ms);
+        production.extend(metrics);
+
         Ok(v1::DiagnoseAnswer {
             node: self.ctx.config.node_id,
-            findings: looked.chain(device).chain(alarms).collect(),
+            findings: looked.into_iter().chain(device).chain(alarms).collect(),
+            production,
         })
     }
 }

@@ -11,6 +11,7 @@ pub mod member_reports;
 mod metrics_export;
 pub mod offsite_alarms;
 mod outage_monitor;
+mod production;
 pub mod readiness;
 mod scrape_access;
 pub mod status;
@@ -186,7 +187,7 @@ impl ClusterHealth {
     fn duplicate_names(&self) -> Option<(AlarmKind, String, String)> {
         let text =
             "KMIP objects of one key ring have the same name, so a client may get the wrong key";
-        let next = "delete none of them, because each may protect data; list them: conclave kmip name duplicates";
+        let next = "delete none of them, because each may protect data; list them: conclave kmip list --duplicates";
 
         let is_found = State(&*self.ctx.replica().state()).has_duplicate_names();
         is_found.then(|| (AlarmKind::DuplicateNames, text.to_owned(), next.to_owned()))
