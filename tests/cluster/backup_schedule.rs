@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::common::{all_of, binary, contains_all, single_node};
 use crate::scheduled_backups::{BACKED_UP_WITHIN, alarm_is, backup_with};
 
-const GUIDE: &str = include_str!("../../docs/operations/install.md");
+const GUIDE: &str = include_str!("../../docs/operations/install-by-hand.md");
 const UNIT: &str = include_str!("../../deploy/systemd/conclave.service");
 /// The backup folder that the guide recommends: in the systemd unit's state directory, next to the data directory.
 const GUIDE_FOLDER: &str = "/var/lib/conclave/backups";
@@ -26,7 +26,7 @@ fn a_cluster_with_keys_alarms_until_the_guide_is_followed() -> Result<()> {
 
     ensure(UNIT.lines().any(|line| line == "StateDirectory=conclave"), || UNIT.to_owned())?;
     let folder = cluster.dir().join("backups");
-    let section = GUIDE.split("\n## ").find(|section| section.starts_with("7. Backups"));
+    let section = GUIDE.split("\n## ").find(|section| section.starts_with("5. Backups"));
     let section = section.ok_or_else(|| Failure::violation("the guide sets no backup up"))?;
     for line in section.lines().filter_map(|line| line.strip_prefix("conclave ")) {
         let line = line.replace(GUIDE_FOLDER, &folder.to_string_lossy());

@@ -17,7 +17,8 @@ from .policy.session import PolicySession
 from .session import Session
 
 INSTALL_PAGE = "docs/operations/install.md"
-# `hosts installed` runs the installation up to this heading.
+BY_HAND_PAGE = "docs/operations/install-by-hand.md"
+# `hosts set-up` and `hosts installed` run their installation up to this heading.
 INSTALLED_AT = "Next steps"
 # Where .ci/install has put the outside programs. The runner starts in the real checkout.
 PROGRAMS = Path("target/ci-tools")
@@ -75,10 +76,12 @@ def set_up(session: Session, name: str, kind: str, arguments: str) -> None:
             play_earlier(session, os.path.normpath(Path(name).parent / earlier))
         case "hosts", []:
             pass
+        case "hosts", ["set-up"]:
+            install(session, INSTALL_PAGE, INSTALLED_AT)
         case "hosts", ["installed"]:
-            install(session, INSTALLED_AT)
+            install(session, BY_HAND_PAGE, INSTALLED_AT)
         case "hosts", ["until", heading]:
-            install(session, heading)
+            install(session, BY_HAND_PAGE, heading)
         case _:
             raise PageError(1, f"unknown environment `{kind} {arguments}`; see tests/manual/README.md")
 
@@ -102,18 +105,18 @@ def closed_port() -> int:
     return port
 
 
-def install(session: Session, heading: str) -> None:
-    """Plays the installation guide up to the heading that starts with `heading`."""
+def install(session: Session, name: str, heading: str) -> None:
+    """Plays the installation guide `name` up to the heading that starts with `heading`."""
     try:
-        session.play(INSTALL_PAGE, elements_before(heading))
+        session.play(name, elements_before(name, heading))
     except PageError as error:
-        raise PageError(1, f"set-up failed at {INSTALL_PAGE}:{error.line}: {error}") from error
+        raise PageError(1, f"set-up failed at {name}:{error.line}: {error}") from error
     finally:
         session.ran = session.substituted = 0
 
 
-def elements_before(heading: str) -> list[Element]:
-    elements = list(page.parse((machines.CLONE / INSTALL_PAGE).read_text()))
+def elements_before(name: str, heading: str) -> list[Element]:
+    elements = list(page.parse((machines.CLONE / name).read_text()))
     for index, element in enumerate(elements):
         if isinstance(element, Heading) and element.text.startswith(heading):
             return elements[:index]

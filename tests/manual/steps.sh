@@ -34,16 +34,23 @@ on() {
 # unseal [FOLDER]: submits shares 1 to 3 until no reachable node is sealed.
 unseal() {
     local folder=shares
+    [ -d $folder ] || folder=handover
     [ -d $folder ] || folder=conclave-dev/shares
     wait-for _try-unseal "${1:-$folder}"
 }
 
 _try-unseal() {
-    local share
-    for share in "$1"/share-{1,2,3}.txt; do
-        # The page may have submitted this share already.
-        conclave operator unseal --share-file "$share" || true
-    done
+    local share name
+    # The page may have submitted a share already.
+    if [ "$1" = handover ]; then
+        for name in ann bob mona; do
+            conclave operator unseal --share-file handover/$name/share.age --identity $name.key || true
+        done
+    else
+        for share in "$1"/share-{1,2,3}.txt; do
+            conclave operator unseal --share-file "$share" || true
+        done
+    fi
     { conclave status -o json || true; } | jq -en 'input | .cluster.quorum and all(.nodes[]; .sealed != true)'
 }
 

@@ -16,7 +16,7 @@ from .special_cases import SpecialCase
 
 # The exit code of a command that waits for approval.
 WAITING = 4
-OWN_POLICY = re.compile(r"policy (set|remove) cluster|\bdev .*--policy")
+OWN_POLICY = re.compile(r"policy (set|remove) cluster|\bdev .*--policy|setup example")
 
 
 class PolicySession(Session):
@@ -49,6 +49,9 @@ class PolicySession(Session):
             self.check_jobs(element.line)
 
     def finish(self) -> None:
+        if self.has_own_policy and not self.has_policy:
+            return
+
         self.start_policy(1)
         if not self.has_policy:
             raise PageError(1, "the policy was never set, because no cluster has served")
