@@ -499,6 +499,7 @@ rules! { |client, world|
     };
 
     Init => client.init(v1::InitRequest { shares: 5, threshold: 3, ..Default::default() });
+    InitWithPlan => client.init_with_plan(v1::InitRequest::default());
     SubmitShare => async {
         let share = std::fs::read_to_string(world.cluster.share_file(1)).unwrap_or_default();
         client.submit_share(share).await

@@ -2,7 +2,7 @@
 
 use conclave_formats::feature_levels::COMPLETE_RECORDS;
 use conclave_proto::{rpc, v1};
-use zeroize::Zeroize;
+use zeroize::{Zeroize, Zeroizing};
 
 use crate::Reason;
 use crate::client::Client;
@@ -165,8 +165,12 @@ impl Client {
     ///
     /// # Errors
     /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost; `FEATURE_LEVEL` if the
-    /// cluster cannot store the custodians' names.
+    /// cluster cannot store the custodians' names, or the request's setup plan.
     pub async fn init(&self, request: v1::InitRequest) -> Result<v1::InitAnswer, Error> {
+        if request.plan.is_some() {
+            return self.init_with_plan(request).await;
+        }
+
         let has_names = !request.custodians.is_empty();
         let mut answer = self.call::<rpc::Init>(request).await?;
 
@@ -179,6 +183,21 @@ impl Client {
             ));
         }
         Ok(answer)
+    }
+
+    /// Like [`Client::init`], for a request that has only a setup plan. The first unseal applies the plan.
+    ///
+    /// # Errors
+    /// As for [`Client::init`].
+    pub async fn init_with_plan(&self, request: v1::InitRequest) -> Result<v1::InitAnswer, Error> {
+        self.call::<rpc::InitWithPlan>(request).await.map_err(|error| match error.code {
+            tonic::Code::Unimplemented => Error::new(
+                Reason::FeatureLevel,
+                "the node's release does not support setup plans, so the cluster was not initialized",
+                "upgrade all nodes, and try again",
+            ),
+            _ => error,
+        })
     }
 
     /// Starts a rekey, which replaces the root key and its shares.
@@ -206,7 +225,34 @@ impl Client {
     /// `SHARE_DAMAGED`, `SHARE_WRONG`, `SHARE_REPEATED`, `SHARE_OLD_EPOCH`, `SHARE_OTHER_KEYSPACE`, `CEREMONY_EXPIRED`,
     /// `RATE_LIMITED`; `OUTCOME_UNKNOWN` if the response was lost.
     pub async fn submit_share(&self, share: String) -> Result<v1::SubmitShareAnswer, Error> {
-        let request = v1::SubmitShareRequest { share, renewal: String::new() };
+        let request = v1::SubmitShareRequest { share, ..Default::default() };
+        self.call::<rpc::SubmitShare>(request).await
+    }
+
+    /// Like [`Client::submit_share`], and confirms the setup plan with this hash (64 hexadecimal digits). The share is sent
+    /// only if the cluster reports that plan.
+    ///
+    /// # Errors
+    /// As for [`Client::submit_share`]; `INVALID_ARGUMENT` if the cluster has another plan or none.
+    pub async fn submit_share_for_plan(
+        &self,
+        share: String,
+        plan_hash: &str,
+    ) -> Result<v1::SubmitShareAnswer, Error> {
+        let mut share = Zeroizing::new(share);
+
+        // A node of an earlier release would ignore the hash.
+        let reported = self.status(None).await?.seal.unwrap_or_default().plan_hash;
+        if reported.is_empty() || !reported.eq_ignore_ascii_case(plan_hash) {
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                "the cluster was not initialized with this setup plan, so the share was not sent",
+                "compare your plan with those of the other custodians, and check the address",
+            ));
+        }
+
+        let share = std::mem::take(&mut *share);
+        let request = v1::SubmitShareRequest { share, plan_hash: reported, ..Default::default() };
         self.call::<rpc::SubmitShare>(request).await
     }
 
@@ -228,7 +274,12 @@ impl Client {
         renewal: String,
         share: String,
     ) -> Result<v1::SubmitShareAnswer, Error> {
-        self.call::<rpc::SubmitShare>(v1::SubmitShareRequest { share, renewal }).await
+        self.call::<rpc::SubmitShare>(v1::SubmitShareRequest {
+            share,
+            renewal,
+            ..Default::default()
+        })
+        .await
     }
 
     /// Returns the addresses of the cluster's nodes. Requires a node certificate.
@@ -292,7 +343,7 @@ impl Client {
         self.call::<rpc::ListDeadlines>(request).await
     }
 
-    /// Makes the responding node reload its certificate and its trusted CAs, and check its auto-unseal device.
+    /// Makes the responding node reload its settings and TLS files, and check its auto-unseal device.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` if the new files are unusable; the node then keeps its current ones.

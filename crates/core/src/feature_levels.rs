@@ -237,4 +237,10 @@ pub const CONFIRMATIONS: u32 = 15;
 /// From this level on, notifications announce the end of the last Manager's and the last Operator's access.
 pub const LAST_ROLE_HOLDERS: u32 = 15;
 
+/// From this level on, an auto-unseal device can be a key in a transit engine or in AWS KMS.
+pub const REMOTE_DEVICES: u32 = 15;
+
+/// From this level on, a cluster can be initialized with a setup plan.
+pub const SETUP_PLANS: u32 = 15;
+
 pub use conclave_formats::feature_levels::COMPLETE_RECORDS;

@@ -247,6 +247,23 @@ pub const REQUESTS_DROPPED_PER_ENTRY: usize = 8;
 pub const REQUESTS_DROPPED_PER_TICK: usize = 256;
 /// Maximum size of a directory path in bytes, as limited by Linux.
 pub const FOLDER_BYTES: usize = 4_096;
+
+/// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
+/// the unit is probably wrong.
+pub const BACKUP_INTERVAL_S: std::ops::RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
+
+/// Allowed number of backup files to retain. The maximum is more than an operator would look through.
+pub const RETAINED_BACKUPS: std::ops::RangeInclusive<u32> = 1..=10_000;
+
+/// Allowed token lifetime in seconds: from a minute to a year.
+pub const TOKEN_TTL_S: std::ops::RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
+
+/// Maximum number of people in a setup plan. Each custodian reads the list, and one log entry creates them all.
+pub const PLANNED_PEOPLE: usize = 50;
+
+/// Maximum size of all age recipients of a setup plan, which must fit into a request of 64 KiB. A post-quantum recipient has
+/// about 2,000 characters.
+pub const PLANNED_RECIPIENT_BYTES: usize = 42 * 1_024;
 /// Bytes of one fact that an audit record keeps. A digest stands for the rest, so that no command can bloat the log.
 pub const FACT_BYTES: usize = 1_024;
 /// Maximum bytes of all facts of an audit record. Readers of audit files treat a record above 64 KiB as damage.

@@ -1699,6 +1699,15 @@ type Answer = crate::v1::ReviewCeremonyAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/ReviewCeremony";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Operator/InitWithPlan`.
+#[derive(Clone, Copy, Debug)]
+pub struct InitWithPlan;
+impl Rpc for InitWithPlan {
+type Request = crate::v1::InitRequest;
+type Answer = crate::v1::InitAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/InitWithPlan";
+const EFFECT: Effect = Effect::Once;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! operator_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -1738,6 +1747,7 @@ record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
 end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
 review_ceremony(ReviewCeremonyRequest) -> ReviewCeremonyAnswer: ReviewCeremony;
+init_with_plan(InitRequest) -> InitAnswer: InitWithPlan;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
 #[derive(Clone, Copy, Debug)]
@@ -2406,6 +2416,7 @@ record_site_drill(RecordSiteDrillRequest) -> SitesAnswer: RecordSiteDrill;
 clear_claim(ClearClaimRequest) -> SitesAnswer: ClearClaim;
 end_offsite_backups(EndOffsiteBackupsRequest) -> SitesAnswer: EndOffsiteBackups;
 review_ceremony(ReviewCeremonyRequest) -> ReviewCeremonyAnswer: ReviewCeremony;
+init_with_plan(InitRequest) -> InitAnswer: InitWithPlan;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;

@@ -16510,7 +16510,7 @@ pub mod crypto_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InitRequest {
     /// Number of shares, 1 to 255. Default: 5.
     #[prost(uint32, tag = "1")]
@@ -16533,6 +16533,9 @@ pub struct InitRequest {
     /// One custodian's name per share, or none.
     #[prost(string, repeated, tag = "7")]
     pub custodians: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The setup plan. `InitWithPlan` requires it and takes no other field, and `Init` refuses it.
+    #[prost(message, optional, tag = "8")]
+    pub plan: ::core::option::Option<SetupPlan>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 #[prost(skip_debug)]
@@ -16567,6 +16570,73 @@ pub struct InitAnswer {
     /// A warning about each person who gets several shares, judging by recipients and names.
     #[prost(string, repeated, tag = "10")]
     pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The hash of the setup plan, in hexadecimal. Empty without a plan.
+    #[prost(string, tag = "11")]
+    pub plan_hash: ::prost::alloc::string::String,
+    /// The token of each person with a role in the plan. These replace `admin_token`, and work from the first unseal on.
+    #[prost(message, repeated, tag = "12")]
+    pub tokens: ::prost::alloc::vec::Vec<PlannedToken>,
+}
+/// What the first unseal creates. The cluster gets the approval policy `dual-control`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetupPlan {
+    /// The name of the cluster, as in the nodes' configuration.
+    #[prost(string, tag = "1")]
+    pub cluster_name: ::prost::alloc::string::String,
+    /// Number of shares required to unseal, from 2 to the number of custodians.
+    #[prost(uint32, tag = "2")]
+    pub threshold: u32,
+    /// At most 50 people. The custodians get the shares in this order.
+    #[prost(message, repeated, tag = "3")]
+    pub people: ::prost::alloc::vec::Vec<PlannedPerson>,
+    /// Number of people who must agree to a guarded change, including the requester. Default: 2.
+    #[prost(uint32, tag = "4")]
+    pub quorum: u32,
+    /// The role whose holders approve. Default: Manager.
+    #[prost(string, tag = "5")]
+    pub approver_role: ::prost::alloc::string::String,
+    /// Whether only signed approvals count.
+    #[prost(bool, tag = "6")]
+    pub signed: bool,
+    /// The backup schedule. Required.
+    #[prost(message, optional, tag = "7")]
+    pub backups: ::core::option::Option<BackupSchedule>,
+    /// The auto-unseal device, if any.
+    #[prost(message, optional, tag = "8")]
+    pub auto_unseal: ::core::option::Option<UnsealDevice>,
+}
+/// A person in a setup plan.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[prost(skip_debug)]
+pub struct PlannedPerson {
+    /// The name of the principal and of the custodian.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The age recipient (`age1…`) to which the person's share and token are encrypted.
+    #[prost(string, tag = "2")]
+    pub recipient: ::prost::alloc::string::String,
+    /// Whether the person gets a share.
+    #[prost(bool, tag = "3")]
+    pub custodian: bool,
+    /// The roles on the whole cluster. A person without any gets no token.
+    #[prost(string, repeated, tag = "4")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// An Ed25519 public key (32 bytes) for signing approvals, or empty.
+    #[prost(bytes = "vec", tag = "5")]
+    pub signing_key: ::prost::alloc::vec::Vec<u8>,
+    /// Lifetime of the token in seconds, counted from the first unseal. Default: 365 days.
+    #[prost(uint64, tag = "6")]
+    pub token_ttl_s: u64,
+}
+/// The token of a person in a setup plan.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedToken {
+    /// The person's name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// An ASCII-armored age file with the token.
+    #[prost(string, tag = "2")]
+    pub encrypted_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -16591,6 +16661,10 @@ pub struct SubmitShareRequest {
     /// accepts shares only with the credential of the principal that started it.
     #[prost(string, tag = "2")]
     pub renewal: ::prost::alloc::string::String,
+    /// The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless
+    /// the cluster was initialized with that plan. Release 0.2.0 ignores it, so check `SealStatus.plan_hash` first.
+    #[prost(string, tag = "3")]
+    pub plan_hash: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitShareAnswer {
@@ -16618,6 +16692,9 @@ pub struct SubmitShareAnswer {
     /// The new shares, returned for the last share of a rekey. No node stores them.
     #[prost(message, repeated, tag = "8")]
     pub new_shares: ::prost::alloc::vec::Vec<DealtShare>,
+    /// True if the share came with `plan_hash` and was not needed, so that it was recorded as in a drill.
+    #[prost(bool, tag = "9")]
+    pub proved: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetChallengeRequest {
@@ -16774,7 +16851,7 @@ pub mod submit_proof_request {
         Acknowledge(::prost::alloc::string::String),
     }
 }
-/// The hardware under which each node stores the wrapping keys. Set either `tpm_pcrs` or both labels.
+/// The device under which each node stores the wrapping keys. Set `tpm_pcrs`, both labels, `transit` or `aws_kms`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnsealDevice {
     /// The TPM registers (0 to 23) whose values must be unchanged.
@@ -16786,6 +16863,35 @@ pub struct UnsealDevice {
     /// The label of an AES key or an RSA private key on that token.
     #[prost(string, tag = "3")]
     pub pkcs11_key_label: ::prost::alloc::string::String,
+    /// A key in a transit engine. Requires feature level 15.
+    #[prost(message, optional, tag = "4")]
+    pub transit: ::core::option::Option<TransitDevice>,
+    /// A key in AWS KMS. Requires feature level 15.
+    #[prost(message, optional, tag = "5")]
+    pub aws_kms: ::core::option::Option<AwsKmsDevice>,
+}
+/// A key in the transit engine of OpenBao, Vault or another Conclave cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitDevice {
+    /// The service's URL, `<https://HOST\[:PORT\]`:> in lower case, without the default port and without a path.
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// The engine's path, such as "transit". It starts with the namespace if there is one.
+    #[prost(string, tag = "2")]
+    pub mount: ::prost::alloc::string::String,
+    /// The name of the key.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+}
+/// A symmetric key in AWS KMS, or in a service with its API.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwsKmsDevice {
+    /// The service's URL, in the form of `TransitDevice.address`.
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// The ARN of the key. An alias is refused.
+    #[prost(string, tag = "2")]
+    pub key_arn: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteAutoUnsealRequest {
@@ -17187,7 +17293,7 @@ pub struct ConfirmRestoreAnswer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadRequest {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadAnswer {
     /// ID of the responding node.
     #[prost(uint32, tag = "1")]
@@ -17199,6 +17305,23 @@ pub struct ReloadAnswer {
     /// disabled.
     #[prost(bool, optional, tag = "3")]
     pub device_checked: ::core::option::Option<bool>,
+    /// The settings that differed from the node's configuration file. Unset if the node's release reloads only its
+    /// certificate, its CAs and `peer.refuse`.
+    #[prost(message, optional, tag = "4")]
+    pub settings: ::core::option::Option<SettingChanges>,
+}
+/// The names of changed settings, such as `metrics.listen`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingChanges {
+    /// The settings that this reload has applied.
+    #[prost(string, repeated, tag = "1")]
+    pub applied: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The settings that keep their previous value until the node restarts.
+    #[prost(string, repeated, tag = "2")]
+    pub needs_restart: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The settings for forming, joining or finding the cluster, which a running member does not need.
+    #[prost(string, repeated, tag = "3")]
+    pub at_next_start: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadBackupRequest {
@@ -17317,7 +17440,7 @@ pub struct Deadline {
     #[prost(message, optional, tag = "1")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
     /// One of "credential", "client_certificate", "last_administrator", "last_approvers", "role_binding",
-    /// "node_certificate", "ca_certificate", "kmip_certificate",
+    /// "node_certificate", "ca_certificate", "kmip_certificate", "unseal_credential",
     /// "share", "key_expiry", "version_limit", "usage_limit", "disk_space",
     /// "audit_space", "key_certificate", "object_end", "last_manager" and "last_operator".
     /// Later releases may add kinds.
@@ -17358,6 +17481,10 @@ pub struct DiagnoseAnswer {
     /// The result of each check.
     #[prost(message, repeated, tag = "2")]
     pub findings: ::prost::alloc::vec::Vec<Finding>,
+    /// What a production cluster needs, such as three voters and an approval policy. Each requirement that is not met has
+    /// the level WARNING. Empty if the node's release does not check them.
+    #[prost(message, repeated, tag = "3")]
+    pub production: ::prost::alloc::vec::Vec<Finding>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Finding {
@@ -17568,6 +17695,12 @@ pub struct SealStatus {
     /// A warning about each person who holds several shares, judging by recipients and names. Empty in the short form.
     #[prost(string, repeated, tag = "14")]
     pub holder_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The hash of the setup plan with which the cluster was initialized, in hexadecimal. Empty if there was none.
+    #[prost(string, tag = "15")]
+    pub plan_hash: ::prost::alloc::string::String,
+    /// Whether that plan still waits for the first unseal.
+    #[prost(bool, tag = "16")]
+    pub plan_pending: bool,
 }
 /// The custodian of a share.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -18811,7 +18944,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "AcknowledgeDeletions"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
+        /// Makes the responding node reload its settings and TLS files, and check its auto-unseal device.
         pub async fn reload(
             &mut self,
             request: impl tonic::IntoRequest<super::ReloadRequest>,
@@ -18995,6 +19128,29 @@ pub mod operator_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Operator", "ReviewCeremony"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Initializes the cluster with a setup plan, which the first unseal applies. Like `Init`, it requires an operator
+        /// certificate. It creates no principal "admin", and returns each share and token encrypted to its holder.
+        pub async fn init_with_plan(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InitRequest>,
+        ) -> std::result::Result<tonic::Response<super::InitAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/InitWithPlan",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "InitWithPlan"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -19223,7 +19379,7 @@ pub mod operator_server {
             tonic::Response<super::AcknowledgeDeletionsAnswer>,
             tonic::Status,
         >;
-        /// Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device.
+        /// Makes the responding node reload its settings and TLS files, and check its auto-unseal device.
         async fn reload(
             &self,
             request: tonic::Request<super::ReloadRequest>,
@@ -19273,6 +19429,12 @@ pub mod operator_server {
             tonic::Response<super::ReviewCeremonyAnswer>,
             tonic::Status,
         >;
+        /// Initializes the cluster with a setup plan, which the first unseal applies. Like `Init`, it requires an operator
+        /// certificate. It creates no principal "admin", and returns each share and token encrypted to its holder.
+        async fn init_with_plan(
+            &self,
+            request: tonic::Request<super::InitRequest>,
+        ) -> std::result::Result<tonic::Response<super::InitAnswer>, tonic::Status>;
     }
     /// Calls for operators and custodians, and the cluster's status.
     #[derive(Debug)]
@@ -20942,6 +21104,49 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReviewCeremonySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/InitWithPlan" => {
+                    #[allow(non_camel_case_types)]
+                    struct InitWithPlanSvc<T: Operator>(pub Arc<T>);
+                    impl<T: Operator> tonic::server::UnaryService<super::InitRequest>
+                    for InitWithPlanSvc<T> {
+                        type Response = super::InitAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::init_with_plan(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InitWithPlanSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

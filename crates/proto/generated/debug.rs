@@ -673,6 +673,19 @@ impl ::core::fmt::Debug for InitAnswer {
             .field("log_index", &self.r#log_index)
             .field("custodians", &self.r#custodians)
             .field("holder_warnings", &self.r#holder_warnings)
+            .field("plan_hash", &self.r#plan_hash)
+            .field("tokens", &self.r#tokens)
+            .finish_non_exhaustive()
+    }
+}
+impl ::core::fmt::Debug for PlannedPerson {
+    fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+        f.debug_struct("PlannedPerson")
+            .field("name", &self.r#name)
+            .field("recipient", &self.r#recipient)
+            .field("custodian", &self.r#custodian)
+            .field("roles", &self.r#roles)
+            .field("token_ttl_s", &self.r#token_ttl_s)
             .finish_non_exhaustive()
     }
 }
@@ -688,6 +701,7 @@ impl ::core::fmt::Debug for SubmitShareRequest {
     fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
         f.debug_struct("SubmitShareRequest")
             .field("renewal", &self.r#renewal)
+            .field("plan_hash", &self.r#plan_hash)
             .finish_non_exhaustive()
     }
 }

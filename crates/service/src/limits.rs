@@ -60,8 +60,7 @@ pub const DATA_KEY_DEFAULT: u32 = 32;
 /// Default number of bytes that the `Random` RPC returns.
 pub const RANDOM_DEFAULT: u32 = 32;
 
-/// Allowed token lifetime in seconds: from a minute to a year.
-pub const TOKEN_TTL_S: RangeInclusive<u64> = 60..=31_536_000;
+pub use conclave_core::limits::TOKEN_TTL_S;
 /// The default lifetime of a token, in seconds.
 pub const TOKEN_TTL_DEFAULT_S: u64 = 30 * 86_400;
 /// Lifetime of a web console session, and the longest lifetime of a login token.

@@ -196,6 +196,7 @@ class Operator:
         self.clear_claim = threads.wrap(service.clear_claim)
         self.end_offsite_backups = threads.wrap(service.end_offsite_backups)
         self.review_ceremony = threads.wrap(service.review_ceremony)
+        self.init_with_plan = threads.wrap(service.init_with_plan)
 
 
 class Approvals:

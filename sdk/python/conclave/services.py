@@ -572,13 +572,13 @@ class Crypto(Service):
 class Operator(Service):
     """Calls for operators and custodians, and the cluster's status."""
 
-    def init(self, *, shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, admin_ttl_s: int = 0, admin_never_expires: bool = False, allow_single_share: bool = False, custodians: list[str] | None = None) -> v1.InitAnswer:
+    def init(self, *, shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, admin_ttl_s: int = 0, admin_never_expires: bool = False, allow_single_share: bool = False, custodians: list[str] | None = None, plan: v1.SetupPlan | None = None) -> v1.InitAnswer:
         """Initializes the cluster: generates the root key and splits it into shares. Requires an operator certificate that the node's configuration accepts. The first unseal confirms the initialization; until then, `Init` can be run again."""
-        return self._call("Operator/Init", Effect.ONCE, v1.InitRequest(shares=shares, threshold=threshold, recipients=recipients or [], admin_ttl_s=admin_ttl_s, admin_never_expires=admin_never_expires, allow_single_share=allow_single_share, custodians=custodians or []), v1.InitAnswer)
+        return self._call("Operator/Init", Effect.ONCE, v1.InitRequest(shares=shares, threshold=threshold, recipients=recipients or [], admin_ttl_s=admin_ttl_s, admin_never_expires=admin_never_expires, allow_single_share=allow_single_share, custodians=custodians or [], plan=plan), v1.InitAnswer)
 
-    def submit_share(self, *, share: str = "", renewal: str = "") -> v1.SubmitShareAnswer:
+    def submit_share(self, *, share: str = "", renewal: str = "", plan_hash: str = "") -> v1.SubmitShareAnswer:
         """Submits one share to the ceremony in progress. Requires no authentication."""
-        return self._call("Operator/SubmitShare", Effect.ONCE, v1.SubmitShareRequest(share=share, renewal=renewal), v1.SubmitShareAnswer)
+        return self._call("Operator/SubmitShare", Effect.ONCE, v1.SubmitShareRequest(share=share, renewal=renewal, plan_hash=plan_hash), v1.SubmitShareAnswer)
 
     def get_challenge(self, *, header: str = "") -> v1.GetChallengeAnswer:
         """Returns a challenge to sign with a share, for `Drill`, `ReviewCeremony`, `SubmitProof` or `VoteAutoUnseal`. Requires no authentication."""
@@ -685,7 +685,7 @@ class Operator(Service):
         return self._call("Operator/AcknowledgeDeletions", Effect.CHANGE, v1.AcknowledgeDeletionsRequest(request_id=request_id, key_ids=key_ids or [], instance_ids=instance_ids or []), v1.AcknowledgeDeletionsAnswer)
 
     def reload(self) -> v1.ReloadAnswer:
-        """Makes the responding node reload its certificate and trusted CAs, and check its auto-unseal device."""
+        """Makes the responding node reload its settings and TLS files, and check its auto-unseal device."""
         return self._call("Operator/Reload", Effect.NONE, v1.ReloadRequest(), v1.ReloadAnswer)
 
     def invite_witness(self, *, request_id: str = "", node: int = 0) -> v1.InviteMemberAnswer:
@@ -715,6 +715,10 @@ class Operator(Service):
     def review_ceremony(self, *, proof: v1.DrillRequest | None = None, ceremony: str | None = None, approval: str | None = None) -> v1.ReviewCeremonyAnswer:
         """Shows a custodian who holds the shares, and what a ceremony would do, before the custodian agrees to it. The share's signature counts neither as a vote nor as a drill. Requires no authentication."""
         return self._call("Operator/ReviewCeremony", Effect.NONE, v1.ReviewCeremonyRequest(proof=proof, ceremony=ceremony, approval=approval), v1.ReviewCeremonyAnswer)
+
+    def init_with_plan(self, *, shares: int = 0, threshold: int = 0, recipients: list[str] | None = None, admin_ttl_s: int = 0, admin_never_expires: bool = False, allow_single_share: bool = False, custodians: list[str] | None = None, plan: v1.SetupPlan | None = None) -> v1.InitAnswer:
+        """Initializes the cluster with a setup plan, which the first unseal applies. Like `Init`, it requires an operator certificate. It creates no principal \"admin\", and returns each share and token encrypted to its holder."""
+        return self._call("Operator/InitWithPlan", Effect.ONCE, v1.InitRequest(shares=shares, threshold=threshold, recipients=recipients or [], admin_ttl_s=admin_ttl_s, admin_never_expires=admin_never_expires, allow_single_share=allow_single_share, custodians=custodians or [], plan=plan), v1.InitAnswer)
 
 
 class Approvals(Service):

@@ -3723,6 +3723,8 @@ class InitRequest:
     """Allows a threshold of 1."""
     custodians: list[str] = dataclasses.field(default_factory=list)
     """One custodian's name per share, or none."""
+    plan: SetupPlan | None = None
+    """The setup plan. `InitWithPlan` requires it and takes no other field, and `Init` refuses it."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3747,6 +3749,60 @@ class InitAnswer:
     """The custodians' names that the cluster has stored, in the order of the shares."""
     holder_warnings: list[str] = dataclasses.field(default_factory=list)
     """A warning about each person who gets several shares, judging by recipients and names."""
+    plan_hash: str = ""
+    """The hash of the setup plan, in hexadecimal. Empty without a plan."""
+    tokens: list[PlannedToken] = dataclasses.field(default_factory=list)
+    """The token of each person with a role in the plan. These replace `admin_token`, and work from the first unseal on."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetupPlan:
+    """What the first unseal creates. The cluster gets the approval policy `dual-control`."""
+
+    cluster_name: str = ""
+    """The name of the cluster, as in the nodes' configuration."""
+    threshold: int = 0
+    """Number of shares required to unseal, from 2 to the number of custodians."""
+    people: list[PlannedPerson] = dataclasses.field(default_factory=list)
+    """At most 50 people. The custodians get the shares in this order."""
+    quorum: int = 0
+    """Number of people who must agree to a guarded change, including the requester. Default: 2."""
+    approver_role: str = ""
+    """The role whose holders approve. Default: Manager."""
+    signed: bool = False
+    """Whether only signed approvals count."""
+    backups: BackupSchedule | None = None
+    """The backup schedule. Required."""
+    auto_unseal: UnsealDevice | None = None
+    """The auto-unseal device, if any."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PlannedPerson:
+    """A person in a setup plan."""
+
+    name: str = ""
+    """The name of the principal and of the custodian."""
+    recipient: str = ""
+    """The age recipient (`age1…`) to which the person's share and token are encrypted."""
+    custodian: bool = False
+    """Whether the person gets a share."""
+    roles: list[str] = dataclasses.field(default_factory=list)
+    """The roles on the whole cluster. A person without any gets no token."""
+    signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """An Ed25519 public key (32 bytes) for signing approvals, or empty."""
+    token_ttl_s: int = 0
+    """Lifetime of the token in seconds, counted from the first unseal. Default: 365 days."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PlannedToken:
+    """The token of a person in a setup plan."""
+
+    name: str = ""
+    """The person's name."""
+    encrypted_token: str = ""
+    """An ASCII-armored age file with the token."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3765,6 +3821,8 @@ class SubmitShareRequest:
     """The share in text form, with all its lines."""
     renewal: str = ""
     """ID of the rekey or wrapping key rotation that the share is for. Empty to unseal. A rekey without recipients accepts shares only with the credential of the principal that started it."""
+    plan_hash: str = ""
+    """The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless the cluster was initialized with that plan. Release 0.2.0 ignores it, so check `SealStatus.plan_hash` first."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3785,6 +3843,8 @@ class SubmitShareAnswer:
     """If the ceremony had to restart because the node collecting the shares was lost: the reason."""
     new_shares: list[DealtShare] = dataclasses.field(default_factory=list)
     """The new shares, returned for the last share of a rekey. No node stores them."""
+    proved: bool = False
+    """True if the share came with `plan_hash` and was not needed, so that it was recorded as in a drill."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3895,7 +3955,7 @@ class SubmitProofRequest:
 
 @dataclasses.dataclass(kw_only=True)
 class UnsealDevice:
-    """The hardware under which each node stores the wrapping keys. Set either `tpm_pcrs` or both labels."""
+    """The device under which each node stores the wrapping keys. Set `tpm_pcrs`, both labels, `transit` or `aws_kms`."""
 
     tpm_pcrs: list[int] = dataclasses.field(default_factory=list)
     """The TPM registers (0 to 23) whose values must be unchanged."""
@@ -3903,6 +3963,32 @@ class UnsealDevice:
     """The label of a PKCS #11 token."""
     pkcs11_key_label: str = ""
     """The label of an AES key or an RSA private key on that token."""
+    transit: TransitDevice | None = None
+    """A key in a transit engine. Requires feature level 15."""
+    aws_kms: AwsKmsDevice | None = None
+    """A key in AWS KMS. Requires feature level 15."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class TransitDevice:
+    """A key in the transit engine of OpenBao, Vault or another Conclave cluster."""
+
+    address: str = ""
+    """The service's URL, `https://HOST[:PORT]`: in lower case, without the default port and without a path."""
+    mount: str = ""
+    """The engine's path, such as \"transit\". It starts with the namespace if there is one."""
+    key: str = ""
+    """The name of the key."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AwsKmsDevice:
+    """A symmetric key in AWS KMS, or in a service with its API."""
+
+    address: str = ""
+    """The service's URL, in the form of `TransitDevice.address`."""
+    key_arn: str = ""
+    """The ARN of the key. An alias is refused."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4239,6 +4325,20 @@ class ReloadAnswer:
     """When the node's certificate expires."""
     device_checked: bool | None = None
     """Whether the check of the auto-unseal device has finished, so that `Status` has its result. Unset if auto-unseal is disabled."""
+    settings: SettingChanges | None = None
+    """The settings that differed from the node's configuration file. Unset if the node's release reloads only its certificate, its CAs and `peer.refuse`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SettingChanges:
+    """The names of changed settings, such as `metrics.listen`."""
+
+    applied: list[str] = dataclasses.field(default_factory=list)
+    """The settings that this reload has applied."""
+    needs_restart: list[str] = dataclasses.field(default_factory=list)
+    """The settings that keep their previous value until the node restarts."""
+    at_next_start: list[str] = dataclasses.field(default_factory=list)
+    """The settings for forming, joining or finding the cluster, which a running member does not need."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4341,7 +4441,7 @@ class Deadline:
     at: datetime.datetime | None = None
     """When the item expires or runs out."""
     kind: str = ""
-    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\", \"key_certificate\", \"object_end\", \"last_manager\" and \"last_operator\". Later releases may add kinds."""
+    """One of \"credential\", \"client_certificate\", \"last_administrator\", \"last_approvers\", \"role_binding\", \"node_certificate\", \"ca_certificate\", \"kmip_certificate\", \"unseal_credential\", \"share\", \"key_expiry\", \"version_limit\", \"usage_limit\", \"disk_space\", \"audit_space\", \"key_certificate\", \"object_end\", \"last_manager\" and \"last_operator\". Later releases may add kinds."""
     subject: str = ""
     """What it is, for people, such as \"the key orders\"."""
     next: str = ""
@@ -4371,6 +4471,8 @@ class DiagnoseAnswer:
     """ID of the node that ran the checks."""
     findings: list[Finding] = dataclasses.field(default_factory=list)
     """The result of each check."""
+    production: list[Finding] = dataclasses.field(default_factory=list)
+    """What a production cluster needs, such as three voters and an approval policy. Each requirement that is not met has the level WARNING. Empty if the node's release does not check them."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4531,6 +4633,10 @@ class SealStatus:
     """The custodian of each current share. Empty if none has a name, or if the caller has no role on the whole cluster."""
     holder_warnings: list[str] = dataclasses.field(default_factory=list)
     """A warning about each person who holds several shares, judging by recipients and names. Empty in the short form."""
+    plan_hash: str = ""
+    """The hash of the setup plan with which the cluster was initialized, in hexadecimal. Empty if there was none."""
+    plan_pending: bool = False
+    """Whether that plan still waits for the first unseal."""
 
 
 @dataclasses.dataclass(kw_only=True)

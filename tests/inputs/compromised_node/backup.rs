@@ -93,16 +93,17 @@ fn the_real_one(real: SealRecord) -> Result<InitializeSeal> {
         commitments: real.commitments,
         check_value: real.check_value,
         wrapping_key: wrapping_key.ok_or_else(|| Failure::harness("no wrapping key"))?,
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: PrincipalId(Uuid::from_u128(60)),
             certificate: None,
             token: TokenId(Uuid::from_u128(61)),
             token_hash: [7; 32],
             ttl_ms: None,
-        },
+        }),
         instance: InstanceId(Uuid::from_u128(62)),
         command_key: real.command_key,
         sites: None,
         custodians: None,
+        plan: None,
     })
 }

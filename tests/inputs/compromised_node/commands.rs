@@ -399,17 +399,18 @@ fn init(loot: &AttackerKnowledge) -> InitializeSeal {
         commitments: vec![[7; 32]],
         check_value: vec![7; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![7; 48] },
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: PrincipalId(id(60)),
             certificate: None,
             token: TokenId(id(61)),
             token_hash: loot.hash,
             ttl_ms: None,
-        },
+        }),
         instance: loot.key.instance,
         command_key: None,
         sites: None,
         custodians: None,
+        plan: None,
     }
 }
 

@@ -9,6 +9,7 @@ pub mod membership;
 mod sites;
 
 use crate::handler_macro::handlers;
+use conclave_core::seal::plan::PlanHash;
 use conclave_proto::v1;
 use conclave_proto::v1::operator_server::Operator;
 use conclave_service::backup::BackupManager;
@@ -44,15 +45,31 @@ impl OperatorService {
         self.ceremonies.init(call, request).await
     }
 
+    async fn init_with_plan(
+        &self,
+        call: &CallContext,
+        request: v1::InitRequest,
+    ) -> Result<v1::InitAnswer, ApiError> {
+        call.peer.standing.carries_shares();
+        self.ceremonies.init_with_plan(call, request).await
+    }
+
     async fn submit_share(
         &self,
         call: &CallContext,
         request: v1::SubmitShareRequest,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
         call.peer.standing.carries_shares();
+        let share = Zeroizing::new(request.share);
+
         let renewal = Some(&request.renewal).filter(|id| !id.is_empty());
         let renewal = renewal.map(|id| validate::ceremony("renewal", id)).transpose()?;
-        self.ceremonies.submit_share(call, Zeroizing::new(request.share), renewal).await
+        let plan_hash =
+            (!request.plan_hash.is_empty()).then(|| request.plan_hash.parse::<PlanHash>());
+        let plan_hash =
+            plan_hash.transpose().map_err(|error| ApiError::field("plan_hash", error))?;
+
+        self.ceremonies.submit_share(call, share, renewal, plan_hash).await
     }
 
     async fn get_challenge(

@@ -225,8 +225,7 @@ impl FakeCluster {
 
     /// Submits a share to a node. Nodes are numbered from 1.
     pub async fn submit(&self, node: usize, share: &str) -> Result<v1::SubmitShareAnswer, Status> {
-        let request =
-            v1::SubmitShareRequest { share: share.to_owned(), renewal: Default::default() };
+        let request = v1::SubmitShareRequest { share: share.to_owned(), ..Default::default() };
         TestCaller::nobody(&self.nodes[node - 1]).submit_share(request).await
     }
 }

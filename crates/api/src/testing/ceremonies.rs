@@ -165,7 +165,11 @@ impl TestCaller {
     pub async fn give(&self, id: CeremonyId, shares: &[String]) -> Result<Vec<String>, Status> {
         let mut dealt = Vec::new();
         for share in shares {
-            let request = v1::SubmitShareRequest { share: share.clone(), renewal: id.to_string() };
+            let request = v1::SubmitShareRequest {
+                share: share.clone(),
+                renewal: id.to_string(),
+                ..Default::default()
+            };
             dealt = self.submit_share(request).await?.new_shares;
         }
         Ok(dealt.into_iter().map(|share| share.text).collect())

@@ -82,7 +82,10 @@ pub(crate) fn record(step: &mut ApplyContext, cause: OpeningCause) {
         .and(CAUSE, cause.as_str())
         .and(INSTANCES, instances.len())
         .and_some(DEVICE, seal.unseal_device());
-    let policy = step.machine.approvals.clone();
+
+    // No principal exists before a plan is applied, so its policy covers everything from the initialization on.
+    let planned = seal.pending_plan().and_then(|plan| plan.policy.approval_policy());
+    let policy = planned.or_else(|| step.machine.approvals.clone());
     append(step, Scope::Cluster, policy.as_ref(), facts);
 
     for instance in instances {

@@ -34,6 +34,8 @@ pub const SELF_DECLARED: &str = "self_declared";
 pub const SHARES: &str = "shares";
 /// The number of shares that unseal the cluster.
 pub const THRESHOLD: &str = "threshold";
+/// The hash of the setup plan that an initialization proposes, or that a share confirms.
+pub const PLAN_HASH: &str = "plan_hash";
 /// The age recipients, by share.
 pub const RECIPIENTS: &str = "recipients";
 /// The indexes of the old shares that a rekey excludes.

@@ -11,9 +11,11 @@ pub mod endorsement;
 pub mod facts;
 pub mod holders;
 pub mod model;
+pub mod plan;
 pub mod recovery_facts;
 pub mod recovery_model;
 pub mod recovery_summary;
+mod remote_key;
 mod renewal;
 pub mod renewal_model;
 pub mod repeated_holders;
@@ -75,11 +77,15 @@ pub(crate) fn stated_reason(step: &ApplyContext) -> Option<String> {
     Some(reason)
 }
 
-/// Returns the common prefix of all messages that shares sign in a ceremony.
+/// Returns the common prefix of all messages that shares sign in a ceremony. It covers a pending setup plan.
 pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> CanonicalHasher {
     let mut form = CanonicalHasher::new(words);
     form.bytes(seal.keyspace.bytes()).number(seal.epoch.into()).number(seal.generation);
     form.bytes(ceremony.bytes());
+
+    if let Some(plan) = seal.plan.as_ref().filter(|plan| plan.pending.is_some()) {
+        form.bytes(&plan.hash.0);
+    }
     form
 }
 

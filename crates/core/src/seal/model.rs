@@ -3,6 +3,7 @@
 use super::auto_unseal::AutoUnsealRecord;
 use super::command_signing_key::CommandKey;
 use super::holders::ShareHolders;
+use super::plan::{PlanHash, PlanRecord, SetupPlan};
 use super::recovery_model::Recovery;
 use super::renewal_model::{NextWrappingKey, Renewal, RenewalPhase, RewrapState};
 use crate::codec::Encodable;
@@ -44,9 +45,9 @@ pub struct SealRecord {
     /// The running ceremony.
     #[n(9)]
     pub ceremony: Option<CeremonyRecord>,
-    /// The `admin` principal and token that init created. Replaced if init runs again before the first unseal.
+    /// The `admin` principal and token that init created, unless it had a plan. Replaced if init runs again.
     #[n(10)]
-    pub first_admin: (PrincipalId, TokenId),
+    pub first_admin: Option<(PrincipalId, TokenId)>,
     /// The key that signs commands. `None` until the first ceremony at feature level 4 or higher.
     #[n(11)]
     pub command_key: Option<CommandKey>,
@@ -77,6 +78,9 @@ pub struct SealRecord {
     /// The custodians of the shares that `commitments` verify. `None` if nothing is known about them.
     #[n(20)]
     pub holders: Option<Box<ShareHolders>>,
+    /// The setup plan, if the cluster was initialized with one.
+    #[n(21)]
+    pub plan: Option<PlanRecord>,
 }
 
 impl Encodable for SealRecord {}
@@ -90,6 +94,16 @@ impl SealRecord {
             recipients: Vec::new(),
         };
         self.holders.as_deref().unwrap_or(&UNKNOWN)
+    }
+
+    /// Returns the hash of the setup plan, whether or not it has been applied.
+    pub fn plan_hash(&self) -> Option<PlanHash> {
+        self.plan.as_ref().map(|plan| plan.hash)
+    }
+
+    /// Returns the setup plan that the first unseal will apply.
+    pub fn pending_plan(&self) -> Option<&SetupPlan> {
+        Some(&self.plan.as_ref()?.pending.as_ref()?.contents)
     }
 
     /// Whether the shares with these indexes exist, and the others still reach the threshold.

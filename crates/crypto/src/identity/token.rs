@@ -2,7 +2,7 @@
 
 use aws_lc_rs::digest::{SHA256, digest};
 use conclave_core::ports::platform::{Entropy, random_uuid};
-use conclave_formats::token::{SECRET_LEN, Token};
+use conclave_formats::token::{SECRET_LEN, Token, prepared_id};
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 use zeroize::Zeroizing;
@@ -16,16 +16,30 @@ pub fn issue(entropy: &dyn Entropy) -> Token {
     renew(random_uuid(entropy), entropy)
 }
 
+/// Generates a token whose id follows from its [`hash`], so that a command need carry only the hash.
+pub fn prepare(entropy: &dyn Entropy) -> Token {
+    let secret = random_secret(entropy);
+    Token::new(prepared_id(&sha256(&secret[..])), secret)
+}
+
 /// Generates a token with an existing id and a new random secret.
 pub fn renew(token_id: Uuid, entropy: &dyn Entropy) -> Token {
+    Token::new(token_id, random_secret(entropy))
+}
+
+fn random_secret(entropy: &dyn Entropy) -> Box<Zeroizing<[u8; SECRET_LEN]>> {
     let mut secret = Box::new(Zeroizing::new([0u8; SECRET_LEN]));
     entropy.fill(&mut secret[..]);
-    Token::new(token_id, secret)
+    secret
 }
 
 /// Returns the SHA-256 of the token's secret, which is what the cluster stores.
 pub fn hash(token: &Token) -> [u8; TOKEN_HASH_LEN] {
-    digest(&SHA256, token.secret()).as_ref().try_into().expect("SHA-256 has 32 bytes")
+    sha256(token.secret())
+}
+
+fn sha256(secret: &[u8]) -> [u8; TOKEN_HASH_LEN] {
+    digest(&SHA256, secret).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// The id and secret hash of a token that a client has presented. Does not contain the secret.

@@ -1,4 +1,4 @@
-//! Encrypting a share to its custodian's age key, so that nobody at the terminal sees it.
+//! Encrypting a share or a token to its holder's age key, so that nobody at the terminal sees it.
 #![allow(
     deprecated,
     reason = "age prefers post-quantum recipients, but custodians have X25519 keys"
@@ -7,6 +7,7 @@
 use age::armor::{ArmoredWriter, Format};
 use age::{Encryptor, Recipient};
 use conclave_formats::share_text::ShareText;
+use conclave_formats::token::Token;
 use conclave_formats::wiping_deep_stack;
 use std::io::Write;
 use std::str::FromStr;
@@ -40,15 +41,25 @@ pub fn encrypt_share_to(
     recipient: &str,
     share: &ShareText,
 ) -> Result<String, ShareEncryptionError> {
+    wiping_deep_stack(|| encrypt_text(recipient, &[&share.encode()]))
+}
+
+/// Encrypts a token file to an `age1…` recipient, and returns an ASCII-armored age file.
+pub fn encrypt_token_to(recipient: &str, token: &Token) -> Result<String, ShareEncryptionError> {
+    wiping_deep_stack(|| encrypt_text(recipient, &[&token.encode(), "\n"]))
+}
+
+/// Takes the text in parts, because joining them would copy the secret.
+fn encrypt_text(recipient: &str, parts: &[&str]) -> Result<String, ShareEncryptionError> {
     let recipient = parse(recipient)?;
     let encrypt = || {
         let encryptor = Encryptor::with_recipients(std::iter::once(&*recipient)).ok()?;
         let armored = ArmoredWriter::wrap_output(Vec::new(), Format::AsciiArmor).ok()?;
         let mut writer = encryptor.wrap_output(armored).ok()?;
-        writer.write_all(share.encode().as_bytes()).ok()?;
+        parts.iter().try_for_each(|part| writer.write_all(part.as_bytes())).ok()?;
         String::from_utf8(writer.finish().ok()?.finish().ok()?).ok()
     };
-    wiping_deep_stack(encrypt).ok_or(ShareEncryptionError::Encrypt)
+    encrypt().ok_or(ShareEncryptionError::Encrypt)
 }
 
 pub(super) fn parse(recipient: &str) -> Result<Box<dyn Recipient>, ShareEncryptionError> {

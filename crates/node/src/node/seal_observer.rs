@@ -114,7 +114,7 @@ mod tests {
             generation,
             last_proven_ms: Vec::new(),
             ceremony: None,
-            first_admin: (PrincipalId(Uuid::nil()), TokenId(Uuid::nil())),
+            first_admin: Some((PrincipalId(Uuid::nil()), TokenId(Uuid::nil()))),
             command_key: None,
             lineage: None,
             drills: None,
@@ -124,6 +124,7 @@ mod tests {
             retired_login_keys: None,
             endorsements: None,
             holders: None,
+            plan: None,
             renewal: None,
         });
         records

@@ -20,12 +20,13 @@ use uuid::Uuid;
 const MAX_RUNNING: usize = 2 * (u8::MAX as usize + 1);
 
 /// The facts that a row keeps, each from the first record that has it.
-const DETAILS: [&str; 16] = [
+const DETAILS: [&str; 17] = [
     seal::SHARES,
     seal::THRESHOLD,
     seal::RECIPIENTS,
     seal::EXCLUDED,
     seal::SHARES_USED,
+    seal::PLAN_HASH,
     seal::NEW_EPOCH,
     seal::PREVIOUS_CUSTODIAN,
     DEVICE,
@@ -266,6 +267,7 @@ impl Running {
             (CompleteUnseal | FinishRekey | UseWrappingKey | CompleteRecovery, _) => {
                 Some(Outcome::Completed)
             }
+            (EnableAutoUnseal, _) if change.is_planned() => Some(Outcome::Completed),
             // The record of the last custodian follows that of the decision.
             (ProveNewShare | SignAutoUnseal, _) if self.is_decided => Some(Outcome::Completed),
             _ => None,

@@ -118,7 +118,13 @@ impl<'a> Change<'a> {
     pub fn is_by_custodians(&self) -> bool {
         self.command == Some(CommandName::CompleteRecovery)
             || self.text("part_of") == Some(CommandName::CompleteRecovery.as_str())
+            || self.is_planned()
             || self.facts.approvers().any(|approver| approver == PrincipalId::NOBODY)
+    }
+
+    /// Whether the change is part of the setup plan, which the first unseal has applied.
+    pub fn is_planned(&self) -> bool {
+        self.text("part_of") == Some(CommandName::CompleteUnseal.as_str())
     }
 
     /// Whether the command objects to a ceremony, cancels it or forces its end.

@@ -165,7 +165,9 @@ impl Policies {
             _ => None,
         };
 
-        if let Some(kind) = loss {
+        // A repeated initialization replaces only a plan that never took effect.
+        let is_init = change.text(opening::CAUSE) == Some(opening::OpeningCause::Init.as_str());
+        if let Some(kind) = loss.filter(|_| !is_init) {
             sink.exception(Exception { instance: place, ..change.exception(kind) });
         }
         self.replace(place, change.at, Some(span), sink);

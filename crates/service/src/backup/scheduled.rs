@@ -12,26 +12,19 @@ use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::Operation;
 use conclave_core::backup::{BackupIncrement, BackupSignature};
 use conclave_core::keys::model::KeyRecord;
-use conclave_core::limits::{DAY_MS, FOLDER_BYTES};
 use conclave_core::machine::command::{Command, ScheduleBackups};
 use conclave_core::machine::model::BackupSchedule;
 use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::replica::AppliedStateRecords;
+use conclave_core::seal::plan::PlanField;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
-use std::ops::RangeInclusive;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
-/// the unit is probably wrong.
-const BACKUP_INTERVAL_RANGE_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
-/// Allowed number of backup files to retain. The maximum is more than an operator would look through.
-const RETAINED_BACKUPS_RANGE: RangeInclusive<u32> = 1..=10_000;
 /// Maximum bytes of log entries in one backup increment, unless a single entry is larger.
 const MAX_INCREMENT_BYTES: usize = 16 << 20;
 /// How long an erasure pass waits for an increment: three rounds of the backup writer.
@@ -313,26 +306,15 @@ impl BackupManager {
     }
 }
 
-fn checked(schedule: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
-    let v1::BackupSchedule { every_s, keep, folder } = schedule;
-    if !BACKUP_INTERVAL_RANGE_S.contains(every_s) {
-        return Err(ApiError::field(
-            "every_s",
-            "the backup interval must be between one minute and one year",
-        ));
-    }
-    if !RETAINED_BACKUPS_RANGE.contains(keep) {
-        return Err(ApiError::field(
-            "keep",
-            "the number of backups to keep must be between 1 and 10000",
-        ));
-    }
-    if !Path::new(folder).is_absolute() || folder.len() > FOLDER_BYTES {
-        let why = format!(
-            "must be an absolute path of at most {FOLDER_BYTES} bytes, such as /var/lib/conclave/backups"
-        );
-        return Err(ApiError::field("folder", why));
-    }
-    let (every_ms, keep, folder) = (every_s * 1_000, *keep, folder.clone());
-    Ok(BackupSchedule { every_ms, keep, folder })
+fn checked(given: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
+    let v1::BackupSchedule { every_s, keep, folder } = given.clone();
+    let schedule = BackupSchedule { every_ms: every_s.saturating_mul(1_000), keep, folder };
+
+    let Some(problem) = schedule.problems().into_iter().next() else { return Ok(schedule) };
+    let field = match problem.field {
+        PlanField::BackupInterval => "every_s",
+        PlanField::BackupKeep => "keep",
+        _ => "folder",
+    };
+    Err(ApiError::field(field, problem.text))
 }

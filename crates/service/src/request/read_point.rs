@@ -194,6 +194,8 @@ impl ViewAndTime {
         match identified {
             // There are no principals before `Init`, so this error is more useful than "unknown credential".
             Err(_) if self.view.seal().is_none() => Err(ApiError::not_initialized()),
+            Err(error) if self.view.seal().is_some_and(|seal| seal.pending_plan().is_some()) => Err(error.with_next(
+ "tokens work once the custodians have confirmed the setup plan: conclave operator unseal --plan FILE")),
             identified => identified,
         }
     }

@@ -1,7 +1,7 @@
 //! Cluster initialization: generates the root key, splits it into shares and keeps only their commitments.
 
-use super::CeremonyCoordinator;
 use super::share_distribution::{check_custodians, check_recipients, hand_out, share_plan};
+use super::{CeremonyCoordinator, setup_plan};
 use crate::access::credential;
 use crate::error::ApiError;
 use crate::health::member_reports::waits_for;
@@ -22,6 +22,7 @@ use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::ADMIN;
+use conclave_core::seal::plan::SetupPlan;
 use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_core::state::State;
 use conclave_crypto::WrappingKey;
@@ -44,8 +45,15 @@ struct InitParameters {
     recipients: Vec<String>,
     /// One name per share, or empty.
     custodians: Vec<String>,
-    /// Lifetime of the initial admin token; `None` if it never expires.
-    ttl_ms: Option<u64>,
+    access: FirstAccess,
+}
+
+/// Who can log in after the first unseal.
+enum FirstAccess {
+    /// The principal `admin`. Without a lifetime, its token never expires.
+    Admin { ttl_ms: Option<u64> },
+    /// The people of a setup plan.
+    Plan(Box<SetupPlan>),
 }
 
 impl InitParameters {
@@ -64,11 +72,12 @@ impl InitParameters {
     }
 }
 
-/// The command, shares and admin token of one init attempt. All are discarded unless the command is accepted.
+/// The command, shares and tokens of one init attempt. All are discarded unless the command is accepted.
 struct PreparedInit {
     command: InitializeSeal,
     shares: Vec<v1::DealtShare>,
-    admin: Token,
+    admin: Option<Token>,
+    tokens: Vec<v1::PlannedToken>,
 }
 
 impl CeremonyCoordinator {
@@ -80,12 +89,38 @@ impl CeremonyCoordinator {
     ) -> Result<v1::InitAnswer, ApiError> {
         let caller = Caller::Operator { name: self.initializer(call)? };
         self.ctx.refuse_on_witness()?;
-        let plan = self.plan(request)?;
+        self.initialize(call, caller, self.parameters(request)?).await
+    }
+
+    /// Like [`Self::init`], with a setup plan instead of the principal `admin`.
+    pub async fn init_with_plan(
+        &self,
+        call: &CallContext,
+        request: v1::InitRequest,
+    ) -> Result<v1::InitAnswer, ApiError> {
+        let caller = Caller::Operator { name: self.initializer(call)? };
+        self.ctx.refuse_on_witness()?;
+        if self.ctx.view.load().seal().is_some_and(|seal| seal.confirmed) {
+            return Err(Refusal::AlreadyInitialized.into());
+        }
+
+        self.initialize(call, caller, self.planned_parameters(request)?).await
+    }
+
+    async fn initialize(
+        &self,
+        call: &CallContext,
+        caller: Caller,
+        parameters: InitParameters,
+    ) -> Result<v1::InitAnswer, ApiError> {
         self.check_cluster_formed().await?;
         self.wait_for_features(&call.deadline).await?;
         for _ in 0..PREPARE_ATTEMPTS {
             let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
-            let PreparedInit { command, shares, admin } = self.prepare_init(&point, &plan)?;
+            let PreparedInit { command, shares, admin, tokens } =
+                self.prepare_init(&point, &parameters)?;
+            let plan_hash =
+                command.plan.as_ref().map(|pending| pending.contents.hash().to_string());
             let (keyspace, epoch) = (command.keyspace, command.epoch);
             let command = Command::InitializeSeal(command);
             let applied = self.mutations.propose_for(call, caller.clone(), command).await;
@@ -96,17 +131,21 @@ impl CeremonyCoordinator {
                         cluster_id: self.cluster_id(&call.deadline).await,
                         keyspace_id: keyspace.to_string(),
                         epoch,
-                        threshold: plan.shares.threshold().into(),
+                        threshold: parameters.shares.threshold().into(),
                         shares,
-                        admin_token: admin.encode().to_string(),
+                        admin_token: admin
+                            .map(|token| token.encode().to_string())
+                            .unwrap_or_default(),
+                        plan_hash: plan_hash.unwrap_or_default(),
+                        tokens,
                         admin_expires_at: admin_expires_at_ms.map(timestamp),
                         log_index: applied.index,
                         holder_warnings: RepeatedHolders::of_plan(
-                            &plan.recipients,
-                            &plan.custodians,
+                            &parameters.recipients,
+                            &parameters.custodians,
                         )
-                        .warnings(plan.shares.threshold()),
-                        custodians: plan.custodians.clone(),
+                        .warnings(parameters.shares.threshold()),
+                        custodians: parameters.custodians.clone(),
                     });
                 }
                 Outcome::Done(_) => return Err(crate::request::mutation::unexpected_effect()),
@@ -171,7 +210,35 @@ impl CeremonyCoordinator {
         }
     }
 
-    fn plan(&self, request: v1::InitRequest) -> Result<InitParameters, ApiError> {
+    fn planned_parameters(&self, mut request: v1::InitRequest) -> Result<InitParameters, ApiError> {
+        let given = request.plan.take().ok_or_else(|| ApiError::field("plan", "is required"))?;
+        if request != v1::InitRequest::default() {
+            return Err(ApiError::field(
+                "plan",
+                "names the custodians, so leave all other fields empty",
+            ));
+        }
+
+        let plan = setup_plan::parse(given, &self.ctx.config.cluster_name)?;
+        let FirstCustodians { names, recipients } = FirstCustodians::of_plan(&plan);
+        let count = u8::try_from(names.len()).unwrap_or(u8::MAX);
+        let shares = ShamirParams::new(count, plan.threshold)
+            .map_err(|error| ApiError::field("plan.threshold", error))?;
+
+        Ok(InitParameters {
+            shares,
+            recipients,
+            custodians: names,
+            access: FirstAccess::Plan(Box::new(plan)),
+        })
+    }
+
+    fn parameters(&self, request: v1::InitRequest) -> Result<InitParameters, ApiError> {
+        // An earlier release would ignore the plan in this call, so no client may come to rely on it.
+        if request.plan.is_some() {
+            return Err(ApiError::field("plan", "requires the call InitWithPlan"));
+        }
+
         let (given, default) =
             ((request.shares, request.threshold), (SHARES_DEFAULT, THRESHOLD_DEFAULT));
         let shares = share_plan(given, default, request.allow_single_share)?;
@@ -193,14 +260,14 @@ impl CeremonyCoordinator {
             shares,
             recipients: request.recipients,
             custodians: request.custodians,
-            ttl_ms,
+            access: FirstAccess::Admin { ttl_ms },
         })
     }
 
     fn prepare_init(
         &self,
         point: &ViewAndTime,
-        plan: &InitParameters,
+        parameters: &InitParameters,
     ) -> Result<PreparedInit, ApiError> {
         let before = point.view.seal();
         if before.is_some_and(|seal| seal.confirmed) {
@@ -209,29 +276,43 @@ impl CeremonyCoordinator {
         let keyspace =
             before.map_or_else(|| KeyspaceId(random_uuid(&*self.entropy)), |seal| seal.keyspace);
         let epoch = before.map_or(1, |seal| seal.epoch.saturating_add(1));
-        let dealing = root_key_shares::deal(&*self.entropy, keyspace.0, epoch, plan.shares);
+        let dealing = root_key_shares::deal(&*self.entropy, keyspace.0, epoch, parameters.shares);
         let wrapping_key = WrappingKey::generate(&*self.entropy, FIRST_GENERATION);
         let wrapped =
             EpochRootKey { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
         let level = State(&*self.ctx.replica().state()).machine().feature_level();
         let command_key = (level >= feature_levels::PROOFS)
             .then(|| command_signing_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
-        let admin = token::issue(&*self.entropy);
-        let command = InitializeSeal {
+
+        let mut command = InitializeSeal {
             keyspace,
             epoch,
-            threshold: plan.shares.threshold(),
+            threshold: parameters.shares.threshold(),
             commitments: dealing.commitments,
             check_value: dealing.check_value.to_vec(),
             wrapping_key: wrapped,
-            admin: self.first_admin(&admin, plan.ttl_ms),
+            admin: None,
+            plan: None,
             instance: InstanceId(random_uuid(&*self.entropy)),
             command_key,
             sites: Some(Box::new(self.ctx.config.initial_sites.clone()))
                 .filter(|it| **it != Default::default()),
-            custodians: plan.first_custodians(level),
+            custodians: parameters.first_custodians(level),
         };
-        Ok(PreparedInit { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
+        let shares = hand_out(&dealing.shares, &parameters.recipients)?;
+
+        match &parameters.access {
+            FirstAccess::Admin { ttl_ms } => {
+                let admin = token::issue(&*self.entropy);
+                command.admin = Some(self.first_admin(&admin, *ttl_ms));
+                Ok(PreparedInit { command, shares, admin: Some(admin), tokens: Vec::new() })
+            }
+            FirstAccess::Plan(plan) => {
+                let (pending, tokens) = setup_plan::issue_tokens(plan, &*self.entropy)?;
+                command.plan = Some(Box::new(pending));
+                Ok(PreparedInit { command, shares, admin: None, tokens })
+            }
+        }
     }
 
     fn first_admin(&self, token: &Token, ttl_ms: Option<u64>) -> FirstAdmin {

@@ -16,6 +16,7 @@ pub mod offline_check;
 mod peer_assisted_unseal;
 mod renewal;
 mod seal_cluster;
+mod setup_plan;
 pub(crate) mod share_collector;
 mod share_distribution;
 mod share_proof;

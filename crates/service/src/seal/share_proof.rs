@@ -15,6 +15,8 @@ use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
+use conclave_crypto::seal::commitment::sign;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::Reason;
 use conclave_formats::share_text::ShareHeader;
 use conclave_proto::v1;
@@ -104,6 +106,32 @@ impl CeremonyCoordinator {
         }
 
         answer.inspect(|_| call.peer.standing.mark_authenticated())
+    }
+
+    /// Records a drill for a valid share that its custodian has sent to this node.
+    pub(super) async fn prove_submitted(
+        &self,
+        call: &CallContext,
+        point: &ViewAndTime,
+        seal: &SealRecord,
+        share: Share,
+    ) -> Result<(), ApiError> {
+        let now_ms = point.now.unscaled_ms;
+        let mut proof = ProveShare {
+            epoch: seal.epoch,
+            index: share.index(),
+            challenge: self.challenge_at(now_ms),
+            signature: [0; 64],
+            intent: None,
+        };
+        proof.signature = sign(seal.keyspace.0, seal.epoch, &share, &proof.message(seal.keyspace));
+        drop(share);
+
+        // Otherwise the share has been proved at this very time.
+        if proof.is_fresh(seal, now_ms) {
+            self.record_proof(call, proof).await?;
+        }
+        Ok(())
     }
 
     /// Proposes a verified proof.

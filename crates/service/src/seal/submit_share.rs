@@ -1,6 +1,7 @@
 //! The `SubmitShare` RPC: verifies a custodian's share and routes it to the node that collects the shares.
 
 use super::forward_share::ForwardShareOutcome;
+use super::setup_plan::check_confirmation;
 use super::share_collector::{CollectShareOutcome, ShareCallContext};
 use super::share_validation::{check, damaged, damaged_share, is_bad_share};
 use super::{CeremonyCoordinator, ProgressAfterShare};
@@ -14,6 +15,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::machine::outcome::{CeremonyProblem, Refusal};
 use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::plan::PlanHash;
 use conclave_core::seal::renewal_model::RenewalPhase;
 use conclave_crypto::seal::share::Share;
 use conclave_formats::Reason;
@@ -46,16 +48,17 @@ impl CeremonyCoordinator {
         call: &CallContext,
         text: Zeroizing<String>,
         renewal: Option<CeremonyId>,
+        plan_hash: Option<PlanHash>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
         self.ctx.refuse_on_witness()?;
         if self.is_good(&text) {
             call.peer.standing.mark_authenticated();
-            return self.submit(call, &text, renewal).await;
+            return self.submit(call, &text, renewal, plan_hash).await;
         }
         let counted = self.count_invalid_share(call)?;
         // Verify before taking the share lock, so that invalid shares do not delay valid ones.
         let answer = match self.examine(call, &text).await {
-            Ok(()) => self.submit(call, &text, renewal).await,
+            Ok(()) => self.submit(call, &text, renewal, plan_hash).await,
             Err(error) => Err(error),
         };
         if !answer.as_ref().err().and_then(ApiError::reason).is_some_and(is_bad_share) {
@@ -101,6 +104,7 @@ impl CeremonyCoordinator {
         call: &CallContext,
         text: &str,
         renewal: Option<CeremonyId>,
+        plan_hash: Option<PlanHash>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
         let text = ShareText::find_one(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
@@ -122,10 +126,20 @@ impl CeremonyCoordinator {
             self.ctx.refuse_on_witness()?;
             let given = share.take().ok_or_else(over)?;
             check(&seal, Some(&header), &given)?;
+            check_confirmation(&seal, plan_hash)?;
+
             match renewal {
                 Some(id) => self.may_renew(call, &point, &seal, id).await?,
                 None if self.needs_unseal(call, &seal).await => {}
-                None => return Ok(self.not_needed(&seal, &header)),
+                None => {
+                    drop(turn);
+                    // Custodians beyond the threshold take part in the first ceremony too.
+                    let proved = plan_hash.is_some();
+                    if proved {
+                        self.prove_submitted(call, &point, &seal, given).await?;
+                    }
+                    return Ok(v1::SubmitShareAnswer { proved, ..self.not_needed(&seal, &header) });
+                }
             }
             match self.route(&point, &seal, lost.as_ref(), renewal) {
                 ShareRoute::Here { replaces, restarted } => {
@@ -165,7 +179,10 @@ impl CeremonyCoordinator {
             seal.renewal.as_ref().map(|it| &it.stage),
             Some(RenewalPhase::Distributing(_))
         );
-        lacks_command_key
+
+        // The collector of the first unseal may have failed after unsealing its peers, but before recording that.
+        !seal.confirmed
+            || lacks_command_key
             || is_due && self.key_use.seal.lacks_next(seal)
             || !self.key_use.seal.is_open()
             || self.is_anybody_sealed(&call.deadline).await
@@ -276,6 +293,7 @@ impl CeremonyCoordinator {
             node_unsealed: self.key_use.seal.is_open(),
             members,
             new_shares: dealt,
+            proved: false,
             restarted,
         }
     }

@@ -4,6 +4,7 @@ use crate::input::{Files, parts};
 use conclave_core::approvals::description::{NameResolver, describe};
 use conclave_core::codec;
 use conclave_core::machine::command::Command;
+use conclave_core::seal::plan::PlanHash;
 use conclave_formats::names::{self, CertName, escaped};
 use conclave_formats::text::{self, InputError, InputText, Syntax};
 use conclave_formats::values::address::Address;
@@ -38,6 +39,7 @@ pub fn text(input: &[u8]) -> bool {
         UtcTime::parse(&value, UtcTime::from_unix(1_800_000_000, 0).unwrap()).is_ok(),
         Address::parse(&value).is_ok(),
         CertName::parse(&value).is_ok(),
+        value.parse::<PlanHash>().is_ok(),
     ]
     .contains(&true)
 }
@@ -47,6 +49,16 @@ pub fn configuration(input: &[u8]) -> bool {
     let [proxy, exceptions] = parts(input).map(String::from_utf8_lossy);
     conclave_server::fuzzing::proxy_variables(&proxy, &exceptions);
     conclave_server::fuzzing::configuration(&Files::new().write("conclave.toml", input))
+}
+
+/// The file of `conclave setup`.
+pub fn cluster_files(input: &[u8]) -> bool {
+    conclave_cli::fuzzing::cluster_file(&Files::new().write("cluster.toml", input))
+}
+
+/// The input of `conclave setup install`.
+pub fn host_bundles(input: &[u8]) -> bool {
+    conclave_cli::fuzzing::host_bundle(input)
 }
 
 /// An approval bundle and its trust file, or the command inside a bundle.

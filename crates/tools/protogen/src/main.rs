@@ -37,7 +37,9 @@ const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
 /// or a list of messages.
-const HASHABLE: [&str; 13] = [
+const HASHABLE: [&str; 15] = [
+    "InitRequest",
+    "SetupPlan",
     "ListKeysRequest",
     "CreateInstanceRequest",
     "SetInstancePolicyRequest",

@@ -46,8 +46,7 @@ impl FakeGrpcNode {
             needed: 3,
             node_unsealed: unsealed,
             members: vec![member, v1::MemberSeal { id: 2, sealed: None, why: Default::default() }],
-            restarted: String::new(),
-            new_shares: Default::default(),
+            ..Default::default()
         }))
     }
     async fn seal(&self, _: Request<v1::SealRequest>) -> RpcResult<v1::SealAnswer> {

@@ -87,6 +87,10 @@ pub enum CeremonyProblem {
     #[error("this share was dealt under another name, which only a rekey can change")]
     #[n(18)]
     NameAssigned,
+    /// A setup plan breaks a rule, or the initialization would do something other than its plan says.
+    #[error("the setup plan is invalid, or does not match the initialization")]
+    #[n(19)]
+    InvalidPlan,
 }
 
 impl CeremonyProblem {
@@ -98,7 +102,7 @@ impl CeremonyProblem {
                 Reason::AlreadyExists
             }
             P::UnsealRuns | P::TooFewProofs | P::CancelsTooOften => Reason::TooEarly,
-            P::InvalidNames => Reason::InvalidArgument,
+            P::InvalidNames | P::InvalidPlan => Reason::InvalidArgument,
             P::NameAssigned => Reason::AlreadyExists,
             P::NoNewShare => Reason::ShareOldEpoch,
             P::NotValidYet => Reason::ShareWrong,

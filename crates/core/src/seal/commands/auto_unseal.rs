@@ -92,14 +92,26 @@ pub(super) fn vote(
     record.votes.insert(index, AutoUnsealVote { device: device.clone(), expires_at_ms });
     let in_favor = record.votes.iter().filter(|(_, vote)| vote.device == *device);
     let voters: Vec<u8> = in_favor.map(|(voter, _)| *voter).collect();
-    if voters.len() < needed {
-        return Ok(());
+    if voters.len() >= needed {
+        enable(step, seal, device, voters, None);
     }
-    *record = AutoUnsealRecord {
+    Ok(())
+}
+
+/// Enables the device that the shares `voters` have allowed. `whole` names the command that does so, unless it is a vote.
+pub(super) fn enable(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    device: &UnsealDevice,
+    voters: Vec<u8>,
+    whole: Option<CommandName>,
+) {
+    let counts_repeats = step.machine.feature_level() >= feature_levels::REPEATED_DEVICE_VOTES;
+    seal.auto_unseal = Some(AutoUnsealRecord {
         device: Some(device.clone()),
         votes: BTreeMap::new(),
         decided_at_index: counts_repeats.then_some(step.index),
-    };
+    });
     step.announce(None, EventKind::AutoUnseal { enabled: true });
     let draft = AuditRecordDraft {
         index: step.index,
@@ -114,6 +126,6 @@ pub(super) fn vote(
         true => facts::of_shares_used(seal, voters).and(facts::CEREMONY, device.id()),
         false => AuditFacts::default(),
     };
-    audit::append_with(step.state, step.machine, draft, None, about.and("device", device));
-    Ok(())
+    let about = about.and("device", device).and_some("part_of", whole.map(CommandName::as_str));
+    audit::append_with(step.state, step.machine, draft, None, about);
 }

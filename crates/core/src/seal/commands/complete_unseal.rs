@@ -40,6 +40,8 @@ impl CommandRules for CompleteUnseal {
         if step.machine.feature_level() >= feature_levels::DRILLS {
             seal.drills.get_or_insert(ShareDrillRecord::since(step.time.unscaled_ms));
         }
+
+        super::apply_plan::apply_pending(step, &mut seal, &self.indexes);
         step.state.put_seal(&seal);
         step.announce(None, EventKind::Unsealed);
         Ok(Effect::UnsealRecorded)

@@ -1,4 +1,4 @@
-//! Cluster initialization: the first root key shares and the first credential.
+//! Cluster initialization: the first root key shares and either the first credential or a setup plan.
 
 use super::{FirstAdmin, FirstCustodians, InitializeSeal};
 use crate::access::caller::Caller;
@@ -7,10 +7,12 @@ use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Role;
 use crate::ids::PrincipalId;
 use crate::instances;
+use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::membership::sites::SiteLayout;
 use crate::seal::holders::{self, ShareHolders};
 use crate::seal::model::SealRecord;
+use crate::seal::plan::{PendingPlan, PlanRecord, SetupPlan};
 use crate::seal::{self, ADMIN, facts};
 use crate::state::StateMut;
 use std::collections::BTreeSet;
@@ -22,6 +24,9 @@ impl CommandRules for InitializeSeal {
     }
 
     fn since(&self) -> u32 {
+        if self.plan.is_some() || self.admin.is_none() {
+            return crate::feature_levels::SETUP_PLANS;
+        }
         if self.custodians.is_some() {
             return crate::feature_levels::COMPLETE_RECORDS;
         }
@@ -41,6 +46,7 @@ impl CommandRules for InitializeSeal {
         let keyspace = before.as_ref().map_or(self.keyspace, |seal| seal.keyspace);
         seal::check_plan(self.commitments.len(), self.threshold)?;
         let holders = self.holders()?;
+        let plan = self.checked_plan()?;
         // Another initialization was applied after the node prepared this command.
         if self.epoch != epoch || self.keyspace != keyspace {
             return Err(Refusal::Superseded);
@@ -48,9 +54,11 @@ impl CommandRules for InitializeSeal {
         if let Some(before) = &before {
             remove_first_admin(step.state, before);
         }
-        let admin_expires_at_ms = add_first_admin(step, &self.admin);
+        let admin_expires_at_ms =
+            self.admin.as_ref().and_then(|admin| add_first_admin(step, admin));
         if before.is_none() {
-            instances::create_default(step, self.instance, self.admin.principal);
+            let creator = self.admin.as_ref().map_or(PrincipalId::NOBODY, |admin| admin.principal);
+            instances::create_default(step, self.instance, creator);
         }
         let seal = SealRecord {
             keyspace,
@@ -63,7 +71,7 @@ impl CommandRules for InitializeSeal {
             generation: before.map_or(1, |seal| seal.generation + 1),
             last_proven_ms: vec![None; self.commitments.len()],
             ceremony: None,
-            first_admin: (self.admin.principal, self.admin.token),
+            first_admin: self.admin.as_ref().map(|admin| (admin.principal, admin.token)),
             command_key: self.command_key.clone(),
             lineage: None,
             drills: None,
@@ -74,6 +82,7 @@ impl CommandRules for InitializeSeal {
             retired_login_keys: None,
             endorsements: None,
             holders: holders.into_stored(),
+            plan,
         };
         step.state.put_seal(&seal);
         facts::record_results(step, facts::of_share_set(&seal));
@@ -102,7 +111,9 @@ impl CommandRules for InitializeSeal {
                 },
                 check_value: record.secret(check_value),
                 wrapping_key: record.secret(wrapping_key),
-                admin: declare_admin(record, admin),
+                admin: if let Some(admin) = admin {
+                    declare_admin(record, admin);
+                },
                 instance: record.fact("default_instance", instance),
                 command_key: if let Some(key) = command_key {
                     key.declare(record);
@@ -112,6 +123,9 @@ impl CommandRules for InitializeSeal {
                 },
                 custodians: if let Some(custodians) = custodians {
                     declare_custodians(record, custodians);
+                },
+                plan: if let Some(plan) = plan {
+                    declare_plan(record, plan);
                 },
             } = self
         );
@@ -127,7 +141,40 @@ impl CommandRules for InitializeSeal {
     }
 }
 
+impl FirstCustodians {
+    /// Returns the custodians that a plan names.
+    pub fn of_plan(plan: &SetupPlan) -> Self {
+        Self {
+            names: plan.custodians().map(|person| person.name.clone()).collect(),
+            recipients: plan.custodians().map(|person| person.recipient.clone()).collect(),
+        }
+    }
+}
+
 impl InitializeSeal {
+    /// Checks that the plan can be applied, and that the command adds nothing that its hash would hide from the custodians.
+    fn checked_plan(&self) -> Result<Option<PlanRecord>, Refusal> {
+        let pending = match (&self.admin, &self.plan) {
+            (Some(_), None) => return Ok(None),
+            (None, Some(pending)) => pending,
+            _ => return Err(CeremonyProblem::InvalidPlan.into()),
+        };
+        let PendingPlan { contents, token_hashes } = &**pending;
+
+        let has_own_tokens = token_hashes.len() == contents.principals().count()
+            && BTreeSet::from_iter(token_hashes).len() == token_hashes.len();
+        let is_valid = contents.problems().is_empty()
+            && has_own_tokens
+            && self.command_key.is_some()
+            && self.threshold == contents.threshold
+            && self.custodians.as_deref() == Some(&FirstCustodians::of_plan(contents));
+        if !is_valid {
+            return Err(CeremonyProblem::InvalidPlan.into());
+        }
+
+        Ok(Some(PlanRecord { hash: contents.hash(), pending: Some(pending.clone()) }))
+    }
+
     fn holders(&self) -> Result<ShareHolders, Refusal> {
         let Some(FirstCustodians { names, recipients }) = self.custodians.as_deref() else {
             return Ok(ShareHolders::default());
@@ -150,6 +197,16 @@ fn declare_admin(record: &mut Declaration, admin: &FirstAdmin) {
             token_hash: record.secret(token_hash),
             ttl_ms: record.seconds(crate::feature_levels::COMPLETE_RECORDS, "ttl_s", *ttl_ms),
         } = admin
+    );
+}
+
+/// The first unseal records each part of the plan in full.
+fn declare_plan(record: &mut Declaration, plan: &PendingPlan) {
+    decide!(
+        PendingPlan {
+            contents: record.fact(facts::PLAN_HASH, &contents.hash().0),
+            token_hashes: record.secret(token_hashes),
+        } = plan
     );
 }
 
@@ -183,38 +240,15 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
     let now_ms = step.time.rights_ms();
     let expires_at_ms = admin.ttl_ms.map(|ttl| now_ms.saturating_add(ttl));
     step.state.put_principal(&PrincipalRecord {
-        id: admin.principal,
-        name: ADMIN.to_owned(),
-        disabled: false,
-        groups: BTreeSet::new(),
         certificate: admin.certificate.clone(),
         tokens: 1,
-        since: None,
-        credentials: None,
-        mail: None,
-        until_ms: None,
-        joined: None,
-        home_rings: None,
-        home_instance: None,
-        suspended: None,
+        ..PrincipalRecord::new(admin.principal, ADMIN.to_owned())
     });
     step.state.put_token(&TokenRecord {
-        id: admin.token,
-        principal: admin.principal,
-        hash: admin.token_hash,
-        created_at_ms: now_ms,
         expires_at_ms,
-        revoked: false,
-        over_ms: None,
-        bound_certificate: None,
-        session: None,
-        since: None,
-        former: None,
-        inherited: None,
-        extended_from_ms: None,
-        access_key: None,
-        max_expires_at_ms: None,
+        ..TokenRecord::new(admin.token, admin.principal, admin.token_hash, now_ms)
     });
+
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);
         // Derive the id: `apply` has no randomness, and the command need not carry another id.
@@ -239,7 +273,7 @@ fn first_grant(principal: PrincipalId, role: Role) -> Grant {
 }
 
 fn remove_first_admin(state: &mut StateMut<'_>, before: &SealRecord) {
-    let (principal, token) = before.first_admin;
+    let Some((principal, token)) = before.first_admin else { return };
     state.delete_token(token);
     for (role, _) in FIRST_ROLES {
         state.delete_binding(&first_grant(principal, role));

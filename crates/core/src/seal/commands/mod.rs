@@ -1,6 +1,7 @@
 //! Commands of the ceremonies: init, unseal, rekey, drill and recovery.
 
 mod advance_renewal;
+mod apply_plan;
 mod authorize_peer_unseal;
 mod auto_unseal;
 mod cancel_or_force_renewal;
@@ -16,6 +17,7 @@ mod veto_recovery;
 use super::appointment::Appointment;
 use super::auto_unseal::UnsealDevice;
 use super::command_signing_key::CommandKey;
+use super::plan::PendingPlan;
 use super::recovery_model::RecoveryGoal;
 use super::renewal_model::{NextRootKeyMetadata, NextWrappingKey, RekeyParams};
 use crate::ids::{CeremonyId, InstanceId, KeyspaceId, MemberId, PrincipalId, TokenId};
@@ -47,9 +49,9 @@ pub struct InitializeSeal {
     /// The first wrapping key, wrapped by the root key.
     #[n(5)]
     pub wrapping_key: WrappedWrappingKey,
-    /// The first administrator and its credentials.
+    /// The first administrator and its credentials; `None` exactly if there is a plan.
     #[n(6)]
-    pub admin: FirstAdmin,
+    pub admin: Option<FirstAdmin>,
     /// The id of the instance `default`. A repeated initialization keeps the original id.
     #[n(7)]
     pub instance: InstanceId,
@@ -62,6 +64,9 @@ pub struct InitializeSeal {
     /// To whom the shares were given, if the request says so.
     #[n(10)]
     pub custodians: Option<Box<FirstCustodians>>,
+    /// The plan that the first unseal will apply. `threshold` and `custodians` must agree with it.
+    #[n(11)]
+    pub plan: Option<Box<PendingPlan>>,
 }
 
 /// The custodians of the first shares. Each list is empty or has one entry per share.

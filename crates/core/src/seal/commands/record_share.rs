@@ -46,6 +46,9 @@ impl CommandRules for RecordShare {
         }
         // Only a verified signature may put a person's name in the record.
         facts::record_results(step, facts::of_custodian(seal.holders(), self.index));
+        if seal.pending_plan().is_some() {
+            step.record_result(facts::PLAN_HASH, &seal.plan_hash().map(|hash| hash.0));
+        }
 
         if let Some(id) = self.renewal {
             seal.open_renewal(id, now_ms)?;

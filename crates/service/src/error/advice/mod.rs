@@ -375,6 +375,7 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
             "have each appointee prepare their credentials with a signing key"
         }
         P::InvalidNames => "see the rules for names: conclave manual reference/names",
+        P::InvalidPlan => "check the cluster file: conclave setup check FILE",
         P::NameAssigned => {
             "see the recorded name, and tell the operator if it is not yours: `Drill`"
         }

@@ -28,6 +28,8 @@ pub(super) fn public(
             .sum(),
         auto_unseal: seal.unseal_device().map(render_device),
         auto_unseal_votes: auto_unseal_votes(seal, now_ms),
+        plan_hash: seal.plan_hash().map(|hash| hash.to_string()).unwrap_or_default(),
+        plan_pending: seal.pending_plan().is_some(),
         ..Default::default()
     }
 }

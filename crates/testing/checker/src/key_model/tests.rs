@@ -56,11 +56,12 @@ impl RealStateMachine {
             commitments: signing::commitments(1),
             check_value: vec![1],
             wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1] },
-            admin,
+            admin: Some(admin),
             instance: INSTANCE,
             command_key: Some(signing::command_key()),
             sites: None,
             custodians: None,
+            plan: None,
         };
         let share = RecordShare {
             ceremony: CEREMONY,

@@ -75,6 +75,7 @@ pub mod script;
 mod seal;
 mod segments;
 mod sessions;
+mod setup_plan;
 mod shared_logins;
 mod tenant_limits;
 mod test_log;

@@ -116,7 +116,7 @@ impl RandomCeremonyRun {
             command_key: Some(next_key(1).command_key),
             ..init_of(1)
         };
-        init.admin.ttl_ms = None;
+        init.admin.as_mut().unwrap().ttl_ms = None;
         script.operator().send(Command::InitializeSeal(init)).unwrap();
         script.unseal();
         for key in 0..KEYS {

@@ -77,6 +77,7 @@ fn logs_with_every_command() -> Vec<TestLog> {
     // These commands need a state that a short workload does not reach.
     let (special, mut logs): (Vec<_>, Vec<_>) = [
         (CommandKind::InitializeSeal, TestLog::random(1, 100)),
+        (CommandKind::InitializeSeal, crate::core::setup_plan::log()),
         (CommandKind::DropHistory, erasure::log()),
         (CommandKind::ChangeKeys, bulk_requests::log()),
         (CommandKind::ContinueKeyChanges, bulk_requests::log()),
@@ -273,7 +274,7 @@ fn both_record_stores_agree_on_every_outcome() {
     for seed in 0..scale::count(1, 20, 100) {
         let log = TestLog::random_from_level_1(seed, 6_000);
         let machine = assert_stores_agree(&log, usize::MAX, &mut seen);
-        let admin = machine.state().seal().unwrap().first_admin.0;
+        let admin = machine.state().seal().unwrap().first_admin.unwrap().0;
         assert!(machine.state().memory(admin).floor > 1_000, "requests were forgotten");
     }
 

@@ -59,7 +59,7 @@ fn init_again_takes_the_certificate_of_the_first_credential_away() {
     let uri = "conclave://test/principal/admin";
     let mut script = ScriptedCluster::empty();
     let mut command = init_of(1);
-    command.admin.certificate = Some(uri.into());
+    command.admin.as_mut().unwrap().certificate = Some(uri.into());
     script.operator().send(Command::InitializeSeal(command)).unwrap();
     assert_eq!(script.machine.state().owner_of(uri), Some(principal_id("admin")));
     script.operator().send(init(2)).unwrap();
@@ -105,7 +105,7 @@ fn an_init_that_another_init_overtook_is_superseded() {
 #[test]
 fn the_expiry_of_the_first_credential_is_optional() {
     let mut script = ScriptedCluster::empty();
-    let admin = FirstAdmin { ttl_ms: None, ..init_of(1).admin };
+    let admin = init_of(1).admin.map(|admin| FirstAdmin { ttl_ms: None, ..admin });
     let forever = InitializeSeal { admin, ..init_of(1) };
     let done = script.operator().send(Command::InitializeSeal(forever));
     assert_eq!(done, Ok(Effect::SealInitialized { admin_expires_at_ms: None }));

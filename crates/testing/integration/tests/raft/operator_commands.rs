@@ -91,17 +91,18 @@ fn init_command(level: u32) -> Command {
         commitments: signing::commitments(1),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: PrincipalId(ADMIN),
             certificate: None,
             token: TokenId(ADMIN),
             token_hash: [1; 32],
             ttl_ms: None,
-        },
+        }),
         instance: InstanceId(ADMIN),
         command_key: (level >= feature_levels::PROOFS).then(signing::command_key),
         sites: None,
         custodians: None,
+        plan: None,
     })
 }
 

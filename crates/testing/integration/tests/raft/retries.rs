@@ -89,17 +89,18 @@ fn init() -> Command {
         commitments: signing::commitments(1),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: ADMIN,
             certificate: None,
             token: TOKEN,
             token_hash: [1; 32],
             ttl_ms: None,
-        },
+        }),
         instance: InstanceId(Uuid::from_u128(7)),
         command_key: Some(signing::command_key()),
         sites: None,
         custodians: None,
+        plan: None,
     })
 }
 

@@ -29,7 +29,7 @@ async fn a_sealed_node_refuses_to_propose_commands() {
 async fn an_unsigned_command_is_refused_from_any_proposer() {
     let (cluster, _, _) = FakeCluster::unsealed(1).await;
     let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
-    let (principal, token) = seal.first_admin;
+    let (principal, token) = seal.first_admin.unwrap();
     let caller = Caller::Principal { principal, credential: CredentialRef::Token(token) };
     let forged = Proposal {
         caller,

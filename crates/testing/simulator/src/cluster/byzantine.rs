@@ -157,7 +157,7 @@ fn unsigned_cluster_proposal(command: Command) -> Proposal {
 fn forged(life: &NodeIncarnation, dice: &mut SeededRng) -> Option<Proposal> {
     let state = life.raft.state();
     let state = State(&*state);
-    let (principal, token) = state.seal()?.first_admin;
+    let (principal, token) = state.seal()?.first_admin?;
     let keys = state.keys(None, 20);
     let key = keys.get(dice.below(keys.len().max(1) as u64) as usize)?.id;
     let (high, low) = (dice.roll(), dice.roll());

@@ -580,17 +580,18 @@ fn init() -> Command {
         commitments: signing::commitments(5),
         check_value: vec![1; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![1; 48] },
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: ADMIN,
             certificate: None,
             token: ADMIN_TOKEN,
             token_hash: [1; 32],
             ttl_ms: Some(YEAR_MS),
-        },
+        }),
         instance: INSTANCE,
         command_key: Some(signing::command_key()),
         sites: None,
         custodians: None,
+        plan: None,
     })
 }
 

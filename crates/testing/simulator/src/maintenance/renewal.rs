@@ -146,7 +146,8 @@ impl RenewalDriver {
         let ceremony = seal.ceremony.as_ref().filter(|ceremony| ceremony.renewal == Some(id));
         let index = self.index_outside(&ceremony.map(|it| it.accepted.clone()).unwrap_or_default());
         let Some(share) = self.custodians.share(seal.epoch, index) else { return };
-        let request = v1::SubmitShareRequest { share, renewal: id.to_string() };
+        let request =
+            v1::SubmitShareRequest { share, renewal: id.to_string(), ..Default::default() };
         let reply = self.admin.submit_share(node, request).await.map(|answer| {
             self.custodians.note(seal.epoch, |set| set.shares_accepted.push(index));
             let dealt: Vec<_> = answer.new_shares.into_iter().map(|share| share.text).collect();

@@ -173,7 +173,7 @@ impl Custodians {
             let Some(share) = self.share(epoch, index) else { return false };
             let custodian =
                 SimApiClient::nobody(cluster, FIRST_CALLER + u32::from(index), REQUEST_TIMEOUT);
-            let request = v1::SubmitShareRequest { share, renewal: String::new() };
+            let request = v1::SubmitShareRequest { share, ..Default::default() };
             let reply = custodian.submit_share(node, request).await.map(|answer| answer.have);
             cluster.trace().tell(|| format!("share {index} of epoch {epoch}: {reply:?}"));
             if cluster.life(node).is_some_and(|life| !life.services.is_sealed()) {
@@ -243,7 +243,7 @@ impl Custodians {
         let number = u32::from(index);
         let custodian = SimApiClient::nobody(&self.cluster, FIRST_CALLER + number, REQUEST_TIMEOUT);
         let invoked = self.cluster.trace().stamp();
-        let request = v1::SubmitShareRequest { share, renewal: String::new() };
+        let request = v1::SubmitShareRequest { share, ..Default::default() };
         let outcome = match custodian.submit_share(node, request).await {
             Reply::Answer(_) => {
                 self.note(epoch, |set| set.shares_accepted.push(index));

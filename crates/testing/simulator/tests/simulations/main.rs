@@ -8,4 +8,5 @@ mod late_approvals;
 mod maintenance;
 mod measure;
 mod races;
+mod setup_plan;
 mod simulate_cli;

@@ -255,7 +255,7 @@ async fn a_deadline_during_the_hand_over_leaves_the_unseal_running() {
     cluster.submit(1, &shares[1]).await.unwrap();
     cluster.nodes[1].barriers_open.send_replace(false);
     let hasty = TestCaller::nobody(&cluster.nodes[0]).with_metadata("grpc-timeout", "1S");
-    let request = v1::SubmitShareRequest { share: shares[2].clone(), renewal: Default::default() };
+    let request = v1::SubmitShareRequest { share: shares[2].clone(), ..Default::default() };
     let refused = hasty.submit_share(request).await.unwrap_err();
     assert_eq!(reason(&refused), "OUTCOME_UNKNOWN");
     cluster.nodes[1].barriers_open.send_replace(true);

@@ -236,17 +236,18 @@ fn initialize_seal(from: &mut PostcardReader<'_>) -> PostcardResult<c::Initializ
         commitments: from.list(|from| from.hash())?,
         check_value: from.bytes()?,
         wrapping_key: wrapping_key(from)?,
-        admin: c::FirstAdmin {
+        admin: Some(c::FirstAdmin {
             principal: PrincipalId(from.uuid()?),
             certificate: from.optional_string()?,
             token: TokenId(from.uuid()?),
             token_hash: from.hash()?,
             ttl_ms: from.optional_u64()?,
-        },
+        }),
         instance: InstanceId(from.uuid()?),
         command_key: None,
         sites: None,
         custodians: None,
+        plan: None,
     })
 }
 

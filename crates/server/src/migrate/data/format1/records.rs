@@ -29,7 +29,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         generation: from.u64()?,
         last_proven_ms: from.list(|from| from.optional_u64())?,
         ceremony: from.option(ceremony)?,
-        first_admin: (PrincipalId(from.uuid()?), TokenId(from.uuid()?)),
+        first_admin: Some((PrincipalId(from.uuid()?), TokenId(from.uuid()?))),
         command_key: None,
         lineage: None,
         drills: None,
@@ -40,6 +40,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         retired_login_keys: None,
         endorsements: None,
         holders: None,
+        plan: None,
     })
 }
 

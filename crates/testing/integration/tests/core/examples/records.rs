@@ -468,7 +468,7 @@ pub fn seal_record() -> SealRecord {
             expires_at_ms: START_MS + HOUR,
             renewal: Some(ceremony_id("b")),
         }),
-        first_admin: (principal_id("admin"), token_id("admin")),
+        first_admin: Some((principal_id("admin"), token_id("admin"))),
         command_key: Some(command_key()),
         lineage: Some([0x89; 16]),
         drills: Some(ShareDrillRecord {
@@ -514,6 +514,7 @@ pub fn seal_record() -> SealRecord {
         retired_login_keys: None,
         endorsements: None,
         holders: None,
+        plan: None,
     }
 }
 

@@ -90,7 +90,7 @@ impl RandomLogGenerator {
     fn init_command(&mut self, next: u32) -> Command {
         let epoch = if self.dice.chance(90) { next } else { self.dice.below(4) as u32 };
         let mut command = init_of(epoch);
-        command.admin.ttl_ms = None;
+        command.admin.as_mut().unwrap().ttl_ms = None;
         command.command_key = command.command_key.filter(|_| self.is_new_cluster);
         if self.dice.chance(5) {
             command.threshold = self.dice.below(8) as u8;

@@ -257,7 +257,7 @@ impl RandomLogGenerator {
     }
 
     fn first_admin(&self) -> Caller {
-        let first = self.machine.state().seal().map(|seal| seal.first_admin);
+        let first = self.machine.state().seal().and_then(|seal| seal.first_admin);
         let (principal, token) = first.unwrap_or((principal_id("admin"), token_id("admin")));
         Caller::Principal { principal, credential: CredentialRef::Token(token) }
     }

@@ -449,17 +449,18 @@ pub fn unsigned_init(epoch: u32) -> InitializeSeal {
         commitments: (1..=5).map(|index| [index; 32]).collect(),
         check_value: vec![epoch as u8; 16],
         wrapping_key: WrappedWrappingKey { generation: 1, wrapped: vec![epoch as u8; 48] },
-        admin: FirstAdmin {
+        admin: Some(FirstAdmin {
             principal: principal_id(&admin),
             certificate: None,
             token: token_id(&admin),
             token_hash: [epoch as u8; 32],
             ttl_ms: Some(3_650 * DAY),
-        },
+        }),
         instance: home(),
         command_key: None,
         sites: None,
         custodians: None,
+        plan: None,
     }
 }
 

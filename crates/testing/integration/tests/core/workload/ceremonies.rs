@@ -60,7 +60,7 @@ impl Workload {
             command_key: Some(next_key(1).command_key),
             ..init_of(1)
         };
-        command.admin.ttl_ms = None;
+        command.admin.as_mut().unwrap().ttl_ms = None;
         (Caller::Operator { name: "ops".to_owned() }, Command::InitializeSeal(command))
     }
 

@@ -511,7 +511,9 @@ async fn operator(rpc: Operator, w: Rc<World>) -> Option<Request> {
     // These need custodians, other nodes, a bucket, a clock jump or a restore. Their own tests show them succeed.
     let refused = |body| Some(rpc.request(body).always_refused());
     Some(rpc.request(match rpc {
-        Init | AcceptTime | ConfirmRestore | DisableAutoUnseal => return refused(json!({})),
+        Init | InitWithPlan | AcceptTime | ConfirmRestore | DisableAutoUnseal => {
+            return refused(json!({}));
+        }
         Drill => return refused(proof()),
         SubmitProof => return refused(json!({"proof": proof(), "cancel": id})),
         VoteAutoUnseal => return refused(json!({"proof": proof(), "device": {"tpm_pcrs": [7]}})),

@@ -156,7 +156,9 @@ pub(super) fn row(call: Call) -> Row {
         SubmitShare | Rekey => Row::SentBy("the custodians and their administrator"),
         Seal | AcceptTime | ChangeMember | AddMember => Row::SentBy("the nemesis and the operator"),
 
-        Init => Row::Exempt("it succeeds only before the first unseal, which precedes the faults"),
+        Init | InitWithPlan => {
+            Row::Exempt("it succeeds only before the first unseal, which precedes the faults")
+        }
         CreateImportParams | GetImportParams => {
             Row::Exempt("the parameters are an RSA key in the log, and aws-lc cannot seed it")
         }
