@@ -113,7 +113,7 @@ fn reload(cluster: &mut Cluster, time: usize) -> Result<()> {
         let log_file = cluster.node(id).log_file();
         cluster.wait(RELOADS_WITHIN, &format!("node {id} reads its files"), || {
             let log = fs::read_to_string(&log_file).map_err(|error| error.to_string())?;
-            let done = log.matches("SIGHUP: reloaded the certificate, CAs and peer.refuse").count();
+            let done = log.matches("SIGHUP: reloaded the certificate, CAs and settings").count();
             if done == time { Ok(()) } else { Err(format!("{done} of {time}")) }
         })?;
     }

@@ -7,9 +7,11 @@ use serde::de::{Deserialize, Error};
 ///
 /// | field | meaning |
 /// |---|---|
-/// | `pub name: Type => Kind` | a required setting; `Kind` is its [`ValueKind`](super::ValueKind) |
-/// | `pub name: Type = default => Kind` | an optional setting |
+/// | `pub name: Type => Kind by When` | a required setting; `Kind` is its [`ValueKind`](super::ValueKind) |
+/// | `pub name: Type = default => Kind by When` | an optional setting |
 /// | `pub name: Type` | a section; `Type` is another of these structs |
+///
+/// `When` is the [`AppliedBy`](super::AppliedBy) of the setting. The fields of a list's elements repeat that of the list.
 ///
 /// A field's doc comment is its description in `docs/reference/settings.md`, which adds the allowed values and the default.
 ///
@@ -19,12 +21,12 @@ macro_rules! settings {
         $(#[$meta:meta])*
         pub struct $name:ident {$(
             $(#[doc = $doc:literal])*
-            pub $field:ident: $type:ty $(= $default:expr)? $(=> $kind:ident $(($($arg:expr),*))?)?,
+            pub $field:ident: $type:ty $(= $default:expr)? $(=> $kind:ident $(($($arg:expr),*))? by $when:ident)?,
         )*}
         $(with { $(#[$other_doc:meta])* $other:ident: $other_type:ty, })?
     )*) => {$(
         $(#[$meta])*
-        #[derive(Clone, Debug)]
+        #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct $name {
             $($(#[doc = $doc])* pub $field: $type,)*
             $($(#[$other_doc])* $other: $other_type,)?
@@ -35,11 +37,19 @@ macro_rules! settings {
                 [$(settings!(@fields $field: $type $(= $default)? $(=> $kind $(($($arg),*))?)?)),*].concat()
             }
 
+            /// Copies the reloadable settings from `wanted`, and notes every setting that differs.
+            #[allow(dead_code, reason = "the elements of a list are compared with their list")]
+            fn take_changes(&mut self, wanted: &Self, prefix: &str, changes: &mut SettingChanges) {$(
+                let name = [prefix, stringify!($field)].concat();
+                settings!(@take self.$field, wanted.$field, name, changes $(, $when)?);
+            )*}
+
             #[cfg(test)]
             fn entries() -> Vec<reference::Entry> {
                 vec![$(reference::Entry {
                     name: stringify!($field),
                     doc: concat!($($doc),*),
+                    applied_by: &[$(AppliedBy::$when)?],
                     content: settings!(@content $type $(= $default)? $(=> $kind $(($($arg),*))?)?),
                 }),*]
             }
@@ -59,6 +69,17 @@ macro_rules! settings {
             }
         }
     )*};
+    (@take $section:expr, $wanted:expr, $name:ident, $changes:ident) => {
+        $section.take_changes(&$wanted, &($name + "."), $changes)
+    };
+    (@take $value:expr, $wanted:expr, $name:ident, $changes:ident, $when:ident) => {
+        if $value != $wanted {
+            $changes.note($name, AppliedBy::$when);
+            if matches!(AppliedBy::$when, AppliedBy::Reload) {
+                $value.clone_from(&$wanted);
+            }
+        }
+    };
     (@content $type:ty) => {
         reference::Content::Section(<$type>::entries())
     };

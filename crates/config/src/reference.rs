@@ -7,7 +7,7 @@ mod generated_pages;
 use std::fmt::Debug;
 
 use super::schema::ValueKind;
-use super::{AuditSinkConfig, Config, InitialMember};
+use super::{AppliedBy, AuditSinkConfig, Config, InitialMember};
 use generated_pages::{cell, check_page};
 
 const INTRODUCTION: &str = "# Settings
@@ -24,6 +24,8 @@ underscores for each dot: `CONCLAVE__API__WORKERS=2`. The node refuses to start 
 pub struct Entry {
     pub name: &'static str,
     pub doc: &'static str,
+    /// Empty for a section.
+    pub applied_by: &'static [AppliedBy],
     pub content: Content,
 }
 
@@ -73,10 +75,15 @@ fn table(prefix: &str, entries: &[Entry]) -> String {
         let Content::Setting { kind, default } = &entry.content else { return None };
         let default = default.as_deref().map_or("required".to_owned(), |it| as_toml(*kind, it));
         let (name, values, doc) = (entry.name, allowed(*kind), description(entry));
-        Some(format!("| `{prefix}{name}` | {values} | {default} | {doc} |\n"))
+        let applied_by = match entry.applied_by[0] {
+            AppliedBy::Reload => "reload",
+            AppliedBy::Restart => "restart",
+            AppliedBy::NextStart => "next start",
+        };
+        Some(format!("| `{prefix}{name}` | {values} | {default} | {applied_by} | {doc} |\n"))
     };
     let rows: String = entries.iter().filter_map(row).collect();
-    format!("| Setting | Values | Default | Meaning |\n|---|---|---|---|\n{rows}")
+    format!("| Setting | Values | Default | Applied by | Meaning |\n|---|---|---|---|---|\n{rows}")
 }
 
 fn description(entry: &Entry) -> String {

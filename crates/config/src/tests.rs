@@ -386,3 +386,59 @@ fn the_example_in_an_error_fits_the_setting() {
         assert!(message.contains(&format!("such as \"{example}\"")), "{message}");
     }
 }
+
+#[test]
+fn a_reload_takes_the_reloadable_settings_and_keeps_naming_the_others() {
+    let port = ("CONCLAVE__NOTICE__SMTP__PORT", "25");
+    let wanted = with(&[port, ("CONCLAVE__CACHE__KEYS", "2048")]).unwrap();
+
+    let (reloaded, changes) = parse(GOOD).unwrap().after_reload(&wanted);
+
+    assert_eq!(reloaded, with(&[port]).unwrap());
+    assert_eq!(changes.applied, ["notice.smtp.port"]);
+    assert_eq!(changes.needs_restart, ["cache.keys"]);
+    assert_eq!(reloaded.changes_to(&wanted), SettingChanges { applied: Vec::new(), ..changes });
+}
+
+#[test]
+fn the_initial_members_need_a_restart_only_if_this_node_moves() {
+    let running = parse(GOOD).unwrap();
+    let moved = |host| running.changes_to(&parse(&GOOD.replace(host, "kms-9")).unwrap());
+
+    assert_eq!(moved("kms-2").at_next_start, ["cluster.initial_members"]);
+    assert!(moved("kms-2").needs_restart.is_empty());
+    assert_eq!(moved("kms-1").needs_restart, ["api.advertise", "peer.advertise"]);
+
+    let spelled_out = with(&[("CONCLAVE__API__ADVERTISE", "kms-1.example.org:7400")]).unwrap();
+    assert_eq!(running.changes_to(&spelled_out), SettingChanges::default());
+}
+
+#[test]
+fn remote_unsealing_needs_an_endpoint_and_exactly_one_source_of_credentials() {
+    let section = |settings: &str| parse(&format!("auto_unseal = {{ {settings} }}\n{GOOD}"));
+    let url = "endpoint = 'https://bao.example.org/'";
+    let file = "credentials_file = 'f'";
+    let certificate = "client_cert = 'c', client_key = 'k'";
+    let token = "identity_token_file = 't', role = 'r'";
+    for source in [file, certificate, token] {
+        let config = section(&format!("{url}, {source}")).unwrap();
+        assert!(config.auto_unseal.credential_source().is_some());
+    }
+
+    for (settings, expected) in [
+        (url.to_owned(), "exactly one of"),
+        (file.to_owned(), "auto_unseal.endpoint"),
+        (format!("{url}, {file}, {token}"), "credentials_file is also set"),
+        (format!("{url}, {certificate}, {token}"), "client_cert is also set"),
+        (format!("{url}, client_cert = 'c'"), "auto_unseal.client_key"),
+        (format!("{url}, identity_token_file = 't'"), "auto_unseal.role"),
+        (format!("{url}, {file}, role = 'r'"), "no effect"),
+        (format!("{url}, {token}, login_mount = '../sys'"), "not the path of a mount"),
+        (format!("endpoint = 'https://bao.example.org/v1', {file}"), "has a path"),
+        (format!("endpoint = 'http://bao.example.org', {file}"), "not an https URL"),
+        (format!("endpoint = 'http://localhost', {certificate}"), "requires TLS"),
+    ] {
+        let problem = section(&settings).unwrap_err().first_problem();
+        assert!(problem.contains(expected), "{settings}: {problem}");
+    }
+}

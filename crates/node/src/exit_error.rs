@@ -4,6 +4,7 @@ use conclave_formats::text::redact;
 use std::fmt;
 
 use conclave_conventions::advice::with_cli_names;
+use conclave_service::config::ReloadError;
 use conclave_storage::{DataLossKind, OpenError};
 
 use crate::exit;
@@ -66,6 +67,17 @@ impl From<conclave_client::Error> for ExitError {
 impl From<ConfigErrors> for ExitError {
     fn from(errors: ConfigErrors) -> Self {
         Self { text: errors.to_string(), code: exit::USAGE, lost: None }
+    }
+}
+
+/// What would keep a node from starting only fails a reload.
+impl From<ExitError> for ReloadError {
+    fn from(error: ExitError) -> Self {
+        let text = error.to_string();
+        let lines = |label: &str| {
+            text.lines().filter_map(|line| line.strip_prefix(label)).collect::<Vec<_>>().join("; ")
+        };
+        Self { problem: lines("error: "), next: lines("next: ") }
     }
 }
 

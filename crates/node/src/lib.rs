@@ -13,6 +13,7 @@
 mod audit;
 mod auto_unseal;
 mod backup;
+pub mod config_check;
 mod events;
 pub mod exit;
 mod exit_error;
@@ -20,6 +21,7 @@ pub mod fuzzing;
 mod health;
 mod limits;
 mod listen;
+mod live_config;
 mod node;
 pub mod offsite;
 pub mod outbound;

@@ -5,8 +5,10 @@ use crate::limits::{
     WATCHES_PER_PRINCIPAL_DEFAULT,
 };
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use conclave_core::membership::sites::SiteLayout;
+use conclave_core::ports::BoxFuture;
+use conclave_proto::v1;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -25,8 +27,8 @@ pub struct ApiConfig {
     /// Whether this node is a copy for practice, which must not act on the subscriptions and the backup schedule in its state.
     pub is_rehearsal: bool,
     /// Names of the operator certificates that may initialize the cluster. If empty, any operator certificate issued by
-    /// the cluster's CA may.
-    pub operators: Vec<String>,
+    /// the cluster's CA may. A reload replaces the list.
+    pub operators: Arc<ArcSwap<Vec<String>>>,
     /// Version of the software.
     pub version: String,
     /// Returns the number of disk syncs that this process has made, for `conclave-bench`.
@@ -39,16 +41,16 @@ pub struct ApiConfig {
     pub readmissions_per_day: u32,
     /// The minimum time between the starts of two erasure passes.
     pub erasure_interval: Duration,
-    /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
-    pub reload: TlsReloadHook,
+    /// Reloads the node's settings and TLS files.
+    pub reload: ReloadHook,
     /// Runs the host checks for the `Diagnose` RPC.
     pub diagnose: HostCheckHook,
     /// This node's audit log storage.
     pub audit: AuditLogHandles,
     /// The transport for mail and webhook notifications.
     pub notices: NotificationTransportHandle,
-    /// The URL of the console, which mails link to.
-    pub console_url: Option<String>,
+    /// The URL of the console, which mails link to. A reload replaces it.
+    pub console_url: Arc<ArcSwapOption<String>>,
     /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
     pub refused: BlockedNodeIds,
     /// Rate limit per source address, in calls per second; `None` is unlimited.
@@ -80,11 +82,22 @@ pub struct WatchLimits {
 /// The ids of peers whose messages are rejected. The set can be replaced while the node runs.
 pub type BlockedNodeIds = Arc<ArcSwap<BTreeSet<u32>>>;
 
-/// An optional callback that makes the node reload its TLS files.
-#[derive(Clone, Default)]
-pub struct TlsReloadHook(pub Option<Arc<dyn Fn() -> Result<(), String> + Send + Sync>>);
+/// Why a reload has changed nothing.
+#[derive(Clone, Debug)]
+pub struct ReloadError {
+    /// The cause, on one line.
+    pub problem: String,
+    /// The suggested fix.
+    pub next: String,
+}
 
-impl std::fmt::Debug for TlsReloadHook {
+type ReloadFuture = BoxFuture<'static, Result<v1::SettingChanges, ReloadError>>;
+
+/// An optional callback that makes the node reload its settings and TLS files.
+#[derive(Clone, Default)]
+pub struct ReloadHook(pub Option<Arc<dyn Fn() -> ReloadFuture + Send + Sync>>);
+
+impl std::fmt::Debug for ReloadHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Reload")
     }
@@ -98,7 +111,7 @@ impl ApiConfig {
             node_id,
             development: false,
             is_rehearsal: false,
-            operators: Vec::new(),
+            operators: Arc::default(),
             version: String::new(),
             syncs: || 0,
             dropped_log_lines: || 0,
@@ -109,11 +122,11 @@ impl ApiConfig {
             },
             readmissions_per_day: 0,
             erasure_interval: Duration::from_secs(DEFAULT_ERASURE_INTERVAL_S),
-            reload: TlsReloadHook::default(),
+            reload: ReloadHook::default(),
             diagnose: HostCheckHook::default(),
             audit: AuditLogHandles::default(),
             notices: NotificationTransportHandle::default(),
-            console_url: None,
+            console_url: Arc::default(),
             refused: BlockedNodeIds::default(),
             calls_per_source: None,
             calls_per_principal: None,

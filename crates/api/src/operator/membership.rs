@@ -314,23 +314,32 @@ impl MembershipHandler {
         })
     }
 
-    /// Reloads this node's TLS certificate and trusted CAs.
+    /// Reloads this node's settings and TLS files.
     pub(crate) async fn reload(&self, call: &CallContext) -> Result<v1::ReloadAnswer, ApiError> {
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
-        if let Some(reload) = &self.ctx.config.reload.0 {
-            reload().map_err(|why| {
+
+        let settings = match &self.ctx.config.reload.0 {
+            None => v1::SettingChanges::default(),
+            Some(reload) => reload().await.map_err(|error| {
                 let node = self.ctx.config.node_id;
                 let message = format!(
-                    "node {node} rejected the new TLS files and is still using the old ones: {why}"
+                    "node {node} keeps its previous settings and TLS files: {}",
+                    error.problem
                 );
-                ApiError::new(Reason::InvalidArgument, message, "fix the files and reload again")
-            })?;
-        }
+                ApiError::new(
+                    Reason::InvalidArgument,
+                    message,
+                    format!("{}; then reload again", error.next),
+                )
+            })?,
+        };
+
         let report = self.ctx.replica().report(None, REPORT_TIMEOUT).await;
         Ok(v1::ReloadAnswer {
             node: self.ctx.config.node_id,
             certificate_expires_at: report.certificate_over_ms.map(timestamp),
             device_checked: None,
+            settings: Some(settings),
         })
     }
 

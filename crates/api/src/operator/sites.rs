@@ -57,7 +57,7 @@ impl OperatorService {
             Some((member, _)) => Err(ApiError::new(
                 Reason::InvalidArgument,
                 format!("node {} is still configured to upload off-site backups", member.node_id),
-                "remove the section [offsite] from the configuration of every node, and restart those nodes first",
+                "remove the section [offsite] from the configuration of every node, and reload those nodes first",
             )),
         };
         let done =

@@ -260,6 +260,7 @@ impl FakeNode {
             deadlines: Some(self.alarms.deadlines()),
             feature_level: Some(self.cluster().log.feature_level()),
             erasure_pass: self.eraser.get().and_then(|_| self.peer_seal().erasure_pass()),
+            device_check: self.peer_seal().device_check(),
             offsite_claim: self.peer_seal().offsite_claim(),
             offsite_index: self.peer_seal().offsite_index(),
             offsite_recipient: self.peer_seal().offsite_recipient(),
@@ -275,7 +276,7 @@ fn shared(
     clock: &Arc<ManualClock>,
 ) -> NodeComponents {
     let mut config = ApiConfig {
-        operators: vec!["olga".to_owned()],
+        operators: Arc::new(Arc::new(vec!["olga".to_owned()]).into()),
         version: "test".to_owned(),
         syncs: || 7,
         ..ApiConfig::new(CLUSTER, id)

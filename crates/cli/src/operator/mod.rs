@@ -19,11 +19,13 @@ mod member_batch;
 mod members;
 mod node_files;
 mod offsite;
+mod plan;
 mod promote_members;
 mod qr;
 mod recover_quorum;
 mod rejoin;
 mod rekey_and_rotate;
+mod reload;
 mod repeated_holders;
 mod seal;
 mod share_drill;
@@ -49,16 +51,16 @@ use serde_json::json;
 pub enum OperatorSubcommand {
     /// Create the root key of a new cluster, and split it into shares
     ///
-    /// Run this once, with an operator's client certificate. It also creates the first administrator's token. The
-    /// initialization becomes permanent when the custodians first unseal the cluster. Until then, running the command
-    /// again replaces the shares.
+    /// With --plan, the first unseal also creates the people, the approval policy and the backup schedule of a cluster
+    /// file. Without it, the command needs an operator's client certificate, and creates one administrator's token. The
+    /// initialization becomes permanent when the custodians first unseal the cluster. Until then, it can be replaced.
     Init(init::InitArgs),
     /// Submit your share of the root key to unseal the cluster
     ///
     /// A sealed node cannot use any key. Each custodian runs this command, within one hour of the first. The nodes
     /// unseal when they have the threshold of shares, for example three of five.
     Unseal(unseal::UnsealArgs),
-    /// Let nodes unseal themselves with a TPM or a PKCS #11 token
+    /// Let nodes unseal themselves with a TPM, a PKCS #11 token, a transit engine or AWS KMS
     #[command(subcommand)]
     AutoUnseal(auto_unseal::AutoUnsealSubcommand),
     /// Check that a share is valid, that a site could be lost, or that the off-site backup restores
@@ -121,13 +123,17 @@ pub enum OperatorSubcommand {
     /// Run this on the node's host, as root or as the node's user. The old data moves into a folder of the data directory,
     /// from which no node can start. The configuration needs no change.
     Rejoin(rejoin::RejoinArgs),
-    /// Check the host and peer connections of each node in --addr, and suggest fixes
+    /// Check each node in --addr, and list what the cluster lacks for production
+    ///
+    /// Each node checks its host and its peer connections, and suggests fixes. The exit code is 1 if a node reports an
+    /// error. What is missing for production, such as backups or dual control, does not change the exit code.
     Diagnose,
     /// List upcoming expiries and limits, each with the command that deals with it
     Upcoming(upcoming::UpcomingArgs),
-    /// Make each node in --addr reload its TLS certificate and trusted CAs
+    /// Make each node in --addr reload its settings and TLS files
     ///
-    /// Each node also checks its auto-unseal device.
+    /// Each node names the settings that it has applied and those that need a restart. It also checks its auto-unseal
+    /// device.
     Reload,
     /// Permanently revoke a lost or stolen certificate
     RevokeCertificate(certificates::RevokeArgs),
@@ -172,7 +178,7 @@ pub(crate) async fn run(
         OperatorSubcommand::Rejoin(args) => rejoin::run(args, globals, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Upcoming(args) => upcoming::run(&args, globals).await,
-        OperatorSubcommand::Reload => certificates::reload(globals).await,
+        OperatorSubcommand::Reload => reload::run(globals).await,
         OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
         OperatorSubcommand::AcceptTime => accept_clock_jump::accept(globals).await,
         OperatorSubcommand::ConfirmRestore => confirm_restore::run(globals).await,
@@ -182,6 +188,10 @@ pub(crate) async fn run(
 /// Returns the Ctrl-C error for operator commands that cannot simply be retried with the same request id.
 pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
     let (message, next) = match verb {
+        OperatorSubcommand::Init(args) if args.plan.is_some() => (
+            "interrupted; shares may have been created but not saved",
+            "run the same command again; it replaces only shares that were not saved",
+        ),
         OperatorSubcommand::Init(_) => (
             "interrupted; shares may have been created but not saved",
             "run `conclave operator init` again; this invalidates all earlier shares, unless a \

@@ -7,10 +7,10 @@ mod webhook;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use conclave_core::ports::replica::BoxFuture;
 use conclave_service::ports::{
-    DeliveryError, MailNotification, NotificationTransport, NotificationTransportHandle,
-    WebhookRequest,
+    DeliveryError, MailNotification, NotificationTransport, WebhookRequest,
 };
 use tokio::time::timeout;
 
@@ -21,11 +21,37 @@ use mail::MailServer;
 /// The timeout for resolving a webhook's host name during validation.
 const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Builds the notification transport from the node's configuration.
-pub fn of(config: &Config) -> NotificationTransportHandle {
-    let allowed = WebhookAllowlist(config.notice.allow.clone().into());
-    let smtp = MailServer::of(config);
-    NotificationTransportHandle(Some(Arc::new(SmtpWebhookTransport { smtp, allowed })))
+/// The node's notification transport. A delivery in progress ends with the settings that it began with.
+pub struct ReloadableTransport(ArcSwap<SmtpWebhookTransport>);
+
+impl ReloadableTransport {
+    /// Builds the transport from the section `[notice]`.
+    pub fn new(config: &Config) -> Self {
+        Self(ArcSwap::from_pointee(SmtpWebhookTransport::of(config)))
+    }
+
+    /// Uses the settings of `config` for all later deliveries.
+    pub fn replace(&self, config: &Config) {
+        self.0.store(Arc::new(SmtpWebhookTransport::of(config)));
+    }
+}
+
+impl NotificationTransport for ReloadableTransport {
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), DeliveryError>> {
+        Box::pin(async { self.0.load_full().smtp.send(mail).await })
+    }
+
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), DeliveryError>> {
+        Box::pin(async { webhook::send(&self.0.load_full().allowed, post).await })
+    }
+
+    fn permits_mail(&self, address: &str) -> Result<(), String> {
+        self.0.load().permits_mail(address)
+    }
+
+    fn permits(&self, url: String) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.0.load_full().permits(url).await })
+    }
 }
 
 struct SmtpWebhookTransport {
@@ -33,13 +59,10 @@ struct SmtpWebhookTransport {
     allowed: WebhookAllowlist,
 }
 
-impl NotificationTransport for SmtpWebhookTransport {
-    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), DeliveryError>> {
-        Box::pin(self.smtp.send(mail))
-    }
-
-    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), DeliveryError>> {
-        Box::pin(webhook::send(&self.allowed, post))
+impl SmtpWebhookTransport {
+    fn of(config: &Config) -> Self {
+        let allowed = WebhookAllowlist(config.notice.allow.clone().into());
+        Self { smtp: MailServer::of(config), allowed }
     }
 
     fn permits_mail(&self, address: &str) -> Result<(), String> {

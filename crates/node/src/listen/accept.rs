@@ -14,10 +14,8 @@ use crate::limits::ACCEPT_RETRY;
 use crate::tls::ClientTls;
 use conclave_config::IpNetwork;
 
-/// A port on which clients speak one protocol over TLS. Dropping the listener closes the port.
+/// Serves a port on which clients speak one protocol over TLS.
 pub struct Listener {
-    /// The listening socket.
-    pub socket: TcpListener,
     /// The TLS settings, which also decide whether a client certificate is required.
     pub tls: Arc<ClientTls>,
     /// The proxies that may name their client in a PROXY protocol header.
@@ -29,10 +27,10 @@ pub struct Listener {
 impl Listener {
     /// Accepts connections and passes them to the workers in turn, until the future is dropped. When authenticated
     /// clients hold all connection slots, further connections wait in the kernel's backlog.
-    pub async fn accept(&self, workers: &ApiWorkerPool) -> Infallible {
+    pub async fn accept(&self, socket: &TcpListener, workers: &ApiWorkerPool) -> Infallible {
         let mut worker = 0;
         loop {
-            let (stream, source) = self.next_socket().await;
+            let (stream, source) = Self::next_socket(socket).await;
             let connection = AcceptedConnection {
                 stream,
                 source,
@@ -47,10 +45,10 @@ impl Listener {
         }
     }
 
-    async fn next_socket(&self) -> (std::net::TcpStream, std::net::SocketAddr) {
+    async fn next_socket(socket: &TcpListener) -> (std::net::TcpStream, std::net::SocketAddr) {
         loop {
             let accepted = async {
-                let (stream, source) = self.socket.accept().await?;
+                let (stream, source) = socket.accept().await?;
                 stream.set_nodelay(true)?;
                 // Deregister the socket from this runtime, so that a worker can register it with its own.
                 io::Result::Ok((stream.into_std()?, source))

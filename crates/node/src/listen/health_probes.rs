@@ -5,9 +5,8 @@ use std::io;
 use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, Request, State};
-use axum::middleware::map_request;
-use axum::response::IntoResponse;
-use axum::routing::get;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, get};
 use axum::{Json, Router};
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
 use conclave_service::access::client_identity::PeerIdentity;
@@ -18,6 +17,9 @@ use http::request::Parts;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tonic::body::Body;
+use tower::Service as _;
+
+use super::ReloadableRouter;
 
 const LIVENESS: &str = "/healthz";
 const READINESS: &str = "/readyz";
@@ -47,24 +49,26 @@ impl FrontEnd for HealthProbes {
 pub async fn serve(
     listener: TcpListener,
     services: Services,
-    console: Option<Router>,
+    console: Option<ReloadableRouter>,
 ) -> io::Result<()> {
     let router = Router::new()
         .route(LIVENESS, get(async || ALIVE))
         .route(READINESS, get(ready))
         .with_state(services.clone())
         .merge(super::metrics::open_router(services))
-        .merge(console.map(|it| it.layer(map_request(with_source))).unwrap_or_default());
+        .fallback_service(any(serve_console).with_state::<()>(console.unwrap_or_default()));
     axum::serve(listener, router.into_make_service_with_connect_info::<SocketAddr>()).await
 }
 
-/// Gives a request its client's address, which audit records and network rules need.
-async fn with_source(
+/// Passes a request to the console with its client's address, which audit records and network rules need.
+async fn serve_console(
+    State(console): State<ReloadableRouter>,
     ConnectInfo(source): ConnectInfo<SocketAddr>,
     mut request: Request,
-) -> Request {
+) -> Response {
     request.extensions_mut().insert(PeerIdentity { source: Some(source), ..Default::default() });
-    request
+    let Ok(response) = console.current().call(request).await;
+    response
 }
 
 async fn ready(State(services): State<Services>) -> impl IntoResponse {

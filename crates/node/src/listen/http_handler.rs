@@ -5,7 +5,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use axum::Router;
 use axum::body::Body;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::{RequestMemory, is_grpc_request};
@@ -23,6 +22,7 @@ use tower::Service as _;
 
 use super::connection_slots::UnauthenticatedMemGuard;
 use super::protocol::{ClientConnection, ConnectionControl, ProtocolHandler};
+use super::reloadable_router::ReloadableRouter;
 use super::unavailable::IfUnavailable;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HEADER_FIELD_BYTES, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
@@ -32,7 +32,7 @@ use crate::limits::{
 
 /// The handler that passes HTTP requests to a router.
 pub struct HttpHandler {
-    router: Router,
+    router: ReloadableRouter,
     http: Builder<TokioExecutor>,
     body_limit: fn(&str) -> usize,
 }
@@ -68,7 +68,7 @@ impl ProtocolHandler for HttpHandler {
 
 impl HttpHandler {
     /// Creates a handler whose `router` finds the client's [`PeerIdentity`] in the extensions of each request.
-    pub fn new(router: Router) -> Self {
+    pub fn new(router: ReloadableRouter) -> Self {
         Self { router, http: http(), body_limit: |_| MAX_MESSAGE }
     }
 
@@ -108,7 +108,7 @@ impl HttpHandler {
         }
 
         let if_unavailable = IfUnavailable::of(&request, go_away);
-        let response = self.router.clone().call(request);
+        let response = self.router.current().call(request);
         Either::Right(async move {
             let Ok(mut response) = response.await;
             if_unavailable.apply(&mut response);

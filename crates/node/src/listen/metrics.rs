@@ -10,32 +10,21 @@ use conclave_service::access::client_identity::PeerIdentity;
 use conclave_service::node::Services;
 use http::StatusCode;
 use http::header::{CONNECTION, CONTENT_TYPE};
-use tokio::net::TcpListener;
 
-use super::{HttpHandler, Listener, ProtocolHandler};
 use crate::health::scrapers::Scrapers;
-use crate::tls::ClientTls;
 
 const PATH: &str = "/metrics";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Returns the listener of `metrics.listen`, with a handler for each of `workers` threads. It serves no other path.
+/// Returns the router of `metrics.listen`, which serves no other path.
 /// With `scrapers`, it requires a client certificate and notes it there.
-pub fn listener(
-    socket: TcpListener,
-    tls: Arc<ClientTls>,
-    services: Services,
-    scrapers: Option<Arc<Scrapers>>,
-    workers: usize,
-) -> Listener {
-    let router = match scrapers {
+pub fn router(services: Services, scrapers: Option<Arc<Scrapers>>) -> Router {
+    match scrapers {
         Some(scrapers) => {
             Router::new().route(PATH, get(authenticated)).with_state((services, scrapers))
         }
         None => open_router(services),
-    };
-    let handler: Arc<dyn ProtocolHandler> = Arc::new(HttpHandler::new(router));
-    Listener { socket, tls, trusted_proxies: Vec::new(), handlers: vec![handler; workers] }
+    }
 }
 
 /// Returns a router that serves the metrics to anyone.

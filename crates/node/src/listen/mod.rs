@@ -17,9 +17,11 @@ mod http_handler;
 pub mod kmip;
 mod memory_release;
 pub mod metrics;
+mod optional_port;
 mod protocol;
 mod proxies;
 pub(crate) mod proxy_protocol;
+mod reloadable_router;
 mod unavailable;
 mod workers;
 
@@ -34,8 +36,10 @@ pub use connection_slots::ConnectionLimits;
 pub use drain::DrainReceiver;
 pub use drain::DrainSignal;
 pub use http_handler::HttpHandler;
+pub use optional_port::OptionalPort;
 pub use protocol::ProtocolHandler;
 pub use proxies::behind_proxies;
+pub use reloadable_router::ReloadableRouter;
 pub use workers::ApiWorkerPool;
 
 /// Binds a non-blocking listener to `address`. `field` is the configuration field to name in errors.
@@ -69,6 +73,16 @@ pub fn bind(field: &str, address: &str) -> Result<TcpListener, ExitError> {
             "an address and port that this user may listen on",
             &format!("set another address or port in {field}"),
         ),
+    })
+}
+
+/// Registers a socket with the current runtime.
+///
+/// # Errors
+/// Fails if the system lacks the resources.
+pub fn register(socket: TcpListener) -> Result<tokio::net::TcpListener, ExitError> {
+    tokio::net::TcpListener::from_std(socket).map_err(|error| {
+        ExitError::refused(format!("cannot listen: {error}"), "free memory or file descriptors")
     })
 }
 

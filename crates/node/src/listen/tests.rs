@@ -36,7 +36,9 @@ pub(super) struct TestListener {
 
 impl TestListener {
     fn start(router: Router) -> TestListener {
-        Self::serving(Arc::new(HttpHandler::new(router)), ConnectionLimits::of_node())
+        let reloadable = super::ReloadableRouter::default();
+        reloadable.replace(router);
+        Self::serving(Arc::new(HttpHandler::new(reloadable)), ConnectionLimits::of_node())
     }
 
     pub(super) fn serving(
@@ -53,17 +55,17 @@ impl TestListener {
         let stopped = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async {
+                let socket = TcpListener::from_std(socket).unwrap();
                 let listener = Listener {
-                    socket: TcpListener::from_std(socket).unwrap(),
                     tls,
                     trusted_proxies: vec!["127.0.0.1".to_owned().try_into().unwrap()],
                     handlers: vec![handler; 2],
                 };
                 tokio::select! {
-                    never = listener.accept(&workers) => match never {},
+                    never = listener.accept(&socket, &workers) => match never {},
                     _ = stopping => {}
                 }
-                drop(listener);
+                drop(socket);
                 workers.stop().await;
             });
         });

@@ -5,7 +5,6 @@ use super::reload::ReloadableConfig;
 use super::seal_observer::SealChangeObserver;
 use super::{cannot_run, handle_fatal_error, join_token, repair};
 use crate::audit::log_files::NodeAuditLogs;
-use crate::events;
 use crate::exit_error::ExitError;
 use crate::health::diagnose;
 use crate::listen::DrainSignal;
@@ -14,6 +13,7 @@ use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::idle_memory::{ReleasingSpawner, releasing_when_idle};
 use crate::process::logging;
 use crate::restore::revocation_log::RevocationLogObserver;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use conclave_config::Config;
 use conclave_core::health::alarms::Alarms;
 use conclave_core::membership::sites::SiteLayout;
@@ -23,7 +23,7 @@ use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{
     ClockRate, InitialMember, LOG_KEPT, MemberOpenError, RaftConfig, RaftDependencies, RunningNode,
 };
-use conclave_service::config::{ApiConfig, TlsReloadHook};
+use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_service::ports::NotificationTransportHandle;
 use conclave_storage::{FatalHook, LogOptions};
@@ -51,7 +51,8 @@ pub(super) fn start(
     alarms: Arc<Alarms>,
     build: Build,
 ) -> Result<StartedNodeParts, ExitError> {
-    let ReloadableConfig { config, tls, .. } = files;
+    let config = &files.config.current();
+    let tls = &files.tls;
     let join_cluster = directory.directions().map(|directions| directions.cluster_id);
     let token_members = directory.directions().map(join_token::members);
     let DataDir { join_token, disk, node_key, identity, is_forced_new, is_rehearsal, lock } =
@@ -151,12 +152,17 @@ fn api_config(
     build: Build,
     is_rehearsal: bool,
 ) -> ApiConfig {
-    let (config, refused, files) = (&files.config, files.refused.clone(), files.clone());
-    let reload = move || files.reload().map_err(|errors| errors.to_string());
+    let config = &files.config.current();
+    let checked = files.clone();
+    let check_file = move || {
+        let pending = checked.read_file().map(|(_, changes)| changes);
+        checked.status.finding(pending.map_err(Into::into))
+    };
+
     ApiConfig {
         development: config.development.enabled,
         is_rehearsal,
-        operators: config.cluster.operators.clone(),
+        operators: Arc::new(ArcSwap::from_pointee(config.cluster.operators.clone())),
         version: build.node_version(),
         syncs: conclave_storage::syncs,
         dropped_log_lines: logging::dropped_lines,
@@ -166,12 +172,14 @@ fn api_config(
             false => 0,
         },
         erasure_interval: Duration::from_secs(config.erasure.every_s),
-        reload: TlsReloadHook(Some(Arc::new(reload))),
-        diagnose: diagnose::of(&config.node.data_dir),
+        reload: files.hook(),
+        diagnose: diagnose::of(files.config.clone(), check_file),
         audit: journals.records(),
-        notices: if is_rehearsal { NotificationTransportHandle(None) } else { events::of(config) },
-        refused,
-        console_url: config.console_url(),
+        notices: NotificationTransportHandle(
+            (!is_rehearsal).then(|| files.notifications.clone() as _),
+        ),
+        refused: Arc::new(ArcSwap::from_pointee(config.peer.refuse.clone())),
+        console_url: Arc::new(ArcSwapOption::from_pointee(config.console_url())),
         calls_per_source: NonZeroU32::new(config.limits.calls_per_source),
         calls_per_principal: NonZeroU32::new(config.limits.calls_per_principal),
         watch_limits: conclave_service::config::WatchLimits {

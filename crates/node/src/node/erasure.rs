@@ -3,14 +3,16 @@
 use super::data_dir::OLD_DATA_PREFIX;
 use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
+use crate::live_config::LiveConfig;
+use crate::offsite::job::OffsiteJob;
 use crate::restore::revocation_log::{LEDGER_FILE, RevocationLogObserver};
-use conclave_config::{Config, ErasedBackups};
+use conclave_config::ErasedBackups;
 use conclave_core::erasure::receipt::KeptFile;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::ErasureProgress;
 use conclave_service::erasure::{OtherFiles, OtherFilesReport};
 use conclave_service::node::Services;
-use conclave_service::offsite::{OffsiteUploader, unattended_bucket};
+use conclave_service::offsite::unattended_bucket;
 use conclave_storage::erasure::{DataFileKind, files_in};
 use std::io;
 use std::path::Path;
@@ -18,9 +20,9 @@ use std::sync::Arc;
 
 /// The files of a node that are outside its state, log and audit logs.
 pub(super) struct NodeFiles<'a> {
-    pub(super) config: &'a Config,
+    pub(super) config: &'a LiveConfig,
     pub(super) writer: &'a BackupWriter<'a>,
-    pub(super) offsite: Option<&'a OffsiteUploader>,
+    pub(super) offsite: &'a OffsiteJob,
     pub(super) services: &'a Services,
     pub(super) hardware: &'a HostHardware,
     pub(super) ledger: &'a Arc<RevocationLogObserver>,
@@ -36,14 +38,15 @@ impl OtherFiles for NodeFiles<'_> {
             let ledger = self.ledger.clone();
             let has_replaced_ledger =
                 tokio::task::spawn_blocking(move || ledger.erase_removed_registrations()).await??;
-            let data_dir = self.config.node.data_dir.clone();
+            let config = self.config.current();
+            let data_dir = config.node.data_dir.clone();
             let strays = tokio::task::spawn_blocking(move || strays(&data_dir)).await??;
             let backups =
-                self.writer.erase(self.services.backups(), self.config.erasure.backups, progress);
+                self.writer.erase(self.services.backups(), config.erasure.backups, progress);
             let mut report = backups.await.map_err(io::Error::other)?;
-            if let Some(offsite) = self.offsite {
+            if let Some(offsite) = &*self.offsite.uploader().await {
                 let OtherFilesReport { erased, kept } =
-                    offsite.erase(self.config.erasure.backups == ErasedBackups::Replace).await;
+                    offsite.erase(config.erasure.backups == ErasedBackups::Replace).await;
                 report.erased.extend(erased);
                 report.kept.extend(kept);
             } else {

@@ -4,6 +4,7 @@ use crate::listen::health_probes::HealthProbes;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_api::PublicJwksEndpoint;
 use conclave_aws_kms::AwsKms;
+use conclave_config::Config;
 use conclave_console::{Console, ConsoleTlsMode, SingleSignOn};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use tonic::service::Routes;
 
 /// Which front ends are enabled.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "one switch for each front end")]
 pub(super) struct EnabledFrontEnds {
     pub(super) console: bool,
@@ -23,6 +24,18 @@ pub(super) struct EnabledFrontEnds {
     pub(super) transit: bool,
     pub(super) aws_kms: bool,
     pub(super) json: bool,
+}
+
+impl EnabledFrontEnds {
+    pub(super) fn of(config: &Config) -> Self {
+        Self {
+            console: config.console.enabled,
+            key_protect: config.key_protect.enabled,
+            transit: config.transit.enabled,
+            aws_kms: config.aws_kms.enabled,
+            json: config.json.enabled,
+        }
+    }
 }
 
 /// Returns the router of the API listener. The first front end that matches a request serves it.

@@ -1,82 +1,223 @@
-//! The node's sockets, and the listeners on the optional ones.
+//! The node's sockets, and the listeners for clients, which follow the configuration.
 
-use super::reload::ReloadableConfig;
-use super::{cannot_run, front_ends};
+use super::front_ends::{self, EnabledFrontEnds};
 use crate::audit::log_files::NodeAuditLogs;
 use crate::exit_error::ExitError;
 use crate::health::scrapers::Scrapers;
-use crate::listen::{self, Listener};
+use crate::listen::{
+    self, ApiWorkerPool, DrainSignal, HttpHandler, Listener, OptionalPort, ProtocolHandler,
+    ReloadableRouter,
+};
+use crate::outbound::openid_sign_in::OpenIdSignIn;
+use crate::tls::NodeTls;
 use conclave_config::Config;
 use conclave_service::node::Services;
+use conclave_service::node::supervisor::job_span;
+use std::convert::Infallible;
 use std::net::TcpListener;
 use std::sync::Arc;
+use tonic::service::Routes;
+use tracing::Instrument;
 
 /// The node's listening sockets, bound before the state and log are opened.
 pub(super) struct ListenerSockets {
-    pub(super) api: TcpListener,
     /// `None` in a rehearsal.
     pub(super) peer: Option<TcpListener>,
     pub(super) local: TcpListener,
-    pub(super) metrics: Option<TcpListener>,
-    pub(super) kmip: Option<TcpListener>,
+    pub(super) clients: ClientSockets,
+}
+
+/// The sockets of [`ClientListeners`].
+pub(super) struct ClientSockets {
+    api: TcpListener,
+    metrics: Option<TcpListener>,
+    kmip: Option<TcpListener>,
 }
 
 impl ListenerSockets {
     pub(super) fn bind(config: &Config, is_rehearsal: bool) -> Result<Self, ExitError> {
-        let peer = (!is_rehearsal).then_some(&config.peer.listen);
-        let metrics = config.metrics.listen.as_deref();
-        Ok(Self {
-            api: listen::bind("api.listen", &config.api.listen)?,
-            peer: peer.map(|address| listen::bind("peer.listen", address)).transpose()?,
-            local: listen::bind("local.listen", &config.local.listen)?,
-            metrics: metrics.map(|address| listen::bind("metrics.listen", address)).transpose()?,
-            kmip: match config
-                .kmip
-                .listen
-                .as_deref()
-                .map(|address| listen::bind("kmip.listen", address))
-            {
-                // Scripts that predate this port copy a development node's file, and change only its other addresses.
-                Some(Err(error)) if config.development.enabled => {
-                    tracing::warn!(%error, "this development node does not serve KMIP");
-                    None
-                }
-                bound => bound.transpose()?,
-            },
-        })
+        let bind_if_set = |setting: &str, address: Option<&String>| {
+            address.map(|address| listen::bind(setting, address)).transpose()
+        };
+
+        let api = listen::bind("api.listen", &config.api.listen)?;
+        let peer = bind_if_set("peer.listen", (!is_rehearsal).then_some(&config.peer.listen))?;
+        let local = listen::bind("local.listen", &config.local.listen)?;
+        let metrics = bind_if_set("metrics.listen", config.metrics.listen.as_ref())?;
+        let kmip = match bind_if_set("kmip.listen", config.kmip.listen.as_ref()) {
+            // Scripts that predate this port copy a development node's file, and change only its other addresses.
+            Err(error) if config.development.enabled => {
+                tracing::warn!(%error, "this development node does not serve KMIP");
+                None
+            }
+            bound => bound?,
+        };
+        Ok(Self { peer, local, clients: ClientSockets { api, metrics, kmip } })
     }
 }
 
-/// Returns the listener on the socket of `metrics.listen`, if that is set.
-pub(super) fn metrics_listener(
-    files: &ReloadableConfig,
-    socket: Option<TcpListener>,
-    services: &Services,
-    scrapers: &Arc<Scrapers>,
-    workers: usize,
-) -> Result<Option<Listener>, ExitError> {
-    let Some(socket) = socket else { return Ok(None) };
-    let socket = tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?;
-    let scrapers = files.config.metrics.require_client_cert.then(|| scrapers.clone());
-    let tls = files.tls.metrics()?;
-    Ok(Some(listen::metrics::listener(socket, tls, services.clone(), scrapers, workers)))
+/// The listeners for the API, metrics and KMIP. Dropping them closes their ports.
+pub(super) struct ClientListeners {
+    api: Listener,
+    api_socket: tokio::net::TcpListener,
+    /// For each worker: its gRPC services, and the router that adds the front ends.
+    api_routers: Vec<(Routes, ReloadableRouter)>,
+    metrics: Listener,
+    metrics_port: OptionalPort,
+    metrics_router: ReloadableRouter,
+    kmip: Listener,
+    kmip_port: OptionalPort,
+    /// The console at `local.listen`, which only a development node has.
+    loopback_console: Option<(Routes, ReloadableRouter)>,
+    services: Services,
+    scrapers: Arc<Scrapers>,
+    drain_signal: Arc<DrainSignal>,
 }
 
-/// Returns the listener on the socket of `kmip.listen`, if that is set.
-pub(super) fn kmip_listener(
-    files: &ReloadableConfig,
-    socket: Option<TcpListener>,
-    services: &Services,
-    journals: &NodeAuditLogs,
-) -> Result<Option<Listener>, ExitError> {
-    let Some(socket) = socket else { return Ok(None) };
-    let routers = journals
-        .of_workers()
-        .map(|journal| front_ends::router(conclave_api::routes(services, journal), Vec::new()));
-    Ok(Some(Listener {
-        socket: tokio::net::TcpListener::from_std(socket).map_err(|e| cannot_run(&e))?,
-        tls: files.tls.kmip()?,
-        trusted_proxies: files.config.api.trusted_proxies.clone(),
-        handlers: listen::kmip::handlers(&files.config.kmip, services, routers),
-    }))
+impl ClientListeners {
+    pub(super) fn new(
+        config: &Config,
+        tls: &NodeTls,
+        sockets: ClientSockets,
+        services: &Services,
+        journals: &NodeAuditLogs,
+        scrapers: Arc<Scrapers>,
+        drain_signal: Arc<DrainSignal>,
+    ) -> Result<Self, ExitError> {
+        let routes =
+            |journal| (conclave_api::routes(services, journal), ReloadableRouter::default());
+        let api_routers: Vec<_> = journals.of_workers().map(routes).collect();
+        let api_handlers = api_routers.iter().map(|(_, router)| -> Arc<dyn ProtocolHandler> {
+            Arc::new(HttpHandler::new(router.clone()).with_body_limit(conclave_transit::body_limit))
+        });
+        let metrics_router = ReloadableRouter::default();
+        let metrics_handler: Arc<dyn ProtocolHandler> =
+            Arc::new(HttpHandler::new(metrics_router.clone()));
+
+        let listener = |tls, handlers| Listener { tls, trusted_proxies: Vec::new(), handlers };
+        let port = |setting, address, socket: Option<TcpListener>| {
+            let socket = socket.map(listen::register).transpose();
+            socket.map(|socket| OptionalPort { setting, address, socket })
+        };
+        let mut listeners = Self {
+            api: listener(tls.api()?, api_handlers.collect()),
+            api_socket: listen::register(sockets.api)?,
+            metrics: listener(tls.metrics()?, vec![metrics_handler; api_routers.len()]),
+            metrics_port: port("metrics.listen", config.metrics.listen.clone(), sockets.metrics)?,
+            metrics_router,
+            kmip: listener(tls.kmip()?, Vec::new()),
+            kmip_port: port("kmip.listen", config.kmip.listen.clone(), sockets.kmip)?,
+            api_routers,
+            loopback_console: journals
+                .records()
+                .refusals
+                .filter(|_| config.development.enabled)
+                .map(routes),
+            services: services.clone(),
+            scrapers,
+            drain_signal,
+        };
+
+        listeners.configure_front_ends(config);
+        listeners.configure_metrics(config);
+        listeners.configure_kmip(config);
+        Ok(listeners)
+    }
+
+    /// The number of worker threads that the listeners have handlers for.
+    pub(super) fn workers(&self) -> usize {
+        self.api_routers.len()
+    }
+
+    /// Returns the console for the loopback listener, if this is a development node.
+    pub(super) fn loopback_console(&self) -> Option<ReloadableRouter> {
+        self.loopback_console.as_ref().map(|(_, router)| router.clone())
+    }
+
+    /// Accepts connections on the open ports until the future is dropped.
+    pub(super) async fn accept(&self, workers: &ApiWorkerPool) -> Infallible {
+        let api = self.api.accept(&self.api_socket, workers);
+        let metrics = accept_if_open(&self.metrics, &self.metrics_port, workers);
+        let kmip = accept_if_open(&self.kmip, &self.kmip_port, workers);
+        tokio::select! {
+            never = api.instrument(job_span("api-listener")) => never,
+            never = metrics.instrument(job_span("metrics-listener")) => never,
+            never = kmip.instrument(job_span("kmip-listener")) => never,
+        }
+    }
+
+    /// Applies the differences between two configurations, also to open connections. Changes nothing if it fails.
+    pub(super) fn reload(&mut self, old: &Config, new: &Config) -> Result<(), ExitError> {
+        OptionalPort::move_all(vec![
+            (&mut self.metrics_port, new.metrics.listen.as_deref()),
+            (&mut self.kmip_port, new.kmip.listen.as_deref()),
+        ])?;
+
+        // Front ends and handlers count their requests and connections, so those with unchanged settings stay.
+        if new.api != old.api
+            || new.console != old.console
+            || EnabledFrontEnds::of(new) != EnabledFrontEnds::of(old)
+        {
+            self.configure_front_ends(new);
+        }
+        if new.kmip != old.kmip {
+            self.configure_kmip(new);
+        }
+        self.configure_metrics(new);
+
+        if outdates_connections(old, new) {
+            self.drain_signal.close_open_connections();
+        }
+        Ok(())
+    }
+
+    fn configure_front_ends(&mut self, config: &Config) {
+        let proxies = &config.api.trusted_proxies;
+        self.api.trusted_proxies.clone_from(proxies);
+        self.kmip.trusted_proxies.clone_from(proxies);
+
+        let on = EnabledFrontEnds::of(config);
+        let sso = OpenIdSignIn::of(&config.console, self.services.clone());
+        for (routes, router) in &self.api_routers {
+            let api = front_ends::api(routes.clone(), on, self.services.clone(), sso.clone());
+            router.replace(listen::behind_proxies(api, proxies));
+        }
+
+        if let Some((routes, router)) = &self.loopback_console {
+            let console = on.console.then(|| front_ends::loopback_console(routes.clone(), sso));
+            router.replace(console.unwrap_or_default());
+        }
+    }
+
+    fn configure_metrics(&self, config: &Config) {
+        let scrapers = config.metrics.require_client_cert.then(|| self.scrapers.clone());
+        self.metrics_router.replace(listen::metrics::router(self.services.clone(), scrapers));
+    }
+
+    fn configure_kmip(&mut self, config: &Config) {
+        let routers = self
+            .api_routers
+            .iter()
+            .map(|(routes, _)| front_ends::router(routes.clone(), Vec::new()));
+        self.kmip.handlers = listen::kmip::handlers(&config.kmip, &self.services, routers);
+    }
+}
+
+async fn accept_if_open(
+    listener: &Listener,
+    port: &OptionalPort,
+    workers: &ApiWorkerPool,
+) -> Infallible {
+    match &port.socket {
+        Some(socket) => listener.accept(socket, workers).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Whether an open connection could keep what `new` takes away: its port, the limits of KMIP, or the address from a PROXY
+/// header.
+fn outdates_connections(old: &Config, new: &Config) -> bool {
+    (old.metrics.listen.is_some() && new.metrics.listen != old.metrics.listen)
+        || (old.kmip.listen.is_some() && new.kmip != old.kmip)
+        || old.api.trusted_proxies.iter().any(|proxy| !new.api.trusted_proxies.contains(proxy))
 }

@@ -21,17 +21,15 @@ use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
 use crate::exit;
 use crate::exit_error::ExitError;
+use crate::health::configuration::ReloadStatus;
 use crate::health::scrapers::Scrapers;
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::limits::{
     FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
 };
-use crate::listen::{
-    self, ApiWorkerPool, ConnectionLimits, DrainSignal, HttpHandler, Listener, ProtocolHandler,
-    health_probes,
-};
+use crate::listen::{self, ApiWorkerPool, ConnectionLimits, DrainSignal, health_probes};
+use crate::offsite::job::OffsiteJob;
 use crate::offsite::settings::OffsiteSettings;
-use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::idle_memory::releasing_when_idle;
 use crate::process::logging;
@@ -46,17 +44,16 @@ use conclave_crypto::self_test;
 use conclave_raft::RaftNode;
 use conclave_service::node::Services;
 use conclave_service::node::supervisor::{Job, supervise};
-use conclave_service::offsite::{OffsiteUploader, claim_monitor};
 use conclave_storage::{DataLossKind, LOST_NODE};
 use conclave_version::Build;
 use data_dir::DataDir;
-use reload::ReloadableConfig;
+use reload::{ReloadRequests, ReloadableConfig, Reloader};
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
 use assembly::{StartedNodeParts, start};
-use listeners::{ListenerSockets, kmip_listener, metrics_listener};
+use listeners::{ClientListeners, ListenerSockets};
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -98,22 +95,29 @@ fn serve(config: &Arc<Config>, build: Build) -> Result<u8, ExitError> {
     refuse_without_members(config, &directory)?;
 
     let is_rehearsal = directory.is_rehearsal;
+    if is_rehearsal {
+        tracing::warn!(
+            "this node is a rehearsal: it has no peers, writes no backups, and sends no audit records or notifications"
+        );
+    }
     let config = if is_rehearsal { Arc::new(rehearsal::isolate(config)) } else { config.clone() };
     let sockets = ListenerSockets::bind(&config, is_rehearsal)?;
-    let files = ReloadableConfig::new(config, tls);
+    let (files, reloads) = ReloadableConfig::new(config, tls, is_rehearsal);
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_run(&error))?;
-    runtime.block_on(releasing_when_idle(live(&files, directory, sockets, build)))
+    runtime.block_on(releasing_when_idle(live(&files, reloads, directory, sockets, build)))
 }
 
 async fn live(
     files: &ReloadableConfig,
+    reloads: ReloadRequests,
     directory: DataDir,
     sockets: ListenerSockets,
     build: Build,
 ) -> Result<u8, ExitError> {
-    let ReloadableConfig { config, tls, .. } = files;
+    let config = &files.config.current();
+    let tls = &files.tls;
     let (mut stop, mut hangup) = (StopSignals::new()?, signals::hangup()?);
     tokio::select! {
         joined = join_cluster(config, &directory) => joined?,
@@ -121,56 +125,42 @@ async fn live(
     }
 
     let offsite = OffsiteSettings::of(&config.offsite)?;
-    let api_tls = tls.api()?;
-    let api = tokio::net::TcpListener::from_std(sockets.api).map_err(|e| cannot_run(&e))?;
-    let local = tokio::net::TcpListener::from_std(sockets.local).map_err(|e| cannot_run(&e))?;
+    let local = listen::register(sockets.local)?;
     let drain_signal = Arc::new(DrainSignal::new());
     let alarms = Arc::new(Alarms::default());
     let identity = directory.identity.clone();
-    let hardware = HostHardware::new(config.clone(), directory.disk.clone());
+    let hardware = HostHardware::new(files.config.clone(), directory.disk.clone());
     let StartedNodeParts { member, services, journals, ledger, _lock } =
         start(files, directory, sockets.peer, &drain_signal, alarms.clone(), build)?;
     let sinks =
         AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
 
-    let on = front_ends::EnabledFrontEnds {
-        console: config.console.enabled,
-        key_protect: config.key_protect.enabled,
-        transit: config.transit.enabled,
-        aws_kms: config.aws_kms.enabled,
-        json: config.json.enabled,
-    };
-    let sso = OpenIdSignIn::of(&config.console, services.clone());
-    let routes = |journal| conclave_api::routes(&services, journal);
-    let handlers = journals.of_workers().map(|journal| -> Arc<dyn ProtocolHandler> {
-        let router = front_ends::api(routes(journal), on, services.clone(), sso.clone());
-        let router = listen::behind_proxies(router, &config.api.trusted_proxies);
-        Arc::new(HttpHandler::new(router).with_body_limit(conclave_transit::body_limit))
-    });
-    let trusted_proxies = config.api.trusted_proxies.clone();
-    let api = Listener { socket: api, tls: api_tls, trusted_proxies, handlers: handlers.collect() };
     let scrapers = Arc::new(Scrapers::new(alarms.clone()));
-    let metrics =
-        metrics_listener(files, sockets.metrics, &services, &scrapers, api.handlers.len())?;
-    let kmip = kmip_listener(files, sockets.kmip, &services, &journals)?;
-    let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
-    let console_here =
-        refusals.map(routes).map(|routes| front_ends::loopback_console(routes, sso.clone()));
-    let workers =
-        ApiWorkerPool::start(api.handlers.len(), ConnectionLimits::of_node(), drain_signal.clone())
-            .map_err(|error| cannot_run(&error))?;
+    let listeners = ClientListeners::new(
+        config,
+        tls,
+        sockets.clients,
+        &services,
+        &journals,
+        scrapers.clone(),
+        drain_signal.clone(),
+    )?;
+    let console_here = listeners.loopback_console();
+    let workers = ApiWorkerPool::start(
+        listeners.workers(),
+        ConnectionLimits::of_node(),
+        drain_signal.clone(),
+    )
+    .map_err(|error| cannot_run(&error))?;
 
     let data_dir = &config.node.data_dir;
     let current = tokio::sync::Mutex::default();
-    let bucket_host = offsite.as_ref().map(|settings| settings.host.clone());
-    let offsite = offsite.map(|settings| {
-        OffsiteUploader::new(settings.upload, settings.host, services.clone(), alarms.clone())
-    });
+    let offsite = OffsiteJob::new(offsite, services.clone(), alarms.clone());
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
     let other_files = erasure::NodeFiles {
-        config,
+        config: &files.config,
         writer: &writer,
-        offsite: offsite.as_ref(),
+        offsite: &offsite,
         services: &services,
         hardware: &hardware,
         ledger: &ledger,
@@ -184,6 +174,8 @@ async fn live(
         uses: journals.files.uses.clone(),
         has_sink: !config.audit.sinks.is_empty(),
     };
+    let reloader =
+        Reloader { files, listeners, offsite: &offsite, check: &check, services: &services };
 
     let election_timeout = Duration::from_millis(config.raft.election_ms);
     let close_connections = || drain_signal.close_open_connections();
@@ -192,7 +184,6 @@ async fn live(
         .jobs(Some(&other_files), &alarms, |notifier| job_thread::spawn("notices", notifier))
         .map_err(|error| cannot_run(&error))?;
     jobs.extend([
-        Job::new("api-listener", api.accept(&workers)),
         Job::fallible(
             "local-listener",
             health_probes::serve(local, services.clone(), console_here),
@@ -210,22 +201,15 @@ async fn live(
         Job::new("repair-cleanup", repair::clean_up(data_dir, member.node())),
         Job::new("self-check", check.keep_checking()),
         Job::new("disk-headroom", check.monitor_disk_headroom()),
-        Job::new("reload", files.keep_reloading(&check, &services, &mut hangup)),
+        Job::new("reload", reloader.run(&workers, &mut hangup, reloads)),
+        Job::new("offsite-backup", offsite.run()),
         Job::new("scraper-expiry", scrapers.keep_forgetting()),
-        Job::new("tls-watch", keep_tls_current(config, tls, || check.certificate())),
+        Job::new("tls-watch", keep_tls_current(&files.config, tls, || check.certificate())),
     ]);
-    for (name, listener) in [("metrics-listener", &metrics), ("kmip-listener", &kmip)] {
-        jobs.extend(listener.as_ref().map(|listener| Job::new(name, listener.accept(&workers))));
-    }
-    if let Some(uploader) = &offsite {
-        jobs.push(Job::new("offsite-backup", uploader.run()));
-    }
-    if let Some(host) = bucket_host {
-        jobs.push(Job::new("claim-monitor", claim_monitor::watch(&services, host, &alarms)));
-    }
 
     ready(config, build);
-    let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
+    let watchdog =
+        watch(&workers, member.node(), files.status.clone()).map_err(|error| cannot_run(&error))?;
     let ended_job = tokio::select! {
         ended = supervise(jobs) => Some(ended),
         () = stop.asked() => None,
@@ -234,7 +218,6 @@ async fn live(
     tracing::info!("stopping");
     notify(NotifyState::Stopping);
     drop(watchdog);
-    drop((api, metrics, kmip));
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
         () = stop.asked() => tracing::warn!("second stop signal: aborting in-flight requests"),
@@ -288,7 +271,11 @@ async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), ExitEr
 }
 
 /// Starts sending watchdog pings and status lines to the service manager, if there is one.
-fn watch(workers: &ApiWorkerPool, member: &RaftNode) -> std::io::Result<Option<Watchdog>> {
+fn watch(
+    workers: &ApiWorkerPool,
+    member: &RaftNode,
+    reloads: Arc<ReloadStatus>,
+) -> std::io::Result<Option<Watchdog>> {
     if !systemd_notify::is_managed() {
         return Ok(None);
     }
@@ -299,8 +286,12 @@ fn watch(workers: &ApiWorkerPool, member: &RaftNode) -> std::io::Result<Option<W
     parts.push(WatchdogProbe::member(member.clone()));
     let member = member.clone();
     let status = async move {
-        systemd_notify::report_status_changes(&member, |line| notify(NotifyState::Status(line)))
-            .await
+        systemd_notify::report_status_changes(
+            &member,
+            || reloads.status_suffix(),
+            |line| notify(NotifyState::Status(line)),
+        )
+        .await
     };
     let sign = || notify(NotifyState::Watchdog);
     Watchdog::start(parts, systemd_notify::watchdog_ping_interval(), sign, status).map(Some)

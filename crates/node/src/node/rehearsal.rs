@@ -7,9 +7,6 @@ use conclave_config::Config;
 
 /// Returns the configuration without its bucket, its audit sinks and the cluster to join.
 pub(super) fn isolate(config: &Config) -> Config {
-    tracing::warn!(
-        "this node is a rehearsal: it has no peers, writes no backups, and sends no audit records or notifications"
-    );
     let mut isolated = config.clone();
 
     isolated.offsite.bucket = None;

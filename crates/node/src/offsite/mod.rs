@@ -1,8 +1,9 @@
 //! The client for S3-compatible storage, which the uploader in `service` and the offline commands in `server` share.
 
 pub mod bucket;
-mod credentials;
+pub(crate) mod credentials;
 pub mod error;
+pub(crate) mod job;
 pub mod listing;
 pub mod refusal;
 pub mod retry;

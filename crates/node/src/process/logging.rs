@@ -1,7 +1,9 @@
 //! Logs to standard error, through a queue that never blocks.
 
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use super::log_queue::LogQueue;
 use conclave_config::{LogFormat, LoggingConfig};
@@ -13,6 +15,7 @@ use std::time::Duration;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static QUEUE: OnceLock<LogQueue> = OnceLock::new();
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Returns the number of log lines that were dropped.
 pub fn dropped_lines() -> u64 {
@@ -46,6 +49,30 @@ pub fn start(log: &LoggingConfig) -> std::io::Result<()> {
     };
     std::thread::Builder::new().name("log".to_owned()).spawn(write)?;
     let queue = QUEUE.get_or_init(LogQueue::default);
+    let (filter, handle) = reload::Layer::new(filter_of(log));
+    FILTER.get_or_init(|| handle);
+
+    let filtered = Registry::default().with(filter);
+    let lines = fmt::layer().with_writer(move || queue);
+    let started = match log.format {
+        LogFormat::Json => {
+            filtered.with(lines.json().flatten_event(true).with_current_span(false)).try_init()
+        }
+        LogFormat::Text => {
+            filtered.with(lines.with_ansi(std::io::stderr().is_terminal())).try_init()
+        }
+    };
+    started.map_err(std::io::Error::other)
+}
+
+/// Applies a changed `log.level`.
+pub fn set_level(log: &LoggingConfig) {
+    if let Some(Err(error)) = FILTER.get().map(|handle| handle.reload(filter_of(log))) {
+        tracing::error!(%error, "cannot change the log level");
+    }
+}
+
+fn filter_of(log: &LoggingConfig) -> EnvFilter {
     let level: LevelFilter = log.level.parse().unwrap_or(LevelFilter::INFO);
     // These libraries are too noisy below the warning level.
     let quiet = ["h2", "hyper", "hyper_util", "tower", "tonic", "rustls", "openraft"];
@@ -63,10 +90,5 @@ pub fn start(log: &LoggingConfig) -> std::io::Result<()> {
             filter = filter.add_directive(directive.parse().expect("a target and a level"));
         }
     }
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || queue);
-    let started = match log.format {
-        LogFormat::Json => lines.json().flatten_event(true).with_current_span(false).try_init(),
-        LogFormat::Text => lines.with_ansi(std::io::stderr().is_terminal()).try_init(),
-    };
-    started.map_err(std::io::Error::other)
+    filter
 }

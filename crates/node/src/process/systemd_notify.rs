@@ -29,8 +29,13 @@ pub fn watchdog_ping_interval() -> Option<Duration> {
     Some(limit / PINGS_PER_WATCHDOG_PERIOD)
 }
 
-/// Calls `told` with the node's one-line status, immediately and after every change. Runs until the future is dropped.
-pub async fn report_status_changes(member: &RaftNode, told: impl Fn(&str)) {
+/// Calls `told` with the node's one-line status and its `suffix`, immediately and after every change. Runs until the future
+/// is dropped.
+pub async fn report_status_changes(
+    member: &RaftNode,
+    suffix: impl Fn() -> String,
+    told: impl Fn(&str),
+) {
     let mut ticks = interval(STATUS_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last = String::new();
@@ -38,7 +43,7 @@ pub async fn report_status_changes(member: &RaftNode, told: impl Fn(&str)) {
         ticks.tick().await;
         let barrier = member.read_barrier(STATUS_INTERVAL).await;
         let quorum = matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp));
-        let now = line(&member.report(None, Duration::ZERO).await, quorum);
+        let now = line(&member.report(None, Duration::ZERO).await, quorum) + &suffix();
         if now != last {
             told(&now);
             last = now;

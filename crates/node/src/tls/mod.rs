@@ -53,6 +53,14 @@ pub struct NodeTls {
     over_ms: Arc<AtomicU64>,
 }
 
+/// TLS files that have passed their checks, and are not in use yet.
+pub struct CheckedTlsFiles {
+    certified: CertifiedKey,
+    of_kmip: Option<CertifiedKey>,
+    authorities: CaVerifiers,
+    expiries: Vec<CertificateExpiry>,
+}
+
 impl NodeTls {
     /// Reads and validates the configured TLS files. The certificate must name this node and cluster, be currently
     /// valid for server and client authentication, be issued by the CA, and match the key, whose file must be private.
@@ -86,13 +94,27 @@ impl NodeTls {
     /// # Errors
     /// Fails if a file is invalid, in which case nothing is changed.
     pub fn reload(&self, config: &Config, clock: &dyn Clock) -> Result<(), ConfigErrors> {
+        self.read_again(config, clock).map(|files| self.install(files))
+    }
+
+    /// The half of [`NodeTls::reload`] that can fail.
+    pub(crate) fn read_again(
+        &self,
+        config: &Config,
+        clock: &dyn Clock,
+    ) -> Result<CheckedTlsFiles, ConfigErrors> {
         let (certified, authorities, mut expiries) = read(config, &self.provider, clock)?;
         let of_kmip = kmip::own_certificate(config, &self.provider, &mut expiries)?;
+        Ok(CheckedTlsFiles { certified, of_kmip, authorities, expiries })
+    }
+
+    /// Uses `files` for all new connections.
+    pub(crate) fn install(&self, files: CheckedTlsFiles) {
+        let CheckedTlsFiles { certified, of_kmip, authorities, expiries } = files;
         self.shown_to_kmip.set(of_kmip.unwrap_or_else(|| certified.clone()));
         self.trusted.set(authorities);
         self.shown.set(certified);
         self.note_expiry(expiries);
-        Ok(())
     }
 
     fn note_expiry(&self, expiries: Vec<CertificateExpiry>) {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use conclave_config::Config;
 
 use super::NodeTls;
+use crate::live_config::LiveConfig;
 use crate::process::clock_and_entropy::SystemClock;
 
 /// How often the files are examined. Polling works with every way to replace them, including Kubernetes' swap of a link
@@ -18,25 +19,18 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type FileStamps = [Option<(u64, u64, u64, i64, i64)>; 5];
 
 /// Reloads the files after each change, if the configuration asks for that, and then calls `reloaded`. Never returns.
-pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) -> Infallible {
-    if !config.tls.reload_on_change {
-        return std::future::pending().await;
-    }
-    let paths = [
-        Some(&config.tls.cert),
-        Some(&config.tls.key),
-        Some(&config.tls.ca),
-        config.kmip.cert.as_ref(),
-        config.kmip.key.as_ref(),
-    ]
-    .map(Option::<&PathBuf>::cloned);
+pub async fn keep_current(config: &LiveConfig, tls: &NodeTls, reloaded: impl Fn()) -> Infallible {
     // The files may have changed since the node read them, so the first reload is unconditional.
     let (mut loaded, mut previous, mut last_error) = (None, None, None);
     loop {
-        let current = stamps(paths.clone()).await;
+        while !config.current().tls.reload_on_change {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+
+        let current = stamps(&config.current()).await;
         // The files are not replaced in one step, so wait until they have stayed the same for an interval.
         if current == previous && current != loaded {
-            match tls.reload(config, &SystemClock) {
+            match tls.reload(&config.current(), &SystemClock) {
                 Ok(()) => {
                     if loaded.is_some() || last_error.is_some() {
                         tracing::info!("the TLS files changed: reloaded the certificate and CAs");
@@ -59,7 +53,15 @@ pub async fn keep_current(config: &Config, tls: &NodeTls, reloaded: impl Fn()) -
 }
 
 /// Follows links. Uses a blocking thread, so that a hung mount does not block the runtime.
-async fn stamps(paths: [Option<PathBuf>; 5]) -> Option<FileStamps> {
+async fn stamps(config: &Config) -> Option<FileStamps> {
+    let paths = [
+        Some(&config.tls.cert),
+        Some(&config.tls.key),
+        Some(&config.tls.ca),
+        config.kmip.cert.as_ref(),
+        config.kmip.key.as_ref(),
+    ]
+    .map(Option::<&PathBuf>::cloned);
     let stamp = |path: Option<PathBuf>| {
         let it = path?.metadata().ok()?;
         Some((it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec()))

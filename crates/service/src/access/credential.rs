@@ -145,7 +145,8 @@ pub fn network(peer: &PeerIdentity) -> Option<String> {
 }
 
 fn operator(name: &str, config: &ApiConfig) -> Result<PresentedCredential, ApiError> {
-    if config.operators.is_empty() || config.operators.iter().any(|known| known == name) {
+    let operators = config.operators.load();
+    if operators.is_empty() || operators.iter().any(|known| known == name) {
         return Ok(PresentedCredential::Operator(name.to_owned()));
     }
     Err(unauthenticated(format!(

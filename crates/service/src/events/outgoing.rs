@@ -125,7 +125,8 @@ impl NotificationBuilder<'_> {
                 // The first event is also the subject line.
                 said.sort_by_key(|said| !said.needs_decision);
                 let subject = mail::subject(cluster, &said);
-                let console_url = self.ctx.config.console_url.as_deref();
+                let console_url = self.ctx.config.console_url.load_full();
+                let console_url = console_url.as_deref().map(String::as_str);
                 let text = mail::mail(cluster, console_url, reader, &said, has_missed);
                 let id = format!("{}.{}@{cluster}.conclave", id(first), id(next));
                 NotificationPayload::Mail(

@@ -55,6 +55,13 @@ struct ClaimMonitor<'a> {
     raised: Option<AlarmKind>,
 }
 
+/// After a reload has removed or replaced the bucket, nothing else would end the alarm.
+impl Drop for ClaimMonitor<'_> {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
 impl ClaimMonitor<'_> {
     /// Updates the alarm. It stays as it is while the bucket cannot be listed.
     async fn check(&mut self, bucket: &dyn ObjectStore, cluster: Uuid) {

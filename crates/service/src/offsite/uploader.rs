@@ -44,12 +44,24 @@ impl OffsiteUploader {
     ) -> Self {
         let node = services.0;
         *node.ctx.offsite_index.lock() = Some(0);
-        node.ctx.offsite_recipient.get_or_init(|| settings.recipient.trim().to_ascii_lowercase());
+        *node.ctx.offsite_recipient.lock() = Some(settings.recipient.trim().to_ascii_lowercase());
 
         Self {
             context: UploadContext { settings, host, node, alarms },
             current: Mutex::default(),
             progress: watch::Sender::default(),
+        }
+    }
+
+    /// Withdraws this uploader's alarms. Unless it has a successor, the node also stops reporting that it has a bucket.
+    pub fn retire(self, has_successor: bool) {
+        let UploadContext { node, alarms, .. } = self.context;
+        alarms.clear(AlarmKind::OffsiteBackupFails);
+        alarms.clear(AlarmKind::OffsiteRetentionFails);
+
+        if !has_successor {
+            *node.ctx.offsite_index.lock() = None;
+            *node.ctx.offsite_recipient.lock() = None;
         }
     }
 

@@ -43,7 +43,7 @@ impl PeerSealHandler for SealAndAuditHandler {
     }
 
     fn offsite_recipient(&self) -> Option<String> {
-        self.0.ctx.offsite_recipient.get().cloned()
+        self.0.ctx.offsite_recipient.lock().clone()
     }
 
     fn offsite_index(&self) -> Option<u64> {
@@ -123,6 +123,9 @@ impl SealAndAuditHandler {
                 Ok(SealPeerReply::Whether(
                     relay::propose_for_peer(ctx, mutations, member, *command).await?,
                 ))
+            }
+            SealPeerRequest::HasDecrypted(probe) => {
+                Ok(SealPeerReply::Whether(ceremonies.ctx.decrypted_probes.contains(probe)))
             }
             SealPeerRequest::TryDevice { vote, timeout_ms } => {
                 let tried =

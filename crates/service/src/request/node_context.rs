@@ -16,6 +16,7 @@ use crate::client_caches::streams::OpenStreams;
 use crate::config::ApiConfig;
 use crate::erasure::progress::PassTracker;
 use crate::error::ApiError;
+use crate::keyring::device_probes::DecryptedProbes;
 use crate::keyring::seal_state::WrappingKeyStore;
 use crate::keys::usage_counters::UsageCounters;
 use crate::limits::{NODE_STAGGER_MS, REPORT_TIMEOUT};
@@ -47,6 +48,8 @@ pub struct NodeContext {
     pub view: ArcSwap<StateView>,
     /// Whether this node is out of service.
     pub availability: Availability,
+    /// The probes of auto-unseal devices that this node has decrypted.
+    pub decrypted_probes: DecryptedProbes,
     pub(crate) metrics: Arc<Metrics>,
     /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
@@ -67,7 +70,7 @@ pub struct NodeContext {
     /// The log index of this node's off-site backup: 0 before the first upload, and `None` if the node has no bucket.
     pub offsite_index: parking_lot::Mutex<Option<u64>>,
     /// The age recipient of this node's off-site backups, if it has a bucket.
-    pub(crate) offsite_recipient: OnceLock<String>,
+    pub(crate) offsite_recipient: parking_lot::Mutex<Option<String>>,
     /// The promotion claim on this cluster that this node has found in its bucket.
     pub(crate) offsite_claim: parking_lot::Mutex<Option<ClaimId>>,
     replica: OnceLock<Arc<dyn Replica>>,
@@ -89,7 +92,8 @@ impl NodeContext {
             erasure_pass: Arc::new(PassTracker::new(clock.clone())),
             availability: Availability::default(),
             offsite_index: Default::default(),
-            offsite_recipient: OnceLock::new(),
+            offsite_recipient: Default::default(),
+            decrypted_probes: DecryptedProbes::default(),
             offsite_claim: Default::default(),
             watches: Arc::default(),
             cache_holders: CacheHolders::new(clock.wall_ms()),
