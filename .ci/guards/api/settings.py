@@ -34,6 +34,19 @@ OFFSITE: Assignments = {
     "offsite.region": '"eu-central-1"',
 }
 KMIP: Assignments = {"kmip.listen": '"0.0.0.0:5696"', "kmip.cert": '"pki/node-1.pem"', "kmip.key": '"pki/node-1.key"'}
+UNSEAL: Assignments = {"auto_unseal.endpoint": '"https://localhost:8200"', "auto_unseal.ca": '"pki/ca.pem"'}
+# One group for each source of credentials, since they exclude each other.
+UNSEAL_SOURCES: list[Assignments] = [
+    UNSEAL | {"auto_unseal.credentials_file": '"s3.credentials"'},
+    UNSEAL | {"auto_unseal.client_cert": '"pki/node-1.pem"', "auto_unseal.client_key": '"pki/node-1.key"'},
+    {
+        **UNSEAL,
+        "auto_unseal.identity_token_file": '"token"',
+        "auto_unseal.login_mount": '"kubernetes"',
+        "auto_unseal.role": '"conclave"',
+        "auto_unseal.sts_endpoint": '"https://localhost:8201"',
+    },
+]
 # Values that cannot be derived from an error message.
 SAMPLES = {
     "api.listen": ['"0.0.0.0:7400"', '"[::]:7400"'],
@@ -70,6 +83,7 @@ SAMPLES = {
     "peer.listen": ['"0.0.0.0:7401"'],
     "peer.refuse": ["[2, 3]"],
     **{name: [value] for name, value in (OFFSITE | KMIP).items()},
+    **{name: [value] for group in UNSEAL_SOURCES for name, value in group.items()},
 }
 # Settings that are only valid together with others.
 COMPANIONS: dict[str, Assignments] = {
@@ -81,6 +95,7 @@ COMPANIONS: dict[str, Assignments] = {
     "raft.heartbeat_ms": {"raft.election_ms": "60000"},
     **dict.fromkeys(OFFSITE, OFFSITE),
     **dict.fromkeys(KMIP, KMIP),
+    **{name: group for group in UNSEAL_SOURCES for name in group},
 }
 
 

@@ -22,6 +22,7 @@ pub fn check(config: &Config) -> Result<(), ConfigErrors> {
     errors.extend(refuses_itself(config));
     errors.extend(sinks(config));
     errors.extend(smtp(config));
+    errors.extend(super::remote_unseal::check(&config.auto_unseal));
     errors.extend(config.audit.sinks.iter().filter_map(sink_certificate));
     // A node that has been started before may have moved since.
     let has_started = config.node.data_dir.join(LOG_DIRECTORY).try_exists().unwrap_or(true);

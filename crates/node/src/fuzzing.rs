@@ -15,6 +15,11 @@ pub fn unseal_message(line: &[u8]) -> bool {
     crate::auto_unseal::messages::is_message(line)
 }
 
+/// Reads a response of the key service that auto-unseal uses.
+pub fn unseal_response(body: &[u8]) -> bool {
+    crate::auto_unseal::remote::is_response(body)
+}
+
 /// Reads the values of `HTTPS_PROXY` and `NO_PROXY`.
 pub fn proxy_variables(proxy: &str, exceptions: &str) -> bool {
     let url = http::Uri::from_static("https://example.org");

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 pub use crate::migrate::data::is_old_record;
-pub use conclave_node::fuzzing::{identity, proxy_header, proxy_variables, unseal_message};
+pub use conclave_node::fuzzing::{
+    identity, proxy_header, proxy_variables, unseal_message, unseal_response,
+};
 
 /// Reads and checks a configuration file.
 pub fn configuration(file: &Path) -> bool {

@@ -63,20 +63,32 @@ pub struct PresentedSignature {
 /// The key that is derived from a secret for one credential scope. Boxed, so that moving it leaves no copies.
 pub struct ScopedKey(Box<hmac::Key>);
 
-impl PresentedSignature {
-    /// Derives the key with which the holder of `secret` signs in this scope.
-    pub fn key_of(&self, secret: &[u8]) -> ScopedKey {
+impl ScopedKey {
+    /// Derives the key with which the holder of `secret` signs in `scope`.
+    pub fn derive(secret: &[u8], scope: &str) -> Self {
         wiping_stack(|| {
             let mut first = SecretBytes::zeroed(4 + secret.len());
             let (version, rest) = first.expose_mut().split_at_mut(4);
             version.copy_from_slice(b"AWS4");
             rest.copy_from_slice(secret);
             let mut key = hmac::Key::new(HMAC_SHA256, first.expose());
-            for part in self.scope.split('/') {
+            for part in scope.split('/') {
                 key = hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
             }
-            ScopedKey(Box::new(key))
+            Self(Box::new(key))
         })
+    }
+
+    /// Returns the signature in hexadecimal.
+    pub fn sign(&self, string_to_sign: &str) -> String {
+        wiping_stack(|| HEXLOWER.encode(hmac::sign(&self.0, string_to_sign.as_bytes()).as_ref()))
+    }
+}
+
+impl PresentedSignature {
+    /// Derives the key with which the holder of `secret` signs in this scope.
+    pub fn key_of(&self, secret: &[u8]) -> ScopedKey {
+        ScopedKey::derive(secret, &self.scope)
     }
 
     /// Whether `key` has made the signature. Compares in constant time.

@@ -59,6 +59,11 @@ fn serve(
     match &request.device {
         UnsealDevice::Tpm { pcrs } => Ok(tpm::call(&config.tpm_device, pcrs, *operation, input)?),
         UnsealDevice::Pkcs11 { token, key } => module.call(config, token, key, request),
+        UnsealDevice::Transit { .. } | UnsealDevice::AwsKms { .. } => Err(DeviceError::new(
+            "the helper uses only local devices",
+            "leave this command to the node",
+        )
+        .into()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The node's side of auto-unseal: its file, and calls to the helper process that uses the device.
+//! The node's side of auto-unseal: its file, and calls to a [`remote`] device or to the helper process for a local one.
 //!
 //! A PKCS #11 module is foreign code, and a TPM needs privileges that the node lacks, so each call runs in a new
 //! `conclave unseal-helper`. systemd starts it if the socket unit is enabled; otherwise it is a child process.
@@ -7,9 +7,11 @@ pub mod helper;
 pub(crate) mod messages;
 mod pkcs11;
 mod rejected_pins;
+pub(crate) mod remote;
 mod tpm;
 
-use conclave_config::Config;
+use crate::live_config::LiveConfig;
+use conclave_core::ids::KeyspaceId;
 use conclave_core::ports::BoxFuture;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_service::seal::auto_unseal::{
@@ -19,6 +21,7 @@ use conclave_storage::erasure::{AUTO_UNSEAL_FILE, DoomedFile};
 use conclave_storage::{Disk, FsDisk, read_small_file, write_small_file_atomically};
 use messages::{HelperRequest, HelperResponse, MAX_MESSAGE_BYTES};
 use rejected_pins::RejectedPins;
+use remote::{KeyUse, RemoteDevices};
 use std::io;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -29,7 +32,6 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use zeroize::Zeroizing;
 
 /// How much longer than the helper's own timeout the node waits for it.
 const HELPER_GRACE: Duration = Duration::from_secs(5);
@@ -44,48 +46,41 @@ const MAX_OUTPUT_LINE_CHARS: usize = 300;
 
 /// The device and the auto-unseal file of this node.
 pub struct HostHardware {
-    config: Arc<Config>,
+    config: LiveConfig,
     disk: Arc<FsDisk>,
     rejected_pins: RejectedPins,
     /// Held during a use of the TPM.
     tpm: Mutex<()>,
     /// Held during a use of a token, so that two calls cannot both send a wrong PIN.
     tokens: Mutex<()>,
+    remote: RemoteDevices,
 }
 
 impl UnsealHardware for HostHardware {
     fn call<'a>(
         &'a self,
         device: &'a UnsealDevice,
+        keyspace: KeyspaceId,
         operation: DeviceOperation,
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>> {
         Box::pin(async move {
-            let (_guard, token) = match device {
-                UnsealDevice::Tpm { .. } => (self.tpm.lock().await, None),
-                UnsealDevice::Pkcs11 { token, .. } => (self.tokens.lock().await, Some(token)),
-            };
-            let timeout_s = self.config.auto_unseal.timeout_s;
-            let request = HelperRequest {
-                device: device.clone(),
-                operation,
-                input: input.to_vec(),
-                timeout_s,
-                rejected_pin: token.map_or(Ok(None), |token| self.rejected_pins.admit(token))?,
-            };
-            let limit = Duration::from_secs(timeout_s) + HELPER_GRACE;
-            let response = timeout(limit, self.ask_helper(&request)).await;
-            match response.map_err(|_| messages::timed_out(timeout_s))?.map_err(helper_failed)? {
-                HelperResponse::Done(data, warnings) => Ok(DeviceOutput {
-                    data: Zeroizing::new(data),
-                    warnings: warnings.unwrap_or_default(),
-                }),
-                HelperResponse::Failed(error) => Err(error),
-                HelperResponse::PinRejected(error, version) => {
-                    if let Some(token) = token {
-                        self.rejected_pins.record(token, &error, version).await;
-                    }
-                    Err(error)
+            let config = self.config.current();
+            let key_use = KeyUse { keyspace, node: config.node.id, operation, input };
+            match device {
+                UnsealDevice::Tpm { .. } => {
+                    let _guard = self.tpm.lock().await;
+                    self.call_helper(device, None, operation, input).await
+                }
+                UnsealDevice::Pkcs11 { token, .. } => {
+                    let _guard = self.tokens.lock().await;
+                    self.call_helper(device, Some(token), operation, input).await
+                }
+                UnsealDevice::Transit { address, mount, key } => {
+                    self.remote.transit(&config.auto_unseal, address, mount, key, key_use).await
+                }
+                UnsealDevice::AwsKms { address, key_arn } => {
+                    self.remote.aws_kms(&config.auto_unseal, address, key_arn, key_use).await
                 }
             }
         })
@@ -108,13 +103,54 @@ impl UnsealHardware for HostHardware {
 
 impl HostHardware {
     /// Creates the hardware of the node with this configuration and data directory.
-    pub fn new(config: Arc<Config>, disk: Arc<FsDisk>) -> Self {
+    pub fn new(config: LiveConfig, disk: Arc<FsDisk>) -> Self {
         let rejected_pins = RejectedPins::load(disk.clone());
-        Self { config, disk, rejected_pins, tpm: Mutex::default(), tokens: Mutex::default() }
+        Self {
+            config,
+            disk,
+            rejected_pins,
+            tpm: Mutex::default(),
+            tokens: Mutex::default(),
+            remote: RemoteDevices::default(),
+        }
+    }
+
+    /// Uses a local device. `token` is the label of a PKCS #11 token.
+    async fn call_helper(
+        &self,
+        device: &UnsealDevice,
+        token: Option<&str>,
+        operation: DeviceOperation,
+        input: &[u8],
+    ) -> Result<DeviceOutput, DeviceError> {
+        let timeout_s = self.config.current().auto_unseal.timeout_s;
+        let request = HelperRequest {
+            device: device.clone(),
+            operation,
+            input: input.to_vec(),
+            timeout_s,
+            rejected_pin: token.map_or(Ok(None), |token| self.rejected_pins.admit(token))?,
+        };
+
+        let limit = Duration::from_secs(timeout_s) + HELPER_GRACE;
+        let response = timeout(limit, self.ask_helper(&request)).await;
+        match response.map_err(|_| messages::timed_out(timeout_s))?.map_err(helper_failed)? {
+            HelperResponse::Done(data, warnings) => {
+                Ok(DeviceOutput::new(data, warnings.unwrap_or_default()))
+            }
+            HelperResponse::Failed(error) => Err(error),
+            HelperResponse::PinRejected(error, version) => {
+                if let Some(token) = token {
+                    self.rejected_pins.record(token, &error, version).await;
+                }
+                Err(error)
+            }
+        }
     }
 
     async fn ask_helper(&self, request: &HelperRequest) -> io::Result<HelperResponse> {
-        let socket = &self.config.auto_unseal.helper_socket;
+        let config = self.config.current();
+        let socket = &config.auto_unseal.helper_socket;
         if socket.exists() {
             let (reader, writer) = UnixStream::connect(socket).await?.into_split();
             return exchange(request, writer, reader).await;
@@ -123,7 +159,7 @@ impl HostHardware {
         let mut child = Command::new("/proc/self/exe")
             .arg0("conclave")
             .args(["unseal-helper", "--config"])
-            .arg(self.config.file())
+            .arg(config.file())
             .env_remove("NOTIFY_SOCKET")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

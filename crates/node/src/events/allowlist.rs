@@ -6,6 +6,7 @@ use std::sync::Arc;
 use http::Uri;
 use tokio::net::lookup_host;
 
+use crate::outbound::addresses::unwrap_embedded_ipv4;
 use crate::outbound::forward_proxy::proxy_for;
 use conclave_config::AllowedDestination;
 
@@ -63,18 +64,6 @@ impl WebhookAllowlist {
             // A host name entry does not permit local addresses; those need an explicit network entry.
             AllowedDestination::Host(name) => name == host && !is_here(address),
         })
-    }
-}
-
-/// Unwraps an IPv4 address embedded in IPv6 (mapped, compatible or NAT64). Other addresses are unchanged.
-fn unwrap_embedded_ipv4(address: IpAddr) -> IpAddr {
-    const NAT64: [u8; 12] = [0, 0x64, 0xff, 0x9b, 0, 0, 0, 0, 0, 0, 0, 0];
-    let IpAddr::V6(long) = address.to_canonical() else { return address.to_canonical() };
-    match long.octets() {
-        [start @ .., a, b, c, d] if start == NAT64 || (start == [0; 12] && a != 0) => {
-            Ipv4Addr::new(a, b, c, d).into()
-        }
-        _ => address,
     }
 }
 

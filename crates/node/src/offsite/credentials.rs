@@ -1,4 +1,4 @@
-//! Reads the access key for a bucket. It comes from this file alone, never from the environment or a metadata service.
+//! Reads the access key for a bucket or for AWS KMS. It comes from this file alone, never from the environment or a metadata service.
 
 use super::error::CredentialsError;
 use conclave_formats::text::{InputError, InputText, variables};
@@ -7,13 +7,19 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use zeroize::Zeroizing;
 
-pub(super) fn read(path: &Path) -> Result<Credentials, CredentialsError> {
+pub(crate) fn read(path: &Path) -> Result<Credentials, CredentialsError> {
     let text = InputText::read(path)?;
+    check_mode(path)?;
+
+    text.parse_exact(parse)?.ok_or(CredentialsError::Incomplete)
+}
+
+/// Refuses a file that every user can access.
+pub(crate) fn check_mode(path: &Path) -> Result<(), CredentialsError> {
     if path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o007 != 0) {
         return Err(CredentialsError::OpenToOthers);
     }
-
-    text.parse_exact(parse)?.ok_or(CredentialsError::Incomplete)
+    Ok(())
 }
 
 /// Reads one profile of the AWS CLI, or the same names as shell variables.
@@ -33,7 +39,7 @@ fn value(text: &str, name: &str) -> Result<Option<Zeroizing<String>>, InputError
     let mut found = variables(text).flatten().filter(|it| it.name.eq_ignore_ascii_case(name));
     let Some(variable) = found.next() else { return Ok(None) };
     if let Some(second) = found.next() {
-        return Err(second.error("the file has several profiles; keep only the one for the bucket"));
+        return Err(second.error("the file has several profiles; keep only the one to use"));
     }
     if variable.is_substitution() {
         return Err(

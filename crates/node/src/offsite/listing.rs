@@ -119,7 +119,8 @@ fn read_elements<'a>(
     None
 }
 
-fn unescaped(mut text: &str) -> Option<String> {
+/// Replaces the character references in the text of an XML element.
+pub(crate) fn unescaped(mut text: &str) -> Option<String> {
     let mut plain = String::new();
     while let Some(start) = text.find('&') {
         let mut stream = Stream::from(&text[start..]);

@@ -1,5 +1,6 @@
-//! Connections that a node opens to other services: identity providers, audit sinks, webhooks and mail servers.
+//! Connections that a node opens to other services: identity providers, key services, audit sinks, webhooks and mail servers.
 
+pub(crate) mod addresses;
 mod error;
 pub(crate) mod forward_proxy;
 pub mod http_client;

@@ -1,6 +1,7 @@
-//! Reads AWS Signature Version 4 from a request, and computes what the signature must cover. No secret is involved.
+//! Reads and writes the header of AWS Signature Version 4, and computes what the signature must cover.
 
 use conclave_core::keys::use_purpose::sha256;
+use conclave_crypto::identity::access_key::ScopedKey;
 use conclave_formats::approval_reason;
 use conclave_formats::values::time::UtcTime;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
@@ -89,9 +90,32 @@ impl<'a> SignedParts<'a> {
                 "SignedHeaders must include host, x-amz-date, x-amz-target and a reason for approvers",
             );
         }
-        let hash = HEXLOWER.encode(&sha256(&self.canonical(names)?));
-        let string_to_sign = [ALGORITHM, date, scope, &hash].join("\n");
+        let string_to_sign = self.string_to_sign(names, date, scope)?;
         Ok(Claim { access_key, scope, region, service, signed_at, string_to_sign, signature })
+    }
+
+    /// Signs an outgoing request with all of its headers, and returns the value of `Authorization`.
+    pub fn authorization(
+        self,
+        access_key: &str,
+        date: &str,
+        scope: &str,
+        key: &ScopedKey,
+    ) -> String {
+        let mut names: Vec<&str> = self.headers.keys().map(http::HeaderName::as_str).collect();
+        names.sort_unstable();
+        let names = names.join(";");
+
+        let text = self.string_to_sign(&names, date, scope);
+        let signature = key.sign(&text.expect("the names are the request's own, and sorted"));
+        format!(
+            "{ALGORITHM} Credential={access_key}/{scope}, SignedHeaders={names}, Signature={signature}"
+        )
+    }
+
+    fn string_to_sign(self, names: &str, date: &str, scope: &str) -> Result<String, &'static str> {
+        let hash = HEXLOWER.encode(&sha256(&self.canonical(names)?));
+        Ok([ALGORITHM, date, scope, &hash].join("\n"))
     }
 
     /// Returns the canonical request with the headers in `names`.

@@ -33,6 +33,11 @@ pub fn connection_prefaces(input: &[u8]) -> bool {
     })
 }
 
+/// What a node reads from a transit engine, AWS KMS or STS for auto-unseal.
+pub fn unseal_responses(input: &[u8]) -> bool {
+    conclave_server::fuzzing::unseal_response(input)
+}
+
 /// What `migrate vault` reads from its source.
 pub fn vault_responses(input: &[u8]) -> bool {
     conclave_server::fuzzing::vault_response(input)

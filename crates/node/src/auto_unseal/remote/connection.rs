@@ -1,0 +1,199 @@
+//! The requests and file reads of one use of a remote device, which share one deadline.
+
+use super::credentials::TlsSettings;
+use super::error::{Cause, RemoteError};
+use crate::outbound::addresses::{is_metadata_address, is_metadata_host};
+use crate::outbound::forward_proxy::proxy_for;
+use crate::outbound::{OutboundError, http_client};
+use crate::process::clock_and_entropy::SystemClock;
+use conclave_config::AutoUnsealConfig;
+use conclave_core::ports::platform::Clock;
+use data_encoding::BASE64;
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Bytes;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::dns::Name;
+use serde::Deserialize;
+use std::future::ready;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::lookup_host;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout_at};
+use tower::{ServiceExt, service_fn};
+use zeroize::Zeroizing;
+
+/// The largest responses are those to a login, with a few kilobytes.
+const MAX_RESPONSE_BYTES: usize = 256 * 1_024;
+
+/// The way to the key service, for one use.
+pub(super) struct Connection {
+    /// The URL of the service, without a trailing slash.
+    pub endpoint: String,
+    tls: TlsSettings,
+    deadline: Instant,
+}
+
+/// A whole HTTP response.
+pub(super) struct Response {
+    pub status: StatusCode,
+    pub body: Zeroizing<Vec<u8>>,
+}
+
+/// A string in a response that is overwritten when it is dropped.
+#[derive(Deserialize)]
+#[serde(from = "String")]
+pub(super) struct SecretText(pub Zeroizing<String>);
+
+impl Connection {
+    /// Reads the certificates, and starts the time limit.
+    pub(super) async fn prepare(
+        config: &AutoUnsealConfig,
+        endpoint: &str,
+    ) -> Result<Self, RemoteError> {
+        let deadline = Instant::now() + Duration::from_secs(config.timeout_s);
+        let config = config.clone();
+        let tls = read_before(deadline, move || TlsSettings::read(&config)).await?;
+
+        // Services report this as a failed handshake, or as an unknown certificate.
+        let now_s = SystemClock.wall_ms() / 1_000;
+        if let Some(expiry) = tls.expiry.as_ref().filter(|expiry| expiry.ends_s < now_s) {
+            let detail = format!("auto_unseal.client_cert was valid until {}", expiry.ends);
+            return Err(Cause::Credential.with(detail));
+        }
+        Ok(Self { endpoint: endpoint.to_owned(), tls, deadline })
+    }
+
+    pub(super) fn certificate_expires_at_ms(&self) -> Option<u64> {
+        self.tls.expiry.as_ref().map(|expiry| expiry.ends_s.saturating_mul(1_000))
+    }
+
+    /// Reads a file, which may be on a volume that hangs.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        path: &Path,
+        reader: fn(&Path) -> Result<T, RemoteError>,
+    ) -> Result<T, RemoteError> {
+        let path = path.to_owned();
+        read_before(self.deadline, move || reader(&path)).await
+    }
+
+    /// Sends a request. A response with any status is a success.
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        url: &str,
+        headers: HeaderMap,
+        body: Zeroizing<Vec<u8>>,
+    ) -> Result<Response, RemoteError> {
+        let url = parse_url(url)?;
+        let mut request = Request::new(Full::new(Bytes::from_owner(body)));
+        *request.method_mut() = method;
+        *request.uri_mut() = url.clone();
+        *request.headers_mut() = headers;
+
+        let exchange = async {
+            let dialer = dialer(&url, self.deadline).await?;
+            let response = http_client::send(request, self.tls.config.clone(), dialer).await;
+            let (head, body) = response.map_err(|error| failed(&url, &error))?.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+            let body = body.map_err(|error| Cause::Unexpected.with(error.to_string()))?;
+            Ok(Response { status: head.status, body: Zeroizing::new(body.to_bytes().into()) })
+        };
+        let response = timeout_at(self.deadline, exchange).await;
+        response.unwrap_or_else(|_| Err(failed(&url, &OutboundError::Timeout)))
+    }
+}
+
+impl Response {
+    /// Parses the body. The parser's message is dropped, because it can quote a secret.
+    pub(super) fn json<'a, T: Deserialize<'a>>(&'a self) -> Result<T, RemoteError> {
+        serde_json::from_slice(&self.body).map_err(|_| self.malformed())
+    }
+
+    pub(super) fn malformed(&self) -> RemoteError {
+        Cause::Unexpected.with(format!("HTTP {} without the expected fields", self.status.as_u16()))
+    }
+}
+
+impl SecretText {
+    pub(super) fn decode_base64(&self) -> Option<Vec<u8>> {
+        BASE64.decode(self.0.as_bytes()).ok()
+    }
+}
+
+impl From<String> for SecretText {
+    fn from(text: String) -> Self {
+        Self(Zeroizing::new(text))
+    }
+}
+
+/// Returns the value of a header that may hold a credential.
+pub(super) fn header(text: &str) -> Result<HeaderValue, RemoteError> {
+    let mut value = HeaderValue::from_str(text)
+        .map_err(|_| Cause::Credential.with("it has a control character"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// Parses a URL, and refuses that of a metadata service.
+pub(super) fn parse_url(url: &str) -> Result<Uri, RemoteError> {
+    let parsed: Uri = url.parse().map_err(|_| Cause::Settings.with(format!("{url} is no URL")))?;
+    match parsed.host().filter(|host| is_metadata_host(host)) {
+        Some(host) => Err(metadata_refusal(host)),
+        None => Ok(parsed),
+    }
+}
+
+/// Returns a dialer for exactly the addresses that were checked. A proxy resolves the name itself.
+async fn dialer(url: &Uri, deadline: Instant) -> Result<http_client::Dialer, RemoteError> {
+    if proxy_for(url).is_some() {
+        return Ok(Arc::new(http_client::dial));
+    }
+
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let found = lookup_host((host, 0)).await;
+    let found = found.map_err(|error| failed(url, &OutboundError::Transport(error.into())))?;
+    let addresses: Vec<SocketAddr> = found.collect();
+    if addresses.iter().any(|address| is_metadata_address(address.ip())) {
+        return Err(metadata_refusal(host));
+    }
+
+    Ok(Arc::new(move |url: Uri| -> http_client::Connecting {
+        let addresses = addresses.clone();
+        let resolve = move |_: Name| ready(io::Result::Ok(addresses.clone().into_iter()));
+        let mut connector = HttpConnector::new_with_resolver(service_fn(resolve));
+        connector.enforce_http(false);
+        // The connector divides this among the addresses, so that a dead one leaves time for the others.
+        connector.set_connect_timeout(Some((deadline - Instant::now()) / 2));
+        Box::pin(async move {
+            connector.oneshot(url).await.map_err(|error| OutboundError::Transport(error.into()))
+        })
+    }))
+}
+
+fn metadata_refusal(host: &str) -> RemoteError {
+    Cause::Settings.with(format!("{host} is link-local, or an instance metadata service"))
+}
+
+fn failed(url: &Uri, error: &OutboundError) -> RemoteError {
+    let cause = match error {
+        OutboundError::Certificate(_) => Cause::Untrusted,
+        _ => Cause::Unreachable,
+    };
+    cause.with(format!("{}: {error}", url.authority().map_or("", |authority| authority.as_str())))
+}
+
+async fn read_before<T: Send + 'static>(
+    deadline: Instant,
+    read: impl FnOnce() -> Result<T, RemoteError> + Send + 'static,
+) -> Result<T, RemoteError> {
+    match timeout_at(deadline, spawn_blocking(read)).await {
+        Ok(Ok(result)) => result,
+        _ => Err(Cause::Settings.with("a file of [auto_unseal] could not be read in time")),
+    }
+}

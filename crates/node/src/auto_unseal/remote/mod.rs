@@ -1,0 +1,96 @@
+//! The devices that are remote services: a transit engine and AWS KMS. They run no foreign code, so they need no helper.
+//!
+//! The custodians' vote names the service and the key, and the host's configuration names where its credentials may go. A
+//! request is sent only if the two agree. Each use reads the files and logs in again, as the node would after a restart.
+
+mod aws_kms;
+mod connection;
+mod credentials;
+mod error;
+mod key_use;
+mod sts;
+mod token_renewal;
+mod transit;
+mod transit_api;
+
+pub(super) use key_use::KeyUse;
+
+use crate::exit_error::ExitError;
+use conclave_config::AutoUnsealConfig;
+use conclave_core::seal::auto_unseal::canonical_address;
+use conclave_service::seal::auto_unseal::{DeviceError, DeviceOutput};
+use connection::{Connection, Response};
+use error::{Cause, RemoteError};
+use http::StatusCode;
+use token_renewal::TokenRenewal;
+
+/// A node's client for remote devices.
+#[derive(Default)]
+pub(super) struct RemoteDevices {
+    renewal: TokenRenewal,
+}
+
+impl RemoteDevices {
+    /// Uses a key of the transit engine at `address`.
+    pub(super) async fn transit(
+        &self,
+        config: &AutoUnsealConfig,
+        address: &str,
+        mount: &str,
+        key: &str,
+        key_use: KeyUse<'_>,
+    ) -> Result<DeviceOutput, DeviceError> {
+        let connection = connect(config, address).await?;
+        let key = transit::TransitKey { connection: &connection, mount, key };
+        Ok(key.call(config, &self.renewal, key_use).await?)
+    }
+
+    /// Uses a key of the AWS KMS API at `address`.
+    pub(super) async fn aws_kms(
+        &self,
+        config: &AutoUnsealConfig,
+        address: &str,
+        key_arn: &str,
+        key_use: KeyUse<'_>,
+    ) -> Result<DeviceOutput, DeviceError> {
+        let connection = connect(config, address).await?;
+        Ok(aws_kms::call(&connection, config, key_arn, key_use).await?)
+    }
+}
+
+/// Checks the endpoints and reads the certificates, for `--check-config`. Sends nothing.
+pub(crate) fn check_settings(config: &AutoUnsealConfig) -> Result<(), ExitError> {
+    let check = |url: &String| {
+        connection::parse_url(url)?;
+        credentials::TlsSettings::read(config).map(drop)
+    };
+    config.endpoint.iter().chain(&config.sts_endpoint).try_for_each(check).map_err(
+        |error: RemoteError| {
+            let DeviceError { problem, next } = error.into();
+            ExitError::usage(problem, next)
+        },
+    )
+}
+
+/// Reads a response with every parser, and returns whether one of them has recognized it.
+pub(crate) fn is_response(body: &[u8]) -> bool {
+    let response = Response { status: StatusCode::BAD_REQUEST, body: body.to_vec().into() };
+    let recognized = [
+        transit_api::refusal(&response, &[]).cause != Cause::Unexpected,
+        aws_kms::refusal(&response).cause != Cause::Unexpected,
+        sts::refusal(&response).cause != Cause::Unexpected,
+        sts::access_key(&response).is_some(),
+        token_renewal::TokenInfo::parse(&response).is_ok(),
+    ];
+    recognized.contains(&true)
+}
+
+async fn connect(config: &AutoUnsealConfig, voted: &str) -> Result<Connection, RemoteError> {
+    let endpoint = config.endpoint.as_deref().map(canonical_address);
+    if endpoint.as_deref() != Some(voted) {
+        let found = endpoint.as_deref().unwrap_or("not set");
+        return Err(Cause::Settings
+            .with(format!("auto_unseal.endpoint is {found}, but the vote is for {voted}")));
+    }
+    Connection::prepare(config, voted).await
+}
