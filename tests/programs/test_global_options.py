@@ -6,6 +6,7 @@ A unit test of `conclave-server` checks that the table has every command and eve
 import base64
 import json
 import re
+import shutil
 import subprocess
 import uuid
 from functools import reduce
@@ -137,6 +138,8 @@ def test_every_command_does_with_the_global_options_what_the_table_declares(site
     site.cluster(extra=f'[notice]\nallow = ["{site.host}/32"]')
     (site.directory / "claims.json").write_text('{"sub": "ann"}')
     (site.directory / "hook.secret").write_bytes(b"whsec_" + base64.b64encode(bytes(range(32))))
+    (site.directory / "planned").mkdir()
+    shutil.copy(HERE / "../fixtures/cluster.toml", site.directory / "planned")
     unchecked = read_table()
     assert set(unchecked["status"]) == {*UNUSABLE, *OTHER_COLUMNS}, "add a check for the new column"
     session = Session(site)

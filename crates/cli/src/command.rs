@@ -76,6 +76,9 @@ pub enum CliCommand {
     /// Manage email and webhook notifications
     #[command(subcommand)]
     Notify(events::NotifySubcommand),
+    /// Set up the hosts of a cluster from one file
+    #[command(subcommand)]
+    Setup(crate::setup::SetupSubcommand),
     /// Create the certificate authority (CA) and the TLS certificates of a cluster
     #[command(subcommand)]
     Pki(pki::PkiSubcommand),

@@ -19,3 +19,17 @@ pub async fn key_file(file: &Path) -> bool {
         | private_key(crate::io::key_file::KeyFile::new(file, None)).await.is_ok()
         | crate::keys::import_export::read_params(file).is_ok()
 }
+
+/// Reads a cluster file, and renders its plan and each node's configuration.
+pub fn cluster_file(path: &Path) -> bool {
+    crate::setup::file::ClusterFile::read(path).is_ok_and(|file| {
+        !crate::setup::summary::text(&file.plan).is_empty()
+            && file.hosts.iter().all(|host| !file.node_config(host).to_string().is_empty())
+    })
+}
+
+/// Parses a bundle of `setup install`.
+pub fn host_bundle(bytes: &[u8]) -> bool {
+    let text = conclave_formats::text::InputText::decode(bytes);
+    crate::setup::host_bundle::HostBundle::parse(Path::new("bundle"), &text).is_ok()
+}

@@ -35,6 +35,7 @@ pub mod offline;
 mod operator;
 pub mod options;
 pub mod run;
+mod setup;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -45,5 +46,6 @@ pub use approvals::reason::warn_if_reason_unrecorded;
 pub use command::CliCommand;
 pub use command_line::parse;
 pub use globals::GlobalArgs;
+pub use io::age_file::read_age_identities;
 pub use io::output::OutputFormat;
 pub use run::{Invocation, run, usage_error};

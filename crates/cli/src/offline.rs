@@ -52,6 +52,11 @@ pub enum OfflineTask {
         /// Path of the configuration file.
         file: PathBuf,
     },
+    /// Check a configuration for another host, without reading the files that it names. Returns a list of problems.
+    CheckConfig {
+        /// The configuration in TOML.
+        text: String,
+    },
     /// Restore a backup into a data directory from which a new cluster starts.
     Restore(BackupRestore),
     /// Bar a member from its cluster, and return its retirement record.

@@ -90,6 +90,9 @@ async fn run_verb(
         Some(CliCommand::Operator(verb)) => operator::interruption(verb),
         Some(CliCommand::Migrate(verb)) => Some(migrate::interruption(verb)),
         Some(CliCommand::Key(verb)) => keys::interruption(verb),
+        Some(CliCommand::Setup(_)) => {
+            Some(Error::new(Reason::Interrupted, "interrupted", "run the same command again"))
+        }
         _ => None,
     };
     let goes_on = matches!(verb, Some(CliCommand::Audit(verb)) if verb.runs_until_interrupted());
@@ -163,6 +166,7 @@ pub(crate) async fn dispatch(
         CliCommand::Kmip(verb) => crate::kmip::run(verb, globals).await,
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
+        CliCommand::Setup(command) => crate::setup::run(command, offline).await,
         CliCommand::Pki(verb) => pki::run(verb).await,
         CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
         CliCommand::Completions(args) => Ok(completions::run(&args, define())),

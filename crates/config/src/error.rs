@@ -98,8 +98,7 @@ impl ConfigErrors {
         self.errors.first().map(|error| redact(&error.message).into_owned()).unwrap_or_default()
     }
 
-    /// Returns the message of each error.
-    #[cfg(test)]
+    /// Returns the message of each error. A message may quote a value, so redact it before showing it.
     pub fn messages(&self) -> Vec<&str> {
         self.errors.iter().map(|error| error.message.as_str()).collect()
     }

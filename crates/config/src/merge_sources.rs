@@ -46,7 +46,6 @@ pub fn table(
     Ok(table)
 }
 
-/// Parses TOML. The parser's own message quotes the line, which is a secret if the wrong file was given.
 fn parse(text: &str) -> Result<Table, InputError> {
     if text.starts_with('#') && text.trim_end().lines().count() == 1 && text.contains("[node]") {
         return Err(InputError::Line {
@@ -54,17 +53,8 @@ fn parse(text: &str) -> Result<Table, InputError> {
             problem: "the whole file is one comment, because its line breaks were lost",
         });
     }
-    text.parse().map_err(|error: toml::de::Error| {
-        let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
-        let problem = match error.message() {
-            message if message.contains("duplicate") => "the setting or section appears twice",
-            message if message.contains("quoted") => "a string must be in quotes",
-            message if message.contains("escape") => "a backslash in double quotes must be doubled",
-            _ => "expected `name = value` or `[section]`, with all quotes and brackets closed",
-        };
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        InputError::Position { line: before.matches('\n').count() + 1, column, problem }
-    })
+    text.parse()
+        .map_err(|error: toml::de::Error| InputError::of_toml(text, error.span(), error.message()))
 }
 
 fn override_fields(

@@ -24,6 +24,9 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                 bucket_backup::describe(&bucket, &identity, verifies).await
             }
             OfflineTask::ReadConfig { file } => node_config::node_files(&file),
+            OfflineTask::CheckConfig { text } => {
+                Ok((conclave_node::config_check::problems(&text).into(), String::new()))
+            }
             OfflineTask::Restore(asked) => restore(&asked).await,
             OfflineTask::Retire(asked) => retirement::retire(&asked).await,
             OfflineTask::Drill(drill) => crate::restore::drill::run(drill).await,

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import signal
 from pathlib import Path
 
@@ -33,6 +34,17 @@ def share(number: int, directory: str = "dev/shares") -> str:
     return f"--share-file {directory}/share-{number}.txt"
 
 
+def cluster_file(s: Session) -> None:
+    """Prepares a host from a cluster file."""
+    (s.work / "planned").mkdir()
+    shutil.copy(ROOT / "tests/fixtures/cluster.toml", s.work / "planned")
+
+    s.ok("setup example")
+    s.ok("setup check planned/cluster.toml")
+    s.ok("setup bundle planned/cluster.toml")
+    s.ok("setup install planned/pki/bundles/127.0.0.1.bundle --root planned/root")
+
+
 def first_start(s: Session) -> None:
     """Sets up a cluster of one node by hand."""
     s.ok("completions bash")
@@ -41,6 +53,7 @@ def first_start(s: Session) -> None:
     s.ok("manual")
     s.ok("manual errors/SEALED")
     s.ok("manual --search unseal")
+    cluster_file(s)
     s.ok("pki cluster --dir example --cluster example --operator alice kms-1 kms-2 kms-3")
     s.ok("pki init --dir pki --cluster example")
     s.ok("pki issue --dir pki --node 1 --host 127.0.0.1 --days 90")

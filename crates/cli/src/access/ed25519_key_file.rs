@@ -61,6 +61,17 @@ pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
     spki.strip_prefix(&SPKI).and_then(|key| key.try_into().ok()).ok_or_else(|| not_ed25519(path))
 }
 
+/// Parses a text that is one public key: an OpenSSH line or PEM.
+pub(crate) fn public_key_in_text(text: &str) -> Option<[u8; 32]> {
+    if let Some(rest) = text.strip_prefix(OPENSSH_TYPE) {
+        return of_openssh(rest).filter(|_| !rest.contains(OPENSSH_TYPE));
+    }
+    match InputText::from(text).pem(&["PUBLIC KEY"], KEY).ok()?.as_slice() {
+        [spki] => spki.strip_prefix(&SPKI)?.try_into().ok(),
+        _ => None,
+    }
+}
+
 /// Parses the base64 that follows `ssh-ed25519` in an OpenSSH public key line.
 pub(crate) fn of_openssh(text: &str) -> Option<[u8; 32]> {
     let base64 =

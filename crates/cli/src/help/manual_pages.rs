@@ -44,7 +44,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("guide/rotation#version-limit", &["key trim"]),
     (
         "guide/key-usage",
-        &["key usage", "key impact", "key history", "kmip deleted", "kmip acknowledge"],
+        &["key usage", "key impact", "key history", "kmip list", "kmip acknowledge"],
     ),
     ("guide/keys", &["key"]),
     ("guide/notifications", &["notify"]),
@@ -66,7 +66,8 @@ const PAGES: &[(&str, &[&str])] = &[
     ("operations/restore", &["operator snapshot restore", "operator confirm-restore"]),
     ("operations/certificates", &["pki", "operator reload", "operator revoke-certificate"]),
     ("operations/configure", &["server"]),
-    ("operations/install", &["pki cluster"]),
+    ("operations/install", &["setup"]),
+    ("operations/install-by-hand", &["pki cluster"]),
     ("operations/recovery", &["operator assess", "operator retire", "operator recover-quorum"]),
     ("operations/sites", &["operator members site"]),
     ("operations/recovery", &["operator members clear-claim"]),

@@ -53,6 +53,19 @@ pub enum InputError {
 const BASE64_STARTS: [&str; 3] = ["LS0tLS1CRUdJT", "Y25jbHZf", "Y29uY2xhdm"];
 
 impl InputError {
+    /// Rewords the error of a TOML parser, which may quote a secret if the wrong file was given.
+    pub fn of_toml(text: &str, span: Option<std::ops::Range<usize>>, message: &str) -> Self {
+        let before = text.get(..span.map_or(0, |span| span.start)).unwrap_or_default();
+        let problem = match message {
+            _ if message.contains("duplicate") => "the setting or section appears twice",
+            _ if message.contains("quoted") => "a string must be in quotes",
+            _ if message.contains("escape") => "a backslash in double quotes must be doubled",
+            _ => "expected `name = value` or `[section]`, with all quotes and brackets closed",
+        };
+        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
+        Self::Position { line: before.matches('\n').count() + 1, column, problem }
+    }
+
     /// Explains why `text` has no `what`.
     pub(crate) fn missing(text: &str, what: &'static str) -> Self {
         let text = text.trim();

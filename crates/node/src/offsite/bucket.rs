@@ -55,6 +55,18 @@ pub struct Bucket {
 impl Bucket {
     /// Checks the settings and reads their files. Sends nothing.
     pub fn open(settings: &BucketSettings) -> Result<Self, SettingsError> {
+        let (s3, prefix) = Self::locate(settings)?;
+
+        let file = &settings.credentials_file;
+        let credentials = super::credentials::read(file)
+            .map_err(|cause| SettingsError::Credentials { path: file.clone(), cause })?;
+        Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())?, retries: None })
+    }
+
+    /// Returns the bucket and the prefix that the settings name. Reads no file.
+    pub(super) fn locate(
+        settings: &BucketSettings,
+    ) -> Result<(rusty_s3::Bucket, String), SettingsError> {
         let path = settings.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
         let is_plain = |part: &str| {
             !matches!(part, "" | "." | "..")
@@ -83,11 +95,7 @@ impl Bucket {
         if !is_secure(s3.base_url().as_str()) {
             return Err(SettingsError::InvalidVirtualHost);
         }
-
-        let file = &settings.credentials_file;
-        let credentials = super::credentials::read(file)
-            .map_err(|cause| SettingsError::Credentials { path: file.clone(), cause })?;
-        Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())?, retries: None })
+        Ok((s3, prefix))
     }
 
     /// Makes the client repeat requests after transient failures. A node needs none of that, because it repeats its whole job.

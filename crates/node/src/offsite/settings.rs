@@ -1,10 +1,12 @@
 //! Turns the section `[offsite]` into what the uploader of `conclave-service` needs.
 
 use super::bucket::{Bucket, BucketSettings};
+use super::error::SettingsError;
 use crate::exit_error::ExitError;
 use conclave_config::OffsiteConfig;
 use conclave_crypto::seal::backup_encryption;
 use conclave_crypto::seal::share_encryption::{self, ShareEncryptionError};
+use conclave_service::config::ReloadError;
 use conclave_service::offsite::bucket::{ObjectStore, StoreError};
 use conclave_service::offsite::{UploadHost, UploadSettings};
 use std::fmt::Display;
@@ -56,6 +58,28 @@ impl OffsiteSettings {
         }
     }
 
+    /// Describes what is wrong with the section, apart from its files, which may be on another host.
+    pub fn problem(config: &OffsiteConfig) -> Option<String> {
+        if let Err(error) = Self::of(config) {
+            return Some(ReloadError::from(error).problem);
+        }
+
+        let OffsiteConfig { bucket, endpoint, region, url_style, credentials_file, ca, .. } =
+            config.clone();
+        let bucket = BucketSettings {
+            url: bucket?,
+            endpoint: endpoint?,
+            region,
+            url_style,
+            credentials_file: credentials_file?,
+            ca,
+        };
+        Bucket::locate(&bucket).err().map(|error| match error {
+            SettingsError::InvalidUrl => format!("offsite.bucket: {error}"),
+            _ => format!("offsite.endpoint: {error}"),
+        })
+    }
+
     /// Checks the rest of the settings, and reads their files. Sends nothing.
     pub fn check_files(&self) -> Result<(), ExitError> {
         self.host.open_bucket().map(drop).map_err(invalid)
@@ -77,14 +101,13 @@ impl UploadHost for BucketSettings {
 }
 
 fn check_recipient(recipient: &str) -> Result<(), ExitError> {
-    share_encryption::check_recipient(recipient)
-        .map_err(|error| invalid(format!("recipient: {error}")))?;
+    let refuse =
+        |problem: &str| ExitError::usage(format!("offsite.recipient: {problem}"), CORRECT_SETTINGS);
+    share_encryption::check_recipient(recipient).map_err(|error| refuse(&error.to_string()))?;
 
     let lowercase = recipient.to_ascii_lowercase();
     if lowercase.rsplit_once('1').is_some_and(|(kind, _)| kind.contains("1tag")) {
-        return Err(invalid(
-            "recipient: a restore cannot use a key in hardware; use one from age-keygen",
-        ));
+        return Err(refuse("a restore cannot use a key in hardware; use one from age-keygen"));
     }
     Ok(())
 }
