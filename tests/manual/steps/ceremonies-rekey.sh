@@ -4,8 +4,8 @@
 
 # Verifies all new shares but the reader's, which it delivers.
 verify-others() {
-    age -d -i ann.key new-shares/share-1.age | conclave operator rekey prove --share-file -
-    age -d -i eve.key new-shares/share-3.age | conclave operator rekey prove --share-file -
+    conclave operator rekey prove --share-file new-shares/share-1.age --identity ann.key
+    conclave operator rekey prove --share-file new-shares/share-3.age --identity eve.key
     cp new-shares/share-2.age .
 }
 
@@ -22,5 +22,5 @@ submit-other-new-share() {
     id=$(conclave operator rotate-wrapping-key status -o json | jq -er .seal.renewal.id)
     share=share-2.txt
     age -d -i custodian.key -o $share share-2.age
-    age -d -i ann.key new-shares/share-1.age | conclave operator rotate-wrapping-key share --id "$id" --share-file -
+    conclave operator rotate-wrapping-key share --id "$id" --share-file new-shares/share-1.age --identity ann.key
 }

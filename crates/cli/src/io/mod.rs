@@ -1,5 +1,6 @@
 //! Reading arguments, files and prompts, and writing results.
 
+pub(crate) mod age_file;
 pub(crate) mod blocking;
 pub(crate) mod choice;
 pub(crate) mod confirm;

@@ -92,6 +92,9 @@ pub struct StatusArgs {
     /// File with your share, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     share_file: Option<PathBuf>,
+    /// File with your private age key, which decrypts --share-file in memory
+    #[arg(long, value_name = "FILE", requires = "share_file")]
+    identity: Vec<PathBuf>,
 }
 
 impl StatusArgs {
@@ -163,7 +166,8 @@ async fn details(custodian: &CustodianClient, args: StatusArgs) -> Result<String
     }
 
     let id = custodian::id(&chosen(custodian.seal().await?, args.id)?.id)?;
-    let share = ShareInputArgs { share_files: Vec::from_iter(args.share_file) }.read_one().await?;
+    let share_files = Vec::from_iter(args.share_file);
+    let share = ShareInputArgs { share_files, identity: args.identity }.read_one().await?;
     let review = custodian.review(&Rc::new(share), ReviewSubject::Ceremony(id)).await?;
     Ok(review.as_ref().map(consent::to_text).unwrap_or_default())
 }

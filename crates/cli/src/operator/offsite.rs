@@ -94,11 +94,10 @@ pub struct OffsiteArgs {
 
 impl OffsiteArgs {
     pub(super) fn required_identity(&self) -> Result<PathBuf, CliError> {
-        self.identity.clone().ok_or_else(|| {
-            CliError::usage(
-                "an off-site backup is encrypted",
-                "pass its age identity with --identity",
-            )
-        })
+        self.identity.clone().ok_or_else(missing_identity)
     }
+}
+
+pub(super) fn missing_identity() -> CliError {
+    CliError::usage("an off-site backup is encrypted", "pass its age identity with --identity")
 }

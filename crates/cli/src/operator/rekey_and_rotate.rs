@@ -148,7 +148,7 @@ pub struct CancelArgs {
     #[command(flatten)]
     given: ShareInputArgs,
     /// Cancel without a share. Requires the Administrator role and a Manager's approval
-    #[arg(long, conflicts_with = "share_files")]
+    #[arg(long, conflicts_with_all = ["share_files", "identity"])]
     by_approval: bool,
 }
 

@@ -1,6 +1,5 @@
 //! `conclave operator drill`.
 
-use std::path::PathBuf;
 use std::rc::Rc;
 
 use conclave_client::{Error, Reason, v1};
@@ -18,14 +17,13 @@ use crate::status::custodians::holder_of;
 
 /// Proves a share. With a `name`, the proof also states who holds the share.
 pub(super) async fn run(
-    share_file: Option<PathBuf>,
+    given: ShareInputArgs,
     name: Option<String>,
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
     let custodian = CustodianClient::new(globals, offline)?;
-    let share =
-        Rc::new(ShareInputArgs { share_files: Vec::from_iter(share_file) }.read_one().await?);
+    let share = Rc::new(given.read_one().await?);
 
     let signed = custodian.sign(share.clone(), name.map(CustodianIntent::Acknowledge)).await;
     let v1::DrillAnswer { index, epoch, .. } = signed.map_err(explain_unknown_intent)?;

@@ -1,4 +1,4 @@
-//! Reads shares of the root key from files, or from a terminal with echo turned off.
+//! Reads shares of the root key from plain or encrypted files, or from a terminal with echo turned off.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,8 @@ use conclave_formats::text::{InputError, InputText};
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
-use crate::io::input::{Input, InputPrefix};
+use crate::io::age_file::{self, AgeIdentity};
+use crate::io::input::{self, Input, InputPrefix};
 use crate::io::output;
 use crate::io::prompt::{self, NoEchoGuard};
 
@@ -26,35 +27,25 @@ pub struct ShareInputArgs {
     /// one share and hides your input
     #[arg(long = "share-file", value_name = "FILE")]
     pub(super) share_files: Vec<PathBuf>,
+    /// File with your private age key, which decrypts --share-file in memory; can be repeated
+    #[arg(long, value_name = "FILE", requires = "share_files")]
+    pub(super) identity: Vec<PathBuf>,
 }
 
 impl ShareInputArgs {
-    /// Reads the shares and submits them in turn, until `submit` returns that no more are needed. A share that already
-    /// counts is skipped unless it is the last, so that an interrupted command can be run again.
+    /// Reads the shares, and passes them to [`submit_each`].
     pub(super) async fn submit_each(
         &self,
-        mut submit: impl AsyncFnMut(ShareText) -> Result<bool, CliError>,
+        submit: impl AsyncFnMut(ShareText) -> Result<bool, CliError>,
     ) -> Result<(), CliError> {
-        let mut shares = self.read().await?.into_iter().peekable();
-        while let Some(share) = shares.next() {
-            match submit(share).await {
-                Err(failure)
-                    if failure.error().reason == Reason::ShareRepeated
-                        && shares.peek().is_some() =>
-                {
-                    output::note(&failure.error().message);
-                }
-                Ok(false) => {}
-                done => return done.map(drop),
-            }
-        }
-        Ok(())
+        submit_each(self.read().await?, submit).await
     }
 
-    /// Whether a share comes from stdin, which then cannot carry the reply to a prompt.
+    /// Whether a share or an identity comes from stdin, which then cannot carry the reply to a prompt.
     pub(super) fn reads_stdin(&self) -> bool {
         self.share_files
             .iter()
+            .chain(&self.identity)
             .any(|file| file == Path::new("-") || file == Path::new("/dev/stdin"))
     }
 
@@ -72,14 +63,10 @@ impl ShareInputArgs {
     /// Reads and validates all shares, so that a damaged one is found before any is used.
     pub(super) async fn read(&self) -> Result<Vec<ShareText>, CliError> {
         self.check()?;
-        let mut shares = Vec::new();
-        for file in &self.share_files {
-            shares.extend(in_file(file).await?);
-        }
         if self.share_files.is_empty() {
-            shares.push(on_terminal().await?);
+            return Ok(vec![on_terminal().await?]);
         }
-        Ok(shares)
+        in_files(&self.share_files, &self.identity).await
     }
 
     /// Reads exactly one share, for actions that a single custodian performs.
@@ -92,22 +79,65 @@ impl ShareInputArgs {
     }
 }
 
-/// Reads the shares in a file, or from stdin if `path` is `-`.
-pub(super) async fn in_file(path: &Path) -> Result<Vec<ShareText>, CliError> {
-    let name = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
+/// Submits shares in turn, until `submit` returns that no more are needed. A share that already counts is skipped unless
+/// it is the last, so that an interrupted command can be run again.
+pub(super) async fn submit_each(
+    shares: Vec<ShareText>,
+    mut submit: impl AsyncFnMut(ShareText) -> Result<bool, CliError>,
+) -> Result<(), CliError> {
+    let mut shares = shares.into_iter().peekable();
+    while let Some(share) = shares.next() {
+        match submit(share).await {
+            Err(failure)
+                if failure.error().reason == Reason::ShareRepeated && shares.peek().is_some() =>
+            {
+                output::note(&failure.error().message);
+            }
+            Ok(false) => {}
+            done => return done.map(drop),
+        }
+    }
+    Ok(())
+}
+
+/// Reads the shares in `files`, where `-` is stdin, and decrypts those that are encrypted.
+pub(super) async fn in_files(
+    files: &[PathBuf],
+    identities: &[PathBuf],
+) -> Result<Vec<ShareText>, CliError> {
+    let identity = AgeIdentity::read_all(identities)?;
+
+    let mut shares = Vec::new();
+    for file in files {
+        shares.extend(in_file(file, identity.as_ref()).await?);
+    }
+    Ok(shares)
+}
+
+async fn in_file(path: &Path, identity: Option<&AgeIdentity>) -> Result<Vec<ShareText>, CliError> {
+    let source = input::name_of(Some(path));
+    let name = source.display().to_string();
     let InputPrefix::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
         return Err(damaged(&format!("{name} is too large to be a share file")));
     };
-    parse_shares(&name, &bytes)
+
+    match (parse_shares(&name, &bytes), identity) {
+        (Err(_), Some(identity)) if age_file::is_encrypted(&bytes) => {
+            parse_shares(&name, &identity.decrypt(source, &bytes)?)
+        }
+        (Err(_), None) if age_file::is_encrypted(&bytes) => Err(Error::new(
+            Reason::ShareDamaged,
+            format!("{name} is encrypted with age"),
+            "add --identity FILE, with the key file that age-keygen wrote for you",
+        )
+        .into()),
+        (shares, _) => shares,
+    }
 }
 
 /// Parses the shares in `bytes` and validates each line. `name` identifies the source in errors.
 fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, CliError> {
     ShareText::find_all(&InputText::decode(bytes)).map_err(|error| match error {
-        SharesTextError::Unreadable(InputError::AgeEncrypted) => damaged(&format!(
-            "{name} is encrypted with age; pipe the output of `age -d -i KEY {name}` to this command, with \
-             --share-file -"
-        )),
         SharesTextError::Share { position: 1, error } => damaged(&format!("{name}: {error}")),
         error => damaged(&format!("{name}: {error}")),
     })

@@ -1,6 +1,7 @@
 //! `conclave operator drill` for a site or an off-site backup.
 
-use super::offsite::OffsiteArgs;
+use super::offsite::{self, StorageArgs};
+use super::share_input::ShareInputArgs;
 use super::{share_drill, share_input};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -35,12 +36,16 @@ pub struct DrillArgs {
     /// Restore the current off-site backup of every node that uploads to this bucket, without keeping the result
     #[arg(long, value_name = "URL")]
     bucket: Option<String>,
+    /// File with a private age key that decrypts --share-file; can be repeated. With --bucket, the first one decrypts the
+    /// off-site backup and its ledger
+    #[arg(long, value_name = "FILE")]
+    identity: Vec<PathBuf>,
     #[command(flatten)]
-    offsite: OffsiteArgs,
+    storage: StorageArgs,
 }
 
 pub(super) async fn run(
-    mut args: DrillArgs,
+    args: DrillArgs,
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
@@ -51,7 +56,8 @@ pub(super) async fn run(
         ));
     }
     if args.without_site.is_none() && args.bucket.is_none() {
-        return share_drill::run(args.share_file.pop(), args.custodian, globals, offline).await;
+        let given = ShareInputArgs { share_files: args.share_file, identity: args.identity };
+        return share_drill::run(given, args.custodian, globals, offline).await;
     }
     let client = globals.client()?;
     let status = status_after_first_uploads(&client).await?;
@@ -215,14 +221,11 @@ async fn restore(
     uploaded: BTreeMap<u32, u64>,
     offline: OfflineRunner,
 ) -> Result<(Vec<Value>, String), CliError> {
-    let bucket = args.offsite.storage.access(url.to_owned())?;
-    let identity = args.offsite.required_identity()?;
+    let bucket = args.storage.access(url.to_owned())?;
+    let identity = args.identity.first().cloned().ok_or_else(offsite::missing_identity)?;
     let cluster =
         cluster.id.parse().map_err(|_| failed("the cluster has not formed".to_owned()))?;
-    let mut shares = Vec::new();
-    for file in &args.share_file {
-        shares.extend(share_input::in_file(file).await?);
-    }
+    let shares = share_input::in_files(&args.share_file, &args.identity).await?;
 
     let drill = BackupDrill { bucket, identity, cluster, uploaded, shares };
     let (json, text) = offline(OfflineTask::Drill(drill)).await.map_err(|error| {

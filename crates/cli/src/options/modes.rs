@@ -24,6 +24,8 @@ enum Condition {
 
 const BUCKET_OPTIONS: &[&str] =
     &["identity", "s3_endpoint", "s3_region", "s3_url_style", "s3_credentials_file", "s3_ca_cert"];
+/// The options of a bucket without `--identity`.
+const STORAGE_OPTIONS: &[&str] = BUCKET_OPTIONS.split_at(1).1;
 
 /// All modes in which a command ignores an option.
 pub const MODES: &[Mode] = &[
@@ -82,6 +84,12 @@ pub const MODES: &[Mode] = &[
         explanation: "with --wrapping-key",
     },
     Mode {
+        commands: &["operator init"],
+        condition: With(&["identity"]),
+        ignored: &["client_cert", "client_key"],
+        explanation: "with --identity, which issues an operator certificate in memory",
+    },
+    Mode {
         commands: &["operator snapshot inspect", "operator snapshot verify"],
         condition: LocalBackup,
         ignored: BUCKET_OPTIONS,
@@ -96,8 +104,14 @@ pub const MODES: &[Mode] = &[
     Mode {
         commands: &["operator drill"],
         condition: Without(&["bucket"]),
-        ignored: BUCKET_OPTIONS,
+        ignored: STORAGE_OPTIONS,
         explanation: "without --bucket: no off-site backup is restored",
+    },
+    Mode {
+        commands: &["operator drill"],
+        condition: Without(&["bucket", "share_file"]),
+        ignored: &["identity"],
+        explanation: "without --bucket or --share-file: there is nothing to decrypt",
     },
     Mode {
         commands: &["operator drill"],

@@ -10,12 +10,10 @@ mod progress;
 pub(crate) use backups::ReadBackup;
 pub(crate) use ledgers::ReadLedger;
 
-use super::unusable;
 use conclave_cli::offline::BucketAccess;
 use conclave_client::{Error, Reason};
 use conclave_config::UrlStyle;
 use conclave_crypto::seal::backup_encryption::AgeIdentities;
-use conclave_formats::text::InputText;
 use conclave_formats::values::counted;
 use conclave_node::offsite::bucket::{Bucket, BucketSettings};
 use conclave_node::offsite::catalog::{BackupId, CLUSTERS, Catalog, ListedBackup};
@@ -57,7 +55,7 @@ impl BucketReader {
         identity: Option<&Path>,
     ) -> Result<Self, Error> {
         let (root, selection) = split_url(&access.url);
-        let identities = identity.map(read_identities).transpose()?;
+        let identities = identity.map(conclave_cli::read_age_identities).transpose()?;
         let bucket = open_bucket(access, root)?;
 
         let listing = Inventory::with_versions(&bucket, &selection);
@@ -228,14 +226,4 @@ pub(crate) fn split_url(url: &str) -> (&str, String) {
     parts.map_or((url, String::new()), |(root, rest)| {
         (root, format!("{CLUSTERS}{}/", rest.trim_end_matches('/')))
     })
-}
-
-fn read_identities(path: &Path) -> Result<AgeIdentities, Error> {
-    let text =
-        InputText::read(path).map_err(|error| unusable(&"the file of --identity", &error))?;
-    let identities = text.parse(|text| Ok::<_, ()>(AgeIdentities::find(text))).ok().flatten();
-
-    let message = format!("{} holds no intact age identity", path.display());
-    let next = "pass the file that age-keygen wrote; if it has a passphrase, use --identity <(age -d FILE)";
-    identities.ok_or_else(|| Error::new(Reason::LocalFile, message, next))
 }
