@@ -85,6 +85,14 @@ pub struct GlobalArgs {
     #[arg(skip)]
     pub(crate) is_instance_inherited: bool,
 
+    /// Whether `addr` comes from the option `--addr`, rather than from its variable.
+    #[arg(skip)]
+    pub(crate) is_addr_typed: bool,
+
+    /// Whether `ca_cert` comes from the option `--ca-cert`, rather than from its variable.
+    #[arg(skip)]
+    pub(crate) is_ca_cert_typed: bool,
+
     /// The instance that applies without `--instance`, even if this run overrides it.
     #[arg(skip)]
     pub(crate) inherited_instance: Option<InheritedInstance>,
@@ -166,6 +174,18 @@ impl GlobalArgs {
         if given.is_empty() { vec![DEFAULT_ADDR.to_owned()] } else { given }
     }
 
+    /// Returns these options with the addresses and the CA of a cluster file, which override variables but not flags.
+    pub(crate) fn for_cluster(&self, addrs: Vec<String>, ca_cert: Option<PathBuf>) -> Self {
+        let mut options = Self { made: OnceLock::new(), ..self.clone() };
+        if !self.is_addr_typed && !addrs.is_empty() {
+            options.addr = addrs;
+        }
+        if !self.is_ca_cert_typed && ca_cert.is_some() {
+            options.ca_cert = ca_cert;
+        }
+        options
+    }
+
     /// Returns the client configured by the global options.
     pub(crate) fn client(&self) -> Result<Client, CliError> {
         let client = self.client_to(self.addrs())?;
@@ -200,7 +220,27 @@ impl GlobalArgs {
 
     /// Returns a client without credentials. Custodians need none, and an expired one would get them rejected.
     pub(crate) fn client_without_login(&self) -> Result<Client, CliError> {
-        let client = self.builder(self.addrs()).build().and_then(|client| self.add_reason(client));
+        self.build(self.builder(self.addrs()))
+    }
+
+    /// Returns a client whose only credential is `--client-cert`, or `None` without that option.
+    pub(crate) fn client_without_token(&self) -> Result<Option<Client>, CliError> {
+        let options = Self { token_file: None, ..self.clone() };
+        given(&self.client_cert).map(|_| options.client_to(self.addrs())).transpose()
+    }
+
+    /// Returns a client whose only credential is this certificate and its key, both in PEM.
+    pub(crate) fn client_with_certificate(
+        &self,
+        cert: &str,
+        key: &str,
+    ) -> Result<Client, CliError> {
+        let builder = self.builder(self.addrs());
+        self.build(builder.client_cert_pem(cert.as_bytes()).client_key_pem(key.as_bytes()))
+    }
+
+    fn build(&self, builder: conclave_client::ClientBuilder) -> Result<Client, CliError> {
+        let client = builder.build().and_then(|client| self.add_reason(client));
         client.map_err(|error| CliError::Usage(Box::new(error)))
     }
 

@@ -19,9 +19,30 @@ use clap::Args;
 use serde_json::json;
 use zeroize::Zeroize;
 
+/// The options whose choices a plan makes.
+const PLANNED: [&str; 10] = [
+    "shares",
+    "threshold",
+    "recipients",
+    "custodians",
+    "shares_dir",
+    "token_out",
+    "admin_ttl",
+    "qr",
+    "allow_single_share",
+    "allow_repeated_holder",
+];
+
 /// Arguments of `operator init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
+    /// Cluster file with the people, the threshold and the nodes' addresses. Each person's encrypted share and token are
+    /// written to `handover/NAME` beside it
+    #[arg(long, value_name = "FILE", conflicts_with_all = PLANNED)]
+    pub(super) plan: Option<PathBuf>,
+    /// File with the private age key of a holder of the CA key, which takes the place of --client-cert
+    #[arg(long, value_name = "FILE", requires = "plan", conflicts_with_all = PLANNED)]
+    identity: Option<PathBuf>,
     /// Number of shares to create
     #[arg(long, value_name = "N", default_value_t = 5,
         value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
@@ -58,6 +79,10 @@ pub struct InitArgs {
 }
 
 pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
+    if let Some(path) = &args.plan {
+        return super::plan::init::run(path, args.identity.as_deref(), globals).await;
+    }
+
     check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
 
@@ -75,6 +100,7 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
         admin_ttl_s: args.admin_ttl.as_secs(),
         admin_never_expires: false,
         allow_single_share: args.allow_single_share,
+        plan: None,
     };
     let mut answer = client.init(request).await?;
     if answer.shares.len() as u64 != u64::from(args.shares) {

@@ -1,7 +1,8 @@
 //! `conclave operator unseal`.
 
 use super::custodian::{self, CustodianClient};
-use super::share_input::ShareInputArgs;
+use super::plan::confirmation::{PlanArgs, PlanConfirmation, UNSEAL_COMMAND};
+use super::share_input::{self, ShareInputArgs};
 use super::{members_json, members_text};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -22,12 +23,14 @@ use std::rc::Rc;
 pub struct UnsealArgs {
     #[command(flatten)]
     given: ShareInputArgs,
+    #[command(flatten)]
+    plan: PlanArgs,
     /// Wait for the other custodians and show progress until the ceremony finishes
     #[arg(long)]
     wait: bool,
     /// Cancel the unseal in progress and discard the submitted shares. Your share signs the request locally and is not
     /// sent
-    #[arg(long, conflicts_with = "wait")]
+    #[arg(long, conflicts_with_all = ["wait", "plan_hash", "token_out"])]
     cancel: bool,
 }
 
@@ -37,6 +40,8 @@ pub(super) async fn run(
     offline: OfflineRunner,
 ) -> CliResult {
     args.given.check()?;
+    let plan = args.plan.read(globals)?;
+    let globals = plan.as_ref().map_or(globals, |plan| &plan.globals);
     let custodian = CustodianClient::new(globals, offline)?;
     let client = &custodian.client;
     if args.given.share_files.is_empty() {
@@ -45,15 +50,28 @@ pub(super) async fn run(
     if args.cancel {
         return cancel(&custodian, &args.given).await;
     }
+
+    let shares = match &plan {
+        Some(plan) => plan.confirm(&args.given, client).await?,
+        None => args.given.read().await?,
+    };
+    let plan_hash = plan.as_ref().map(PlanConfirmation::hash);
+
     let mut last = None;
     let submit = async |share: ShareText| {
-        let answer = client.submit_share(share.encode().to_string()).await?;
+        let text = share.encode().to_string();
+        let answer = match &plan_hash {
+            Some(hash) => client.submit_share_for_plan(text, hash).await?,
+            None => client.submit_share(text).await?,
+        };
         report(&answer);
-        let is_done = !answer.accepted || answer.have >= answer.needed;
+
+        // With a plan, the shares beyond the threshold are proved too.
+        let is_done = plan_hash.is_none() && (!answer.accepted || answer.have >= answer.needed);
         last = Some((answer, Rc::new(share)));
         Ok(is_done)
     };
-    args.given.submit_each(submit).await?;
+    share_input::submit_each(shares, submit).await?;
 
     let (mut answer, seal) = match last {
         Some((answer, share)) => (answer, custodian.seal_for(&share).await.unwrap_or_default()),
@@ -66,7 +84,9 @@ pub(super) async fn run(
     } else if let Some(ceremony) = running_unseal(&seal) {
         roster.collected(ceremony).lines().skip(1).for_each(output::note);
     }
-    Ok(CommandOutput::new(answer_json(&answer), answer_text(&answer)))
+
+    let command = if seal.plan_pending { UNSEAL_COMMAND } else { "conclave operator unseal" };
+    Ok(CommandOutput::new(answer_json(&answer), answer_text(&answer, command)))
 }
 
 async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {
@@ -120,6 +140,7 @@ async fn wait(
 fn answer_json(answer: &v1::SubmitShareAnswer) -> serde_json::Value {
     json!({
         "accepted": answer.accepted,
+        "proved": answer.proved,
         "index": answer.index,
         "have": answer.have,
         "needed": answer.needed,
@@ -128,7 +149,8 @@ fn answer_json(answer: &v1::SubmitShareAnswer) -> serde_json::Value {
     })
 }
 
-fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
+/// `command` is what the next custodian runs.
+fn answer_text(answer: &v1::SubmitShareAnswer, command: &str) -> String {
     let seal = if answer.node_unsealed { "unsealed" } else { "sealed" };
     let mut text = format!("this node is {seal}\n");
     if !answer.members.is_empty() {
@@ -136,7 +158,7 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
     }
     if answer.accepted && answer.have < answer.needed {
         let missing = counted((answer.needed - answer.have).into(), "more custodian");
-        text.push_str(&format!("next: {missing} must run: conclave operator unseal\n"));
+        text.push_str(&format!("next: {missing} must run: {command}\n"));
         return text;
     }
     for member in &answer.members {
@@ -163,6 +185,9 @@ pub(super) fn report(answer: &v1::SubmitShareAnswer) {
     }
     output::note(&match answer.accepted {
         true => format!("share {} accepted: {} of {}", answer.index, answer.have, answer.needed),
+        false if answer.proved => {
+            format!("share {} is valid, and its proof was recorded", answer.index)
+        }
         false => format!("share {} is valid, but no node is sealed", answer.index),
     });
 }
@@ -184,14 +209,15 @@ mod tests {
     fn the_output_lists_sealed_nodes_and_the_next_step() {
         let member = |id, sealed| v1::MemberSeal { id, sealed, why: String::new() };
         let text = |have, members: &[v1::MemberSeal]| {
-            answer_text(&v1::SubmitShareAnswer {
+            let answer = v1::SubmitShareAnswer {
                 accepted: true,
                 have,
                 needed: 3,
                 node_unsealed: have == 3,
                 members: members.to_vec(),
                 ..Default::default()
-            })
+            };
+            answer_text(&answer, "conclave operator unseal")
         };
         let closed = [member(1, Some(true)), member(2, Some(true)), member(3, None)];
         assert_eq!(

@@ -18,9 +18,11 @@ use clap::ArgMatches;
 use table::OptionEffect;
 use typed::TypedCommand;
 
-/// Notes where the instance comes from, and warns of each typed option that will have no effect.
+/// Notes where the cluster and the instance come from, and warns of each typed option that will have no effect.
 pub fn review(globals: &mut GlobalArgs, arguments: &ArgMatches) {
     let command = TypedCommand::of(arguments);
+    globals.is_addr_typed = command.has("addr");
+    globals.is_ca_cert_typed = command.has("ca_cert");
     globals.is_instance_inherited = !command.has("instance");
     globals.inherited_instance = InheritedInstance::find();
 

@@ -114,7 +114,7 @@ mod tests {
                 "ceremony": {"id": "e1", "kind": "unseal", "collector": 2, "accepted": [1, 4],
                     "needed": 3, "expires_at": "2026-11-21T10:00:00Z", "collector_lost": false},
                 "custodians": [{"index": 1, "name": null, "self_declared": null, "last_proven_at": null}], "rewrap": null,
-                "renewal": null, "recoveries": [], "holder_warnings": [],
+                "renewal": null, "recoveries": [], "holder_warnings": [], "plan_hash": null, "plan_pending": false,
                 "auto_unseal": {"enabled": false, "device": null, "votes": []}},
             "nodes": [
                 {"id": 1, "api": "h1:7400", "peer": "h1:7401", "role": "voter",
@@ -160,7 +160,7 @@ mod tests {
                 "alarms": [], "sites": [], "preferred_site": null, "site_drill_at": null, "feature_level": null},
             "seal": {"epoch": 1, "shares": null, "threshold": 3, "wrapping_generation": null,
                 "ceremony": null, "custodians": [], "rewrap": null,
-                "renewal": null, "recoveries": [], "holder_warnings": [],
+                "renewal": null, "recoveries": [], "holder_warnings": [], "plan_hash": null, "plan_pending": false,
                 "auto_unseal": {"enabled": false, "device": null, "votes": []}},
             "nodes": [],
         });

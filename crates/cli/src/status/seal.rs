@@ -37,6 +37,12 @@ pub(crate) fn seal_text(seal: &v1::SealStatus) -> String {
         text.push_str(&format!("\nwarning: {warning}"));
     }
 
+    if seal.plan_pending {
+        text.push_str(&format!(
+            "\nthe first unseal will apply the plan {}\n  next: each custodian runs: conclave operator unseal --plan FILE",
+            seal.plan_hash
+        ));
+    }
     if let Some(setting) = super::auto_unseal::text(seal) {
         text.push_str(&format!("\n{setting}"));
     }
@@ -236,6 +242,8 @@ pub(super) fn seal_json(seal: &v1::SealStatus, full: bool) -> Value {
         "ceremony": seal.ceremony.as_ref().map(ceremony_json),
         "custodians": seal.custodians.iter().map(custodian).collect::<Vec<_>>(),
         "holder_warnings": seal.holder_warnings,
+        "plan_hash": text_json(&seal.plan_hash),
+        "plan_pending": seal.plan_pending,
         "auto_unseal": super::auto_unseal::json(seal),
         "rewrap": seal.rewrap.map(|it| json!({"done": it.done, "total": it.total})),
         "renewal": seal.renewal.as_ref().map(renewal_json),

@@ -51,7 +51,7 @@ fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
         return no_quorum(status);
     }
     if !cluster.initialized {
-        return "not initialized; next: conclave operator init".to_owned();
+        return "not initialized; next: conclave operator init (with --plan FILE if you have a cluster file)".to_owned();
     }
     if status.short_form {
         let seal = if cluster.sealed { "sealed" } else { "unsealed" };
@@ -295,7 +295,10 @@ pub(super) mod tests {
             "survives 1 failure (3 of 3 voters healthy, leader 2, unsealed)"
         );
         answer.cluster.as_mut().unwrap().initialized = false;
-        assert_eq!(first(&answer), "not initialized; next: conclave operator init");
+        assert_eq!(
+            first(&answer),
+            "not initialized; next: conclave operator init (with --plan FILE if you have a cluster file)"
+        );
     }
 
     #[test]

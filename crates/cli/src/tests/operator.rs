@@ -44,7 +44,7 @@ async fn unseal_sends_whole_shares_and_none_if_one_is_damaged() {
     let json = world.run("operator unseal --share-file @one -o json").await.json();
     assert_eq!(
         json,
-        json!({"accepted": true, "index": 1, "have": 1, "needed": 3, "node_unsealed": false,
+        json!({"accepted": true, "proved": false, "index": 1, "have": 1, "needed": 3, "node_unsealed": false,
             "members": [{"id": 1, "sealed": true, "why": null}, {"id": 2, "sealed": null, "why": null}]})
     );
     let json = world.run("operator unseal --share-file @two -o json").await.json();
