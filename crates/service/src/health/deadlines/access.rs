@@ -1,4 +1,4 @@
-//! The deadlines of access: credentials, role bindings, the last holders of the cluster's roles, and each policy's last approvers.
+//! The deadlines of access: credentials, role bindings, the last holders of the cluster's roles, and each policy's approvers.
 
 use super::credentials::{self, End};
 use super::{CalendarEntry, undated};
@@ -92,9 +92,13 @@ pub(super) fn find(
     let current = bindings.iter().filter(|it| it.is_current(now_ms)).filter(is_held);
     found.extend(current.filter_map(of_binding).map(|end| end.entry(DeadlineKind::RoleBinding)));
     found.extend(principals.last_holders(&bindings));
+
+    let mut approvers = BTreeSet::new();
     let mut policies = BTreeMap::<Scope, End>::new();
     roster::visit_voters(state, now_ms, &mut |need, voters| {
         records += voters.len();
+        approvers.extend(principals.last_voting_tokens(&voters));
+
         let Some(end) = principals.last_approver(need, voters) else { return };
         // The cluster's policy also applies in each instance.
         let is_repeated = need.source == ApprovalPolicySource::Cluster
@@ -103,6 +107,13 @@ pub(super) fn find(
             policies.insert(need.place, end);
         }
     });
+
+    // An approver may go for months without a request to approve, so an unused token counts too.
+    let in_use = found.iter().filter(|entry| entry.deadline.kind == DeadlineKind::Credential);
+    let in_use: BTreeSet<_> = in_use.map(|entry| entry.deadline.subject.clone()).collect();
+    approvers.retain(|end: &End| !in_use.contains(&end.subject));
+    found.extend(approvers.into_iter().map(|end| end.entry(DeadlineKind::Credential)));
+
     found.extend(policies.into_iter().map(|(scope, end)| {
         let mut entry = end.entry(DeadlineKind::LastApprovers);
         entry.deadline.scope = scope;
@@ -234,19 +245,42 @@ impl Principals<'_> {
         name.split_once(':').is_some_and(|(issuer, _)| self.state.issuer(issuer).is_some())
     }
 
+    /// Returns how long the credential lasts with which `voter` logs in.
+    fn of_login(&self, voter: &Voter) -> Option<Lasts> {
+        let (who, tokens) = self.all.get(&voter.principal)?;
+        Some(match &voter.login {
+            VoterLogin::Token(id) => {
+                let token = tokens.iter().find(|token| token.id == *id)?;
+                credentials::of_token(token, self.now_ms).into()
+            }
+            VoterLogin::Other(other) => self.of_credential(who, other).unwrap_or(Lasts::Forever),
+        })
+    }
+
+    /// Returns the end of each approver's last token, unless it was issued for one task or another login outlasts it.
+    fn last_voting_tokens(&self, voters: &[Voter]) -> Vec<End> {
+        let mut longest = BTreeMap::<PrincipalId, Option<Lasts>>::new();
+        for voter in voters {
+            let known = longest.entry(voter.principal).or_default();
+            *known = known.take().max(self.of_login(voter));
+        }
+
+        let ends = longest.into_values().filter_map(|lasts| match lasts? {
+            Lasts::Until(end) => Some(end),
+            Lasts::Forever => None,
+        });
+        ends.filter(|end| {
+            matches!(end.subject, DeadlineSubject::Token(..)) && !end.is_short_lived()
+        })
+        .collect()
+    }
+
     /// Returns the end that leaves a policy one approver short. A policy that is short already has an alarm of its own.
     fn last_approver(&self, need: &PolicyInForce, voters: Vec<Voter>) -> Option<End> {
         let mut longest = BTreeMap::<PrincipalId, Lasts>::new();
-        for Voter { principal, binding, login } in voters {
-            let (who, tokens) = self.all.get(&principal)?;
-            let login = match login {
-                VoterLogin::Token(id) => {
-                    let token = tokens.iter().find(|it| it.id == id)?;
-                    credentials::of_token(token, self.now_ms).into()
-                }
-                VoterLogin::Other(it) => self.of_credential(who, &it).unwrap_or(Lasts::Forever),
-            };
-            let lasts = login.min(of_binding(&binding).into());
+        for voter in voters {
+            let principal = voter.principal;
+            let lasts = self.of_login(&voter)?.min(of_binding(&voter.binding).into());
             if longest.get(&principal).is_none_or(|other| *other < lasts) {
                 longest.insert(principal, lasts);
             }

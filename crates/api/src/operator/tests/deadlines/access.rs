@@ -209,7 +209,9 @@ async fn the_approver_whose_end_breaks_the_quorum_is_announced_until_a_successor
         role: "Manager".into(),
         ..Default::default()
     };
+    assert_eq!(carol.days("credential").await, [], "no approver has used a token");
     carol.set_approval_policy(request).await.unwrap();
+    assert_eq!(carol.days("credential").await, [(20, false), (90, false)]);
     assert_eq!(carol.days("last_approvers").await, [(90, false)], "carol, cem and ben outlast ann");
     pass_ms(&cluster, 60 * DAY_MS).await;
     assert!(carol.has_alarm("approvers_expire").await);
