@@ -5,7 +5,7 @@ use std::path::Path;
 
 use aws_lc_rs::digest;
 use conclave_formats::names::ip_address_text;
-use conclave_formats::text::InputError;
+use conclave_formats::text::{InputError, InputText};
 use x509_parser::extensions::GeneralName;
 
 use crate::error::CliError;
@@ -14,6 +14,8 @@ use crate::error::CliError;
 pub(crate) struct Certificate {
     /// SHA-256 of its DER form.
     pub(crate) sha256: Vec<u8>,
+    /// Its SubjectPublicKeyInfo in DER.
+    pub(crate) public_key: Vec<u8>,
     /// SHA-256 of its public key.
     pub(crate) key_sha256: Vec<u8>,
     /// Start of the validity, in seconds since the Unix epoch.
@@ -31,9 +33,14 @@ pub(crate) struct Certificate {
 
 /// The first certificate in a PEM file.
 pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
+    parse(path, &text_file::read(path)?)
+}
+
+/// The first certificate in a text, which errors name by `path`.
+pub(crate) fn parse(path: &Path, text: &InputText) -> Result<Certificate, CliError> {
     let invalid =
         |error| text_file::invalid(path, error, "pass the certificate file, not its private key");
-    let der = text_file::read(path)?.certificates().map_err(invalid)?.swap_remove(0);
+    let der = text.certificates().map_err(invalid)?.swap_remove(0);
     let (_, parsed) = x509_parser::parse_x509_certificate(&der)
         .map_err(|_| invalid(InputError::Damaged { what: "certificate" }))?;
     let san = parsed.subject_alternative_name().ok().flatten();
@@ -50,6 +57,7 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
 
     Ok(Certificate {
         sha256: sha256(&der),
+        public_key: parsed.public_key().raw.to_vec(),
         key_sha256: sha256(parsed.public_key().raw),
         starts_s: parsed.validity().not_before.timestamp(),
         ends_s: parsed.validity().not_after.timestamp(),

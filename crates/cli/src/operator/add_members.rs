@@ -8,6 +8,8 @@ use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
+use crate::setup::bundle;
+use crate::setup::file::ClusterFile;
 use clap::Args;
 use conclave_client::{Client, Error, Reason, RequestId, v1};
 use conclave_formats::text::InputText;
@@ -25,9 +27,9 @@ const REJOIN: &str =
 /// Arguments of `operator members add`.
 #[derive(Debug, Args)]
 pub struct AddArgs {
-    /// Node IDs, as set in the nodes' configurations. Several require --token-dir
+    /// Node IDs, as set in the nodes' configurations. Several require --plan or --token-dir
     #[arg(id = "node", value_name = "NODE", required = true)]
-    nodes: Vec<u32>,
+    pub(super) nodes: Vec<u32>,
     /// Write the node's join token to this file (mode 0600). Without a token, the command admits a node that lost its
     /// data and is waiting to rejoin
     #[arg(long, value_name = "FILE")]
@@ -42,6 +44,9 @@ pub struct AddArgs {
     /// Make the new node a witness, which can vote but never holds keys. This is permanent for its node ID
     #[arg(long, requires = "token_out")]
     witness: bool,
+    /// Put each node's join token into its bundle, beside this cluster file
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["token_out", "token_dir", "member", "witness"])]
+    pub(super) plan: Option<PathBuf>,
 }
 
 /// What an earlier command has left in a node's token file.
@@ -57,13 +62,13 @@ enum SavedToken {
 
 impl AddArgs {
     pub(super) fn is_batch(&self) -> bool {
-        self.token_dir.is_some()
+        self.token_dir.is_some() || self.plan.is_some()
     }
 }
 
 pub(super) async fn run(args: AddArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     match (&args.nodes[..], args.token_dir, args.token_out) {
-        (nodes, Some(directory), _) => invite_all(nodes, &directory, globals, client).await,
+        (nodes, Some(directory), _) => invite_all(nodes, &directory, None, globals, client).await,
         (&[node], None, Some(path)) => invite(node, &path, args.witness, globals, client).await,
         (&[node], None, None) => {
             admit(node, args.member.unwrap_or_default(), globals, client).await
@@ -136,9 +141,11 @@ async fn invite(
     Ok(CommandOutput::new(change_json!(answer, "member": member), text))
 }
 
-async fn invite_all(
+/// Writes the tokens to `directory` and, with a cluster file, also into the nodes' bundles.
+pub(super) async fn invite_all(
     nodes: &[u32],
     directory: &Path,
+    cluster_file: Option<&ClusterFile>,
     globals: &GlobalArgs,
     client: &Client,
 ) -> CliResult {
@@ -155,6 +162,7 @@ async fn invite_all(
     }
 
     let mut text = String::new();
+    let mut bundle_steps = String::new();
     let mut members = Vec::new();
     let mut approvals = Vec::new();
     for (node, saved, path) in plan {
@@ -163,7 +171,10 @@ async fn invite_all(
         } else {
             "Wrote a single-use"
         };
-        let SavedToken::Valid { approval } = renew(saved, node, &path, globals, client).await?
+        let is_witness = cluster_file
+            .is_some_and(|file| file.hosts.iter().any(|host| host.id == node && host.witness));
+        let SavedToken::Valid { approval } =
+            renew(saved, node, is_witness, &path, globals, client).await?
         else {
             text += &format!("Node {node} is already a member, and needs no token.\n");
             members.push(json!({"id": node, "token_file": null}));
@@ -175,9 +186,13 @@ async fn invite_all(
         text += &format!("{verb} join token for node {node}: {}{condition}\n", path.display());
         members.push(json!({"id": node, "token_file": path.display().to_string()}));
         approvals.extend(approval);
+        if let Some(file) = cluster_file {
+            bundle_steps += &bundle::add_join_token(file, node, &path)?;
+        }
     }
 
-    if members.iter().any(|member| !member["token_file"].is_null()) {
+    text += &bundle_steps;
+    if cluster_file.is_none() && members.iter().any(|member| !member["token_file"].is_null()) {
         text += &format!(
             "next: copy each token to its node's host, run {REJOIN} --stop there, and start the node\n"
         );
@@ -246,6 +261,7 @@ async fn saved_token(
 async fn renew(
     saved: SavedToken,
     node: u32,
+    is_witness: bool,
     path: &Path,
     globals: &GlobalArgs,
     client: &Client,
@@ -262,7 +278,7 @@ async fn renew(
 
     let mut own_request = globals.clone();
     own_request.request_id = Some(RequestId::fresh());
-    let answer = match request_token(node, false, &own_request, client).await {
+    let answer = match request_token(node, is_witness, &own_request, client).await {
         Err(error) if error.reason == Reason::AlreadyExists => return Ok(SavedToken::Absent),
         answer => answer.map_err(member_batch::failure)?,
     };

@@ -1,6 +1,6 @@
 //! `conclave operator members …`.
 
-use super::{add_members, promote_members};
+use super::{add_members, plan, promote_members};
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput, change_json};
@@ -88,6 +88,18 @@ impl MembersSubcommand {
 }
 
 pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliResult {
+    match verb {
+        MembersSubcommand::Add(add_members::AddArgs { plan: Some(path), nodes, .. }) => {
+            plan::members::add(&path, &nodes, globals).await
+        }
+        MembersSubcommand::Promote(args) if args.plan.is_some() => {
+            plan::members::promote(&args.plan.clone().unwrap_or_default(), args, globals).await
+        }
+        verb => run_without_plan(verb, globals).await,
+    }
+}
+
+async fn run_without_plan(verb: MembersSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     match verb {
         MembersSubcommand::List => {

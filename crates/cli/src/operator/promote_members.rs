@@ -7,6 +7,7 @@ use crate::io::value_formats::parse_seconds;
 use clap::Args;
 use conclave_client::{Client, Error, RequestId, v1};
 use serde_json::json;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -18,13 +19,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub struct PromoteArgs {
     /// Node IDs. With several, only the final layout has to pass the check of the sites
     #[arg(id = "node", value_name = "NODE", required = true)]
-    nodes: Vec<u32>,
+    pub(super) nodes: Vec<u32>,
     /// Make the change even if the loss of a site would then do more harm
     #[arg(long)]
     force: bool,
     /// How long to wait for the nodes to join and catch up [default: 5m for several nodes, 0s for one]
     #[arg(long = "wait", value_name = "DURATION", value_parser = parse_seconds)]
     wait_s: Option<u64>,
+    /// Also remove the installed keys and the used join tokens from the bundles beside this cluster file
+    #[arg(long, value_name = "FILE")]
+    pub(super) plan: Option<PathBuf>,
 }
 
 /// How far a node is from being able to vote.

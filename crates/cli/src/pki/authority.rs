@@ -16,8 +16,11 @@ use zeroize::Zeroizing;
 
 use super::{CertFiles, internal, write_pair};
 use crate::error::CliError;
+use crate::io::age_file::AgeIdentity;
 use crate::io::key_file::KeyFile;
 
+/// The file in which `setup bundle` keeps the CA's key, encrypted with age.
+pub(crate) const ENCRYPTED_KEY_FILE: &str = "ca.key.age";
 /// Validity of a certificate authority, in days.
 const CA_DAYS: u32 = 3650;
 pub(super) const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -31,6 +34,12 @@ pub(super) const BACKDATING: Duration = DAY;
 /// `INVALID_ARGUMENT` for an invalid cluster name or if one of the files exists; `LOCAL_FILE` if the files cannot be
 /// written.
 pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
+    let (cert, key) = generate(cluster)?;
+    write_pair(dir, "ca", &cert, &pem_of(&key))
+}
+
+/// Returns the certificate of a new CA in PEM, and its key.
+fn generate(cluster: &str) -> Result<(String, KeyPair), Error> {
     names::cluster_name(cluster).map_err(|error| {
         Error::new(Reason::InvalidArgument, error.to_string(), "choose another name")
     })?;
@@ -40,11 +49,11 @@ pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
     params.subject_alt_names = vec![uri(&ca_uri(cluster))?];
     let key = new_key()?;
     let cert = params.self_signed(&key).map_err(|error| internal(&error))?;
-    write_pair(dir, "ca", &cert.pem(), &pem_of(&key))
+    Ok((cert.pem(), key))
 }
 
 /// A cluster's CA, loaded from `ca.pem` and `ca.key`.
-pub(super) struct ClusterCa {
+pub(crate) struct ClusterCa {
     pub(super) cluster: String,
     pub(super) issuer: Issuer<'static, KeyPair>,
     /// Expiry time of the CA certificate, in seconds since the Unix epoch.
@@ -52,21 +61,27 @@ pub(super) struct ClusterCa {
 }
 
 impl ClusterCa {
+    /// Creates a CA in memory, and also returns its certificate in PEM.
+    pub(crate) fn generate(cluster: &str) -> Result<(Self, String), Error> {
+        let (cert, key) = generate(cluster)?;
+        let authority = Self::with_key(Path::new(""), &InputText::decode(cert.as_bytes()), key)?;
+        Ok((authority, cert))
+    }
+
+    /// Reads the CA in `dir`, and decrypts its key with a passphrase or an age identity if necessary.
+    pub(crate) async fn open(
+        dir: &Path,
+        passphrase_file: Option<&Path>,
+        identity: Option<&Path>,
+    ) -> Result<Self, CliError> {
+        Self::read(dir, unlock_key(dir, passphrase_file, identity).await?)
+            .map_err(CliError::of_local_work)
+    }
+
     /// Reads `ca.pem` and `ca.key` in `dir`. `unlocked` is the result of [`unlock_key`].
     pub(super) fn read(dir: &Path, unlocked: Option<Zeroizing<Vec<u8>>>) -> Result<Self, Error> {
-        let cert_path = dir.join("ca.pem");
-        let der = read(&cert_path)?.certificates();
-        let der = der.map_err(|error| unusable(&cert_path, &error.to_string()))?.swap_remove(0);
-        let unusable =
-            || unusable(&cert_path, "it is not the CA certificate of a Conclave cluster");
-        let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|_| unusable())?;
-        let cluster = parsed
-            .subject_alternative_name()
-            .ok()
-            .flatten()
-            .and_then(|san| san.value.general_names.iter().find_map(cluster_of))
-            .ok_or_else(unusable)?;
-        let ends_s = parsed.validity().not_after.timestamp();
+        let certificates = read(&dir.join("ca.pem"))?;
+
         let key_path = dir.join("ca.key");
         let key = match unlocked {
             Some(der) => der,
@@ -74,15 +89,43 @@ impl ClusterCa {
                 .key_pair_without_prompt()
                 .map_err(|failure| failure.error().clone())?,
         };
-        let key = KeyPair::try_from(&key[..]).map_err(|_| {
-            self::unusable(&key_path, "the key is damaged, or cannot sign certificates")
-        })?;
-        if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
-            return Err(self::unusable(&key_path, "the key does not match ca.pem"));
+        let key = KeyPair::try_from(&key[..])
+            .map_err(|_| unusable(&key_path, "the key is damaged, or cannot sign certificates"))?;
+
+        Self::with_key(dir, &certificates, key)
+    }
+
+    /// Selects the certificate that belongs to `key`. There are two while a CA is being replaced.
+    fn with_key(dir: &Path, certificates: &InputText, key: KeyPair) -> Result<Self, Error> {
+        let cert_path = dir.join("ca.pem");
+        let certificates = certificates
+            .certificates()
+            .map_err(|error| unusable(&cert_path, &error.to_string()))?;
+
+        let mut failure =
+            unusable(&cert_path, "it is not the CA certificate of a Conclave cluster");
+        for der in &certificates {
+            let Ok((_, parsed)) = x509_parser::parse_x509_certificate(der) else { continue };
+            let names = parsed.subject_alternative_name().ok().flatten();
+            let cluster =
+                names.and_then(|names| names.value.general_names.iter().find_map(cluster_of));
+            let Some(cluster) = cluster else { continue };
+
+            if parsed.public_key().subject_public_key.data.as_ref() == key.public_key_raw() {
+                let ends_s = parsed.validity().not_after.timestamp();
+                let issuer = Issuer::from_ca_cert_der(&der.clone().into(), key)
+                    .map_err(|error| internal(&error))?;
+                return Ok(Self { cluster, issuer, ends_s });
+            }
+            let key_file = if dir.join("ca.key").exists() { "ca.key" } else { ENCRYPTED_KEY_FILE };
+            failure = unusable(&dir.join(key_file), "the key does not match ca.pem");
         }
-        let der = der.clone().into();
-        let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
-        Ok(Self { cluster, issuer, ends_s })
+        Err(failure)
+    }
+
+    /// Returns the CA's private key in PEM.
+    pub(crate) fn key_pem(&self) -> Zeroizing<String> {
+        pem_of(self.issuer.key())
     }
 
     /// Returns the whole days until the CA expires.
@@ -91,12 +134,24 @@ impl ClusterCa {
     }
 }
 
-/// Decrypts `ca.key` in `dir`, if it has a passphrase. [`ClusterCa::read`] reports any other problem with the file.
+/// Decrypts the CA's key in `dir`, if it is encrypted. [`ClusterCa::read`] reports any other problem with the file.
 pub(super) async fn unlock_key(
     dir: &Path,
     passphrase_file: Option<&Path>,
+    identity: Option<&Path>,
 ) -> Result<Option<Zeroizing<Vec<u8>>>, CliError> {
     let path = dir.join("ca.key");
+    let encrypted = dir.join(ENCRYPTED_KEY_FILE);
+    if !path.exists() && (identity.is_some() || encrypted.exists() || super::has_bundles(dir)) {
+        let identity = identity.ok_or_else(|| {
+            CliError::usage(
+                format!("this needs the CA's key, which is encrypted in {}", encrypted.display()),
+                "add --identity FILE, with the age identity of a person in ca_key_holders",
+            )
+        })?;
+        return decrypt_key(dir, &AgeIdentity::read(identity)?).map(Some);
+    }
+
     let file = KeyFile::new(&path, passphrase_file);
     match file.find_key_pair() {
         Ok(conclave_key_file::KeyPair::Encrypted(key)) => {
@@ -104,6 +159,23 @@ pub(super) async fn unlock_key(
         }
         _ => Ok(None),
     }
+}
+
+/// Decrypts `ca.key.age` in `dir`, and returns the key in DER.
+pub(super) fn decrypt_key(
+    dir: &Path,
+    identity: &AgeIdentity,
+) -> Result<Zeroizing<Vec<u8>>, CliError> {
+    let path = dir.join(ENCRYPTED_KEY_FILE);
+    let next = match path.exists() {
+        true => "pass --identity with the age identity of a person in ca_key_holders",
+        false => "copy the file back from its offline storage",
+    };
+    let pem =
+        identity.decrypt_file(&path).map_err(|failure| failure.with_next(|_| next.to_owned()))?;
+
+    let der = InputText::decode(&pem).private_key();
+    der.map_err(|error| CliError::of_local_work(unusable(&path, &error.to_string())))
 }
 
 /// Returns the parameters common to all certificates.

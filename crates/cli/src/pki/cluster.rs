@@ -97,12 +97,8 @@ fn check(args: &ClusterArgs, hosts: &[String]) -> Result<(), CliError> {
             "give its host name, and list that among the hosts too",
         ));
     }
-    let has_majority =
-        |site: &&String| 2 * args.sites.iter().filter(|it| it == site).count() > hosts.len();
-    if let Some(site) = args.sites.iter().find(has_majority) {
-        crate::io::output::warn(&format!(
-            "the site {site} has a majority of the voters, so its loss would lose data; see: conclave manual operations/sites"
-        ));
+    if let Some(warning) = super::majority_site_warning(&args.sites) {
+        crate::io::output::warn(&warning);
     }
     if fs::read_dir(&args.dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(
@@ -147,10 +143,13 @@ fn write_files(staging: &Path, dir: &Path, args: &ClusterArgs, hosts: &[String])
         .filter(|host| !args.is_witness(host))
         .map(|host| address(host, API_PORT))
         .collect();
+    fs::write(staging.join("env"), client_variables(&addresses, dir))
+}
+
+/// Returns the file `env` for the CA in `dir`, which is an absolute path.
+pub(crate) fn client_variables(addresses: &[String], dir: &Path) -> String {
     let ca = dir.join("ca.pem").display().to_string().replace('\'', r"'\''");
-    let variables =
-        format!("export CONCLAVE_ADDR='{}'\nexport CONCLAVE_CA_CERT='{ca}'\n", addresses.join(","));
-    fs::write(staging.join("env"), variables)
+    format!("export CONCLAVE_ADDR='{}'\nexport CONCLAVE_CA_CERT='{ca}'\n", addresses.join(","))
 }
 
 /// Returns a node's configuration file. The certificates were issued first, so no name needs escaping.

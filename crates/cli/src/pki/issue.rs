@@ -2,13 +2,18 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use conclave_client::{Error, Reason};
 use conclave_formats::names::{self, CertName};
-use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
+use rcgen::{
+    CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType, SubjectPublicKeyInfo,
+};
+use zeroize::Zeroizing;
 
 use super::authority::{self, ClusterCa};
 use super::{CertFiles, internal, write_pair};
+use crate::access::certificate::Certificate;
 use crate::error::CliError;
 use crate::io::output::note;
 use crate::io::output_file::make_private_dir;
@@ -48,6 +53,61 @@ pub(super) fn issue_or_renew(
     days: u32,
     renews: bool,
 ) -> Result<CertFiles, Error> {
+    let (stem, _) = subject.names(&authority.cluster)?;
+    let (cert, key) = with_new_key(authority, subject, days)?;
+    if renews {
+        move_aside(dir, &stem).map_err(|failure| failure.error().clone())?;
+    }
+    write_pair(dir, &stem, &cert, &key)
+}
+
+/// Returns a certificate and its new private key, both in PEM.
+pub(crate) fn with_new_key(
+    authority: &ClusterCa,
+    subject: &CertificateSubject,
+    days: u32,
+) -> Result<(String, Zeroizing<String>), Error> {
+    let key = authority::new_key()?;
+    let cert = params(authority, subject, days)?.signed_by(&key, &authority.issuer);
+    Ok((cert.map_err(|error| internal(&error))?.pem(), authority::pem_of(&key)))
+}
+
+/// Returns a certificate in PEM for the key of `present`, so that the private key can stay where it is.
+pub(crate) fn with_same_key(
+    authority: &ClusterCa,
+    subject: &CertificateSubject,
+    days: u32,
+    present: &Certificate,
+) -> Result<String, Error> {
+    let mut params = params(authority, subject, days)?;
+
+    // A key's revocation ends with the certificate that is named in it, so the newest one must be the last to expire.
+    let shortfall_s =
+        u64::try_from(present.ends_s - params.not_after.unix_timestamp()).unwrap_or(0);
+    if shortfall_s > authority::DAY.as_secs() {
+        return Err(Error::new(
+            Reason::InvalidArgument,
+            format!(
+                "the new certificate of {} would expire before the present one, which stays valid",
+                present.names.join(", ")
+            ),
+            "pass a later --expires, or replace the key too",
+        ));
+    }
+    params.not_after += Duration::from_secs(shortfall_s);
+
+    // The default serial number derives from the key.
+    params.serial_number = Some(uuid::Uuid::now_v7().as_bytes().to_vec().into());
+    let key =
+        SubjectPublicKeyInfo::from_der(&present.public_key).map_err(|error| internal(&error))?;
+    Ok(params.signed_by(&key, &authority.issuer).map_err(|error| internal(&error))?.pem())
+}
+
+fn params(
+    authority: &ClusterCa,
+    subject: &CertificateSubject,
+    days: u32,
+) -> Result<CertificateParams, Error> {
     check_end(authority, days)?;
     let (stem, name) = subject.names(&authority.cluster)?;
     let mut params = authority::params(&authority.cluster, &stem, days)?;
@@ -69,12 +129,7 @@ pub(super) fn issue_or_renew(
             params.subject_alt_names.push(host_san(host)?);
         }
     }
-    let key = authority::new_key()?;
-    let cert = params.signed_by(&key, &authority.issuer).map_err(|error| internal(&error))?;
-    if renews {
-        move_aside(dir, &stem).map_err(|failure| failure.error().clone())?;
-    }
-    write_pair(dir, &stem, &cert.pem(), &authority::pem_of(&key))
+    Ok(params)
 }
 
 /// Moves a pair to `dir/old`, under a name that is free there. The certificate is needed to revoke it.
@@ -138,7 +193,7 @@ fn checked_name(name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-fn host_san(host: &str) -> Result<SanType, Error> {
+pub(crate) fn host_san(host: &str) -> Result<SanType, Error> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }

@@ -7,10 +7,11 @@ mod authority;
 mod cluster;
 pub mod issue;
 pub(crate) mod pinned;
-mod renewal;
+pub(crate) mod renewal;
 
 use crate::access::certificate;
 use crate::error::CliError;
+use crate::io::age_file::AgeIdentity;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::table;
@@ -25,10 +26,15 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 pub use authority::init;
+pub(crate) use authority::{ClusterCa, ENCRYPTED_KEY_FILE};
+pub(crate) use cluster::client_variables;
 pub use issue::{CertificateSubject, issue};
 
 /// Default validity of a certificate, in days.
 pub const DEFAULT_DAYS: u32 = 365;
+
+/// The folder of a CA's directory in which `setup bundle` keeps the bundles.
+pub(crate) const BUNDLES_FOLDER: &str = "bundles";
 
 /// Verbs of `pki`.
 #[derive(Debug, Subcommand)]
@@ -71,6 +77,9 @@ pub struct IssueArgs {
     /// File with the passphrase of ca.key, if it has one [default: ask on the terminal]
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
+    /// File with the age identity that decrypts ca.key.age, if `setup bundle` has created the CA
+    #[arg(long, value_name = "FILE", conflicts_with = "passphrase_file")]
+    identity: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -114,8 +123,8 @@ pub(crate) async fn run(verb: PkiSubcommand) -> CliResult {
 
 async fn run_issue(args: IssueArgs) -> CliResult {
     let mut subject = subject(args.subject, args.hosts)?;
-    let key = authority::unlock_key(&args.dir, args.passphrase_file.as_deref()).await?;
-    let ca = authority::ClusterCa::read(&args.dir, key).map_err(CliError::of_local_work)?;
+    let ca = ClusterCa::open(&args.dir, args.passphrase_file.as_deref(), args.identity.as_deref())
+        .await?;
     let days = match args.days {
         chosen if args.renew => {
             renewal::inherit(&ca, &args.dir, &mut subject, &args.dropped_hosts, chosen)?
@@ -127,6 +136,17 @@ async fn run_issue(args: IssueArgs) -> CliResult {
         }
         None => DEFAULT_DAYS,
     };
+
+    if let CertificateSubject::Node { id, .. } = &subject {
+        let path = args.dir.join(format!("node-{id}.pem"));
+        if args.renew
+            && has_bundles(&args.dir)
+            && path.exists()
+            && !path.with_extension("key").exists()
+        {
+            return renew_for_bundle(&ca, &subject, days, &path);
+        }
+    }
 
     let files = issue::issue_or_renew(&ca, &args.dir, &subject, days, args.renew)
         .map_err(CliError::of_local_work)?;
@@ -144,6 +164,47 @@ async fn run_issue(args: IssueArgs) -> CliResult {
         facts.push(("hosts", issued.hosts.join(",")));
     }
     Ok(CommandOutput::new(json, text(&files, facts)))
+}
+
+/// Renews the certificate of a node that was installed from a bundle, and whose key exists only on its host.
+fn renew_for_bundle(
+    ca: &ClusterCa,
+    subject: &CertificateSubject,
+    days: u32,
+    path: &Path,
+) -> CliResult {
+    let renewed = issue::with_same_key(ca, subject, days, &certificate::read(path)?)
+        .map_err(CliError::of_local_work)?;
+    OutputFile::create(path, OverwritePolicy::Replace)?
+        .finish_with_line(renewed.trim_end(), OverwritePolicy::Replace)?;
+
+    let issued = certificate::read(path)?;
+    let ends = Some(Timestamp { seconds: issued.ends_s, nanos: 0 });
+    let path = path.display().to_string();
+    let json =
+        json!({"cert": path, "key": null, "expires_at": time_json(ends), "hosts": issued.hosts});
+    let text = format!(
+        "Renewed {path} until {}, for the key that the host already has.\n\
+         next: conclave setup bundle cluster.toml  # puts the certificate into the host's bundle",
+        time_or_empty(ends)
+    );
+    Ok(CommandOutput::new(json, text))
+}
+
+fn has_bundles(dir: &Path) -> bool {
+    dir.join(BUNDLES_FOLDER).is_dir()
+}
+
+/// Issues an operator's certificate for one day, from `ca.key.age` in `dir`. Returns it and its key in PEM, and writes nothing.
+pub(crate) fn operator_certificate(
+    dir: &Path,
+    identity: &AgeIdentity,
+    name: &str,
+) -> Result<(String, Zeroizing<String>), CliError> {
+    let subject = CertificateSubject::Operator(name.to_owned());
+    ClusterCa::read(dir, Some(authority::decrypt_key(dir, identity)?))
+        .and_then(|ca| issue::with_new_key(&ca, &subject, 1))
+        .map_err(CliError::of_local_work)
 }
 
 fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, CliError> {
@@ -204,4 +265,13 @@ pub fn parse_site(text: &str) -> Result<String, String> {
     conclave_formats::names::site_name(text)
         .map(|()| text.to_owned())
         .map_err(|error| error.to_string())
+}
+
+/// Returns a warning if one site has most of the voters. `sites` has the site of each voter.
+pub(crate) fn majority_site_warning(sites: &[String]) -> Option<String> {
+    let voters_in = |site: &String| sites.iter().filter(|other| *other == site).count();
+    let site = sites.iter().find(|site| 2 * voters_in(site) > sites.len())?;
+    Some(format!(
+        "the site {site} has a majority of the voters, so its loss would lose data; see: conclave manual operations/sites"
+    ))
 }

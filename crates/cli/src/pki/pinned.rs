@@ -31,6 +31,9 @@ pub(crate) struct CertificateArgs {
     /// File with the passphrase of ca.key, if it has one [default: ask on the terminal]
     #[arg(long, value_name = "FILE", requires = "pki")]
     passphrase_file: Option<PathBuf>,
+    /// File with the age identity that decrypts ca.key.age, if `setup bundle` has created the CA
+    #[arg(long, value_name = "FILE", requires = "pki", conflicts_with = "passphrase_file")]
+    identity: Option<PathBuf>,
     /// Sign the client's own certificate signing request (CSR), instead of generating a key
     #[arg(long, value_name = "FILE", requires = "pki", conflicts_with = "rsa")]
     csr: Option<PathBuf>,
@@ -58,7 +61,12 @@ impl CertificateArgs {
         let ca = match &self.pki {
             Some(dir) => Some(ClusterCa::read(
                 dir,
-                authority::unlock_key(dir, self.passphrase_file.as_deref()).await?,
+                authority::unlock_key(
+                    dir,
+                    self.passphrase_file.as_deref(),
+                    self.identity.as_deref(),
+                )
+                .await?,
             )?),
             None => None,
         };

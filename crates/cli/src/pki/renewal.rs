@@ -116,7 +116,7 @@ fn merged_hosts(
 }
 
 /// Compares as a TLS client does: DNS names without case, and IP addresses by value.
-fn contains(hosts: &[String], wanted: &str) -> bool {
+pub(crate) fn contains(hosts: &[String], wanted: &str) -> bool {
     hosts.iter().any(|host| match (host.parse::<IpAddr>(), wanted.parse::<IpAddr>()) {
         (Ok(address), Ok(wanted)) => address == wanted,
         _ => host.eq_ignore_ascii_case(wanted),
@@ -128,7 +128,12 @@ fn lifetime_days(present: &Certificate) -> u64 {
     lifetime_s.div_ceil(DAY.as_secs()).max(1)
 }
 
-fn kept_days(authority: &ClusterCa, present: &Certificate, subject: &CertificateSubject) -> u32 {
+/// Returns the lifetime of `present` in days, adjusted where it cannot be kept.
+pub(crate) fn kept_days(
+    authority: &ClusterCa,
+    present: &Certificate,
+    subject: &CertificateSubject,
+) -> u32 {
     let mut days = lifetime_days(present);
 
     let is_node = matches!(subject, CertificateSubject::Node { .. });
