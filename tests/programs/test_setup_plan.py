@@ -37,7 +37,7 @@ def restore(cluster: PlannedCluster, backup: str) -> None:
 
 def rekey(cluster: PlannedCluster) -> None:
     recipients = [f"--recipient={cluster.recipients[name]}" for name in CUSTODIANS]
-    cluster.run("operator", "rekey", "start", "--threshold", "2", *recipients, person="ann")
+    cluster.run("operator", "rekey", "start", "--threshold", "2", *recipients, "--yes", person="ann")
     renewal = cluster.json("status", person="ann", code=None)["seal"]["renewal"]["id"]
 
     for name in CUSTODIANS:
@@ -48,9 +48,9 @@ def rekey(cluster: PlannedCluster) -> None:
 
 
 def test_later_ceremonies_keep_dual_control_and_do_not_apply_the_plan_again(cluster):
-    wait("a backup exists before any key", lambda: list(cluster.directory.glob("backups/**/*.snap")))
+    wait("a backup exists before any key", lambda: list(cluster.directory.glob("backups/*.backup")))
     report = cluster.json("audit", "report", "--since", "1d", person="audrey")
-    assert report["exceptions"] == []
+    assert report["history"]["exceptions"] == []
 
     cluster.run("operator", "snapshot", "save", "--out", "first.snap", person="olga")
     cluster.run("principal", "disable", "mona", "--yes", person="ann", code=WAITS_FOR_APPROVAL)
@@ -59,7 +59,7 @@ def test_later_ceremonies_keep_dual_control_and_do_not_apply_the_plan_again(clus
     restore(cluster, "first.snap")
     rekey(cluster)
 
-    people = cluster.json("principal", "list", person="ann")["items"]
+    people = cluster.json("principal", "list", person="ann")["principals"]
     assert {person["name"]: person["disabled"] for person in people} == {name: name == "mona" for name in ROLES}
     cluster.run("role", "bind", "Manager", "--principal", "olga", person="ann", code=WAITS_FOR_APPROVAL)
     approve(cluster, "bob")
