@@ -1,4 +1,4 @@
-"""A reload applies changed settings to a node that stays unsealed, names those that need a restart, or changes nothing."""
+"""A reload applies changed settings, names those that need a restart, or changes nothing."""
 
 import contextlib
 import http.client
