@@ -176,7 +176,11 @@ def test_a_failing_bucket_raises_an_alarm_fails_the_drill_and_delays_nothing(sit
         refused(bucket.drill(check=False), "is missing")
         wait("a new backup", lambda: len(bucket.names(".ledger.")) > 1 and bucket.names(".full."))
         expect_recovery()
-    assert "unwrap its 2 key versions" in bucket.drill(*SHARES).stdout
+
+    site.execute("age-keygen", "-o", "custodian.key")
+    site.execute("age", "-e", "-i", "custodian.key", "-o", "share-2.age", "shares/share-2.txt")
+    shares = [SHARES[0], "--share-file=share-2.age", "--identity=custodian.key"]
+    assert "unwrap its 2 key versions" in bucket.drill(*shares).stdout
 
     bucket.process.kill()
     site.run("key", "rotate", "orders")

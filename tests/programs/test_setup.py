@@ -1,4 +1,4 @@
-"""From a cluster file to a cluster under dual control: the first ceremony, its repetition, and what custodians refuse."""
+"""The first ceremony from a cluster file: its result, its repetition, and what custodians refuse."""
 
 import json
 import shutil
