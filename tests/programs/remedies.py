@@ -40,7 +40,7 @@ MANUAL = {
     *("audit_space", "audit_space_runs_out", "audit_blocked", "audit_changed", "sink_stuck", "notices_stuck"),
     *("node_unreachable", "node_lags", "node_removed", "clock_differs", "other_history", "rehearsal"),
     *("backup_fails", "offsite_backup_fails", "offsite_retention_fails", "offsite_recipients_differ"),
-    *("erasure_fails", "erasure_overdue"),
+    *("erasure_fails", "erasure_overdue", "unseal_credential"),
 }
 
 AWAITS_APPROVAL = 4

@@ -84,13 +84,15 @@ impl CryptoService {
         let decrypt = move |key: &OaepKey| {
             key.decrypt(hash, &label, &ciphertext).map_err(|_| undecryptable())
         };
+        let note_probe =
+            |plaintext: &SecretBytes| self.ctx.decrypted_probes.note(plaintext.expose());
 
         if any_version && !only_authorizes {
             let search = self
                 .key_use
                 .decrypt_with_any_version(call, &key, version, &purpose, decrypt, draft);
             let (decision, plaintext) = Box::pin(search).await?;
-            return Ok(secret(&decision, plaintext));
+            return Ok(secret(&decision, plaintext.inspect(note_probe)));
         }
 
         let decision =
@@ -98,7 +100,8 @@ impl CryptoService {
         if only_authorizes {
             return Ok(Unaudited::new(v1::SecretAnswer::default()));
         }
-        Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, decrypt).await?))
+        let plaintext = self.key_use.with_any_key(&decision, 0, decrypt).await?;
+        Ok(secret(&decision, plaintext.inspect(note_probe)))
     }
 
     pub(super) async fn derive_shared_secret(

@@ -319,6 +319,7 @@ impl CryptoService {
             return Box::pin(self.authorize_only(call, &request.key, &purpose, draft)).await;
         }
         let (decrypted, decision) = self.decrypt_envelope(call, &request, bound, draft).await?;
+        let decrypted = decrypted.inspect(|plaintext| self.ctx.decrypted_probes.note(plaintext));
         Ok(decrypted.map(|mut plaintext| v1::DecryptAnswer {
             plaintext: std::mem::take(&mut *plaintext),
             key_id: decision.key().to_string(),

@@ -93,6 +93,7 @@ impl CryptoService {
             .key_use
             .with_material(&decision, len, |key| input.decrypt(key).ok_or_else(not_authentic))
             .await?;
+        let data = data.inspect(|plaintext| self.ctx.decrypted_probes.note(plaintext));
         Ok(data.map(|mut data| v1::ObjectCipherAnswer { data: std::mem::take(&mut data), iv }))
     }
 }

@@ -97,6 +97,8 @@ impl CryptoService {
             }
             TransitOperation::Decrypt => {
                 let decrypted = self.transit_decrypt(&decision, &wanted.item).await?;
+                let decrypted =
+                    decrypted.inspect(|plaintext| self.ctx.decrypted_probes.note(plaintext));
                 Ok(decrypted.map(|mut plaintext| TransitOutput {
                     plaintext: take(&mut *plaintext),
                     ..done

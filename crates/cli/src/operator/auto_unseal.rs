@@ -25,6 +25,9 @@ use std::time::Duration;
 /// The least time that a vote gets. Each node uses the device twice, which can take many seconds with a TPM.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The error of release 0.2.0, which ignores the fields of a remote device.
+const UNKNOWN_DEVICE: &str = "name either PCRs or a PKCS #11 token and key";
+
 /// Verbs of `operator auto-unseal`.
 #[derive(Debug, Subcommand)]
 pub enum AutoUnsealSubcommand {
@@ -32,7 +35,8 @@ pub enum AutoUnsealSubcommand {
     ///
     /// A threshold of custodians must run the same command within one hour. Your share signs the vote on this machine
     /// and is not sent.
-    Enable(EnableArgs),
+    #[command(override_usage = "conclave operator auto-unseal enable [OPTIONS]")]
+    Enable(Box<EnableArgs>),
     /// Older form of `operator status`
     #[command(hide = true)]
     Status,
@@ -44,7 +48,7 @@ pub enum AutoUnsealSubcommand {
 
 /// Arguments of `auto-unseal enable`.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("device").required(true).args(["tpm", "pkcs11"])))]
+#[command(group(ArgGroup::new("device").required(true).args(["tpm", "pkcs11", "transit", "aws_kms"])))]
 pub struct EnableArgs {
     /// Use each host's TPM 2.0, through systemd-creds
     #[arg(long)]
@@ -55,14 +59,27 @@ pub struct EnableArgs {
         value_name = "PCR[,…]",
         value_delimiter = ',',
         default_value = "7",
-        conflicts_with = "pkcs11"
+        conflicts_with_all = ["pkcs11", "transit", "aws_kms"]
     )]
     pcrs: Vec<u8>,
     /// Use the PKCS #11 token with this label. Each node's configuration names the module and the PIN file
     #[arg(long, value_name = "TOKEN_LABEL")]
     pkcs11: Option<String>,
-    /// Label of the AES or RSA key on the token
-    #[arg(long, value_name = "LABEL", default_value = "conclave", conflicts_with = "tpm")]
+    /// Use the transit engine of OpenBao, Vault or another Conclave cluster at this address. Each node's configuration
+    /// names the same address and its credentials
+    #[arg(long, value_name = "URL")]
+    transit: Option<String>,
+    /// Path of the transit engine, after its namespace if it has one [default: transit]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["tpm", "pkcs11", "aws_kms"])]
+    mount: Option<String>,
+    /// Use the AWS KMS key with this ARN. Each node's configuration names the endpoint and its credentials
+    #[arg(long, value_name = "KEY_ARN")]
+    aws_kms: Option<String>,
+    /// Address of AWS KMS [default: the public endpoint of the key's region]
+    #[arg(long, value_name = "URL", conflicts_with_all = ["tpm", "pkcs11", "transit"])]
+    aws_endpoint: Option<String>,
+    /// Label of the AES or RSA key on the token, or name of the transit key
+    #[arg(long, value_name = "LABEL", default_value = "conclave", conflicts_with_all = ["tpm", "aws_kms"])]
     key_label: String,
     /// Change to another device even if some nodes are down or cannot use it. Those nodes lose the keys
     /// that they stored for auto-unseal
@@ -72,35 +89,53 @@ pub struct EnableArgs {
     given: ShareInputArgs,
 }
 
+impl EnableArgs {
+    fn device(&self) -> Result<UnsealDevice, CliError> {
+        let device = match (&self.pkcs11, &self.transit, &self.aws_kms) {
+            (Some(token), ..) if token.starts_with('/') || token.ends_with(".so") => {
+                return Err(CliError::usage(
+                    "--pkcs11 takes the label of a token, not the path of a module",
+                    "put the path in auto_unseal.pkcs11_module on each node",
+                ));
+            }
+            (Some(token), ..) => {
+                UnsealDevice::Pkcs11 { token: token.clone(), key: self.key_label.clone() }
+            }
+            (_, Some(address), _) => {
+                UnsealDevice::transit(address, self.mount.as_deref(), &self.key_label)
+            }
+            (.., Some(key_arn)) => UnsealDevice::aws_kms(key_arn, self.aws_endpoint.as_deref()),
+            (None, None, None) => UnsealDevice::Tpm { pcrs: self.pcrs.iter().copied().collect() },
+        };
+
+        device.check().map_err(|rule| CliError::usage(&rule, "correct the option"))?;
+        Ok(device)
+    }
+}
+
 pub(super) async fn run(
     verb: AutoUnsealSubcommand,
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
     match verb {
-        AutoUnsealSubcommand::Enable(args) => enable(args, globals, offline).await,
+        AutoUnsealSubcommand::Enable(args) => enable(*args, globals, offline).await,
         AutoUnsealSubcommand::Status => Ok(report(&globals.client()?.status(None).await?, None)),
         AutoUnsealSubcommand::Disable => disable(globals).await,
     }
 }
 
 async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
-    let device = match args.pkcs11 {
-        Some(token) if token.starts_with('/') || token.ends_with(".so") => {
-            return Err(CliError::usage(
-                "--pkcs11 takes the label of a token, not the path of a module",
-                "put the path in auto_unseal.pkcs11_module on each node",
-            ));
-        }
-        Some(token) => UnsealDevice::Pkcs11 { token, key: args.key_label },
-        None => UnsealDevice::Tpm { pcrs: args.pcrs.into_iter().collect() },
-    };
-    device.check().map_err(|rule| CliError::usage(&rule, "correct the option"))?;
+    let device = args.device()?;
     args.given.check()?;
     let custodian = CustodianClient::new(globals, offline)?;
+    let who = match device.is_remote() {
+        true => "has a copy of a node's disk and a credential for that key",
+        false => "controls a node's host and that device",
+    };
     output::note(&format!(
-        "You are voting for auto-unseal by {device}. Whoever controls a node's host and that device will be able \
-         to open every key without custodians."
+        "You are voting for auto-unseal by {device}. Anyone who {who} will be able to open every key without \
+         custodians."
     ));
     let present = custodian.seal().await?.auto_unseal.as_ref().map(device_of);
     let replaced = present.filter(|present| *present != device);
@@ -145,8 +180,20 @@ async fn vote(
     request: v1::VoteAutoUnsealRequest,
     replaces_device: bool,
 ) -> Result<v1::VoteAutoUnsealAnswer, CliError> {
+    let is_remote = request.device.as_ref().is_some_and(|device| device_of(device).is_remote());
+    let is_unknown_call = |error: &Error| error.reason == Reason::Other("UNIMPLEMENTED".into());
     match client.vote_auto_unseal(request.clone()).await {
-        Err(error) if error.reason == Reason::Other("UNIMPLEMENTED".into()) => {}
+        Err(error)
+            if is_remote && (is_unknown_call(&error) || error.message.contains(UNKNOWN_DEVICE)) =>
+        {
+            return Err(Error::new(
+                Reason::FeatureLevel,
+                "the vote was not counted, because the node runs an earlier release, which has no remote devices",
+                "upgrade all nodes, and vote again",
+            )
+            .into());
+        }
+        Err(error) if is_unknown_call(&error) => {}
         answer => return Ok(answer?),
     }
     if replaces_device && !request.allow_failing_nodes {

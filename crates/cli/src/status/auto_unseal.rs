@@ -7,11 +7,22 @@ use serde_json::{Value, json};
 
 /// Converts a device from its form in the API.
 pub(crate) fn device_of(device: &v1::UnsealDevice) -> UnsealDevice {
-    let v1::UnsealDevice { tpm_pcrs, pkcs11_token_label: token, pkcs11_key_label: key } =
-        device.clone();
-    match tpm_pcrs.is_empty() {
-        true => UnsealDevice::Pkcs11 { token, key },
-        false => UnsealDevice::Tpm { pcrs: tpm_pcrs.into_iter().flat_map(u8::try_from).collect() },
+    let v1::UnsealDevice {
+        tpm_pcrs,
+        pkcs11_token_label: token,
+        pkcs11_key_label: key,
+        transit,
+        aws_kms,
+    } = device.clone();
+    match (transit, aws_kms) {
+        (Some(v1::TransitDevice { address, mount, key }), _) => {
+            UnsealDevice::Transit { address, mount, key }
+        }
+        (_, Some(v1::AwsKmsDevice { address, key_arn })) => {
+            UnsealDevice::AwsKms { address, key_arn }
+        }
+        _ if tpm_pcrs.is_empty() => UnsealDevice::Pkcs11 { token, key },
+        _ => UnsealDevice::Tpm { pcrs: tpm_pcrs.into_iter().flat_map(u8::try_from).collect() },
     }
 }
 
@@ -27,6 +38,14 @@ pub(crate) fn wire_device(device: UnsealDevice) -> v1::UnsealDevice {
             pkcs11_key_label: key,
             ..Default::default()
         },
+        UnsealDevice::Transit { address, mount, key } => v1::UnsealDevice {
+            transit: Some(v1::TransitDevice { address, mount, key }),
+            ..Default::default()
+        },
+        UnsealDevice::AwsKms { address, key_arn } => v1::UnsealDevice {
+            aws_kms: Some(v1::AwsKmsDevice { address, key_arn }),
+            ..Default::default()
+        },
     }
 }
 
@@ -35,13 +54,23 @@ pub(crate) fn text(seal: &v1::SealStatus) -> Option<String> {
     seal.auto_unseal.as_ref().map(|device| format!("auto-unseal is enabled: {}", device_of(device)))
 }
 
-pub(crate) fn json(seal: &v1::SealStatus) -> Value {
-    let device = |device: &v1::UnsealDevice| match device_of(device) {
+pub(crate) fn device_json(device: &UnsealDevice) -> Value {
+    match device {
         UnsealDevice::Tpm { pcrs } => json!({"kind": "tpm", "pcrs": pcrs}),
         UnsealDevice::Pkcs11 { token, key } => {
             json!({"kind": "pkcs11", "token_label": token, "key_label": key})
         }
-    };
+        UnsealDevice::Transit { address, mount, key } => {
+            json!({"kind": "transit", "address": address, "mount": mount, "key_label": key})
+        }
+        UnsealDevice::AwsKms { address, key_arn } => {
+            json!({"kind": "aws_kms", "address": address, "key_arn": key_arn})
+        }
+    }
+}
+
+pub(crate) fn json(seal: &v1::SealStatus) -> Value {
+    let device = |device: &v1::UnsealDevice| device_json(&device_of(device));
     let vote = |vote: &v1::AutoUnsealVote| {
         let expires_at = time_json(vote.expires_at);
         json!({"index": vote.index, "device": vote.device.as_ref().map(device), "expires_at": expires_at})

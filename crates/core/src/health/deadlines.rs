@@ -78,6 +78,9 @@ crate::named_enum::named_enum! {
     /// The last Operator loses its role or its last credential.
     #[n(18)]
     LastOperator => "last_operator",
+    /// A node's credential for its remote auto-unseal device expires.
+    #[n(19)]
+    UnsealCredential => "unseal_credential",
 }
 
 /// One row of the table of deadlines.
@@ -99,6 +102,7 @@ impl DeadlineKind {
         match self {
             Self::ObjectEnd => feature_levels::OBJECT_DATES,
             Self::LastManager | Self::LastOperator => feature_levels::LAST_ROLE_HOLDERS,
+            Self::UnsealCredential => feature_levels::REMOTE_DEVICES,
             _ => 1,
         }
     }
@@ -128,6 +132,7 @@ impl DeadlineKind {
             Self::CaCertificate | Self::KmipCertificate => {
                 (Some(A::CertificateExpires), Status, NODES, false)
             }
+            Self::UnsealCredential => (Some(A::CredentialExpires), Status, NODES, false),
             Self::Share => (Some(A::ShareUnproven), Status, NODES, false),
             Self::SiteDrill => (Some(A::SiteDrillOverdue), Status, NODES, false),
             Self::KeyExpiry => (Some(A::KeyExpires), GetKey, KEYS, false),

@@ -1,6 +1,11 @@
-//! Whether nodes may store the wrapping keys under a hardware device, and the custodians' votes to allow it.
+//! Whether nodes may store the wrapping keys under a device, and the custodians' votes to allow it.
 
+pub use super::remote_key::{canonical_address, region_of};
+
+use super::remote_key;
 use crate::codec::canonical_hash::CanonicalHasher;
+use crate::feature_levels;
+use crate::health::deadlines::NodeDeadline;
 use crate::ids::CeremonyId;
 use conclave_formats::names;
 use minicbor::{Decode, Encode};
@@ -12,8 +17,9 @@ const MAX_PCR: u8 = 23;
 /// PKCS #11 fixes the size of a token's label.
 const MAX_TOKEN_LABEL_BYTES: usize = 32;
 const MAX_KEY_LABEL_BYTES: usize = 128;
+const DEFAULT_MOUNT: &str = "transit";
 
-/// The kind of hardware that protects each node's stored wrapping keys.
+/// The hardware or the service that protects each node's stored wrapping keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum UnsealDevice {
     /// The host's TPM.
@@ -32,6 +38,29 @@ pub enum UnsealDevice {
         /// The label of the key.
         #[n(1)]
         key: String,
+    },
+    /// A key in the transit engine of OpenBao, Vault or another Conclave cluster.
+    #[n(2)]
+    Transit {
+        /// The service's URL, as [`canonical_address`] writes it.
+        #[n(0)]
+        address: String,
+        /// The engine's path, which starts with its namespace if it has one.
+        #[n(1)]
+        mount: String,
+        /// The name of the key.
+        #[n(2)]
+        key: String,
+    },
+    /// A symmetric key in AWS KMS, or in a service with its API.
+    #[n(3)]
+    AwsKms {
+        /// The service's URL, as [`canonical_address`] writes it.
+        #[n(0)]
+        address: String,
+        /// The ARN of the key, and never that of an alias.
+        #[n(1)]
+        key_arn: String,
     },
 }
 
@@ -70,6 +99,9 @@ pub struct DeviceCheck {
     /// The warnings of a device that worked. A failure is an alarm instead.
     #[n(1)]
     pub warnings: Vec<DeviceWarning>,
+    /// The expiry of the node's credential for a remote device, as of the last use that worked.
+    #[n(2)]
+    pub credential: Option<NodeDeadline>,
 }
 
 /// Something that an operator should know about a device that works.
@@ -91,7 +123,41 @@ impl DeviceWarning {
 }
 
 impl UnsealDevice {
-    /// Checks the registers or labels.
+    /// Describes a transit key from a person's input. The result still needs [`Self::check`].
+    pub fn transit(address: &str, mount: Option<&str>, key: &str) -> Self {
+        Self::Transit {
+            address: canonical_address(address),
+            mount: mount.unwrap_or(DEFAULT_MOUNT).trim_matches('/').to_owned(),
+            key: key.to_owned(),
+        }
+    }
+
+    /// Describes an AWS KMS key from a person's input. The result still needs [`Self::check`].
+    pub fn aws_kms(key_arn: &str, address: Option<&str>) -> Self {
+        let key_arn = key_arn.trim().to_owned();
+        let address = canonical_address(address.unwrap_or(&remote_key::aws_address(&key_arn)));
+        Self::AwsKms { address, key_arn }
+    }
+
+    /// Returns the URL of a remote device.
+    pub fn address(&self) -> Option<&str> {
+        match self {
+            Self::Tpm { .. } | Self::Pkcs11 { .. } => None,
+            Self::Transit { address, .. } | Self::AwsKms { address, .. } => Some(address),
+        }
+    }
+
+    /// Whether the device is another service, whose key rotates and whose credentials expire.
+    pub fn is_remote(&self) -> bool {
+        self.address().is_some()
+    }
+
+    /// Returns the feature level from which every member can decode this device.
+    pub fn since(&self) -> u32 {
+        if self.is_remote() { feature_levels::REMOTE_DEVICES } else { feature_levels::AUTO_UNSEAL }
+    }
+
+    /// Checks the registers, labels or names.
     ///
     /// # Errors
     /// The rule that they break.
@@ -110,6 +176,12 @@ impl UnsealDevice {
             Self::Tpm { .. } => Err(format!("name at least one PCR, each from 0 to {MAX_PCR}")),
             Self::Pkcs11 { token, key } => check_label("token", token, MAX_TOKEN_LABEL_BYTES)
                 .and(check_label("key", key, MAX_KEY_LABEL_BYTES)),
+            Self::Transit { address, mount, key } => {
+                remote_key::check_address(address).and(remote_key::check_transit_path(mount, key))
+            }
+            Self::AwsKms { address, key_arn } => {
+                remote_key::check_key_arn(key_arn).and(remote_key::check_address(address))
+            }
         }
     }
 
@@ -119,6 +191,10 @@ impl UnsealDevice {
         match self {
             Self::Tpm { pcrs } => form.text("tpm").bytes(&Vec::from_iter(pcrs.iter().copied())),
             Self::Pkcs11 { token, key } => form.text("pkcs11").text(token).text(key),
+            Self::Transit { address, mount, key } => {
+                form.text("transit").text(address).text(mount).text(key)
+            }
+            Self::AwsKms { address, key_arn } => form.text("aws-kms").text(address).text(key_arn),
         };
         CeremonyId(form.id())
     }
@@ -132,6 +208,10 @@ impl fmt::Display for UnsealDevice {
                 write!(f, "TPM, PCR {}", pcrs.join(","))
             }
             Self::Pkcs11 { token, key } => write!(f, "PKCS #11 token {token:?}, key {key:?}"),
+            Self::Transit { address, mount, key } => {
+                write!(f, "transit key {key:?} in the mount {mount:?} at {address}")
+            }
+            Self::AwsKms { address, key_arn } => write!(f, "AWS KMS key {key_arn} at {address}"),
         }
     }
 }
@@ -149,5 +229,22 @@ mod tests {
             ids,
             ["b90c4862-410a-88eb-8be8-be91d008ec29", "0f73ff58-eafc-8c7b-b9c6-c0ba1bda6a38"]
         );
+    }
+
+    #[test]
+    fn a_share_signs_every_name_of_a_remote_key() {
+        let devices = [
+            UnsealDevice::transit("https://a", None, "k"),
+            UnsealDevice::transit("https://b", None, "k"),
+            UnsealDevice::transit("https://a", Some("/other/"), "k"),
+            UnsealDevice::transit("https://a", None, "other"),
+            UnsealDevice::aws_kms("arn:aws:kms:r:1:key/k", None),
+            UnsealDevice::aws_kms("arn:aws:kms:r:1:key/k", Some("https://a")),
+            UnsealDevice::aws_kms("arn:aws:kms:r:1:key/other", None),
+        ];
+        assert!(devices.iter().all(|device| device.check().is_ok()));
+
+        let ids: BTreeSet<String> = devices.iter().map(|device| device.id().to_string()).collect();
+        assert_eq!(ids.len(), devices.len());
     }
 }

@@ -6,7 +6,6 @@ use conclave_service::seal::auto_unseal::{DeviceError, DeviceOperation, DeviceOu
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::process::{Command, ExitStatus, Output, Stdio};
-use zeroize::Zeroizing;
 
 /// Known failures: parts of their messages in lower case, the cause, and the next step.
 const CAUSES: [(&[&str], &str, &str); 4] = [
@@ -76,7 +75,7 @@ pub(super) fn call(
         }
     };
     let warnings = messages.iter().take(MAX_OUTPUT_LINES).map(warning).collect();
-    Ok(DeviceOutput { data: Zeroizing::new(data.to_vec()), warnings })
+    Ok(DeviceOutput::new(data.to_vec(), warnings))
 }
 
 fn run(command: &mut Command, input: &[u8]) -> io::Result<Output> {

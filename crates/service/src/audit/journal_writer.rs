@@ -40,6 +40,13 @@ impl<T> Unaudited<T> {
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Unaudited<U> {
         Unaudited(change(self.0))
     }
+
+    /// Examines the output without releasing it.
+    #[must_use]
+    pub fn inspect(self, examine: impl FnOnce(&T)) -> Self {
+        examine(&self.0);
+        self
+    }
 }
 
 impl<T> FromIterator<Unaudited<T>> for Unaudited<Vec<T>> {

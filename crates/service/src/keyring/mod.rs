@@ -3,6 +3,7 @@
 pub mod cache_permit;
 mod changed_keys;
 mod decryption_search;
+pub mod device_probes;
 mod evicting_map;
 pub mod local_encryption;
 pub(crate) mod login_keys;

@@ -3,6 +3,7 @@
 
 use crate::client_caches::holder_table::HolderReport;
 use crate::error::ApiError;
+use crate::keyring::device_probes::DeviceProbe;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult,
 };
@@ -114,6 +115,9 @@ pub enum SealPeerRequest {
     /// Queries which clients of the receiver cache branch keys of this key.
     #[n(12)]
     CacheHolders(#[n(0)] KeyId),
+    /// Queries whether the receiver has decrypted this probe for a client.
+    #[n(13)]
+    HasDecrypted(#[n(0)] DeviceProbe),
 }
 
 /// A member's response to a seal ceremony or audit request.
@@ -181,6 +185,9 @@ pub struct DeviceTrial {
     pub(crate) is_sealed: bool,
     #[n(3)]
     pub(crate) has_stored_keys: bool,
+    /// Whether the failure is that the device depends on this cluster. An earlier release does not say.
+    #[n(4)]
+    pub(crate) is_this_cluster: Option<bool>,
 }
 
 /// The serialized form in which an [`ApiError`] is sent between nodes.

@@ -139,7 +139,7 @@ impl CommandRules for ProveShare {
     fn since(&self) -> u32 {
         match self.intent {
             None => 1,
-            Some(CustodianIntent::EnableAutoUnseal(_)) => feature_levels::AUTO_UNSEAL,
+            Some(CustodianIntent::EnableAutoUnseal(ref device)) => device.since(),
             Some(
                 CustodianIntent::Appoint(_)
                 | CustodianIntent::StartRecovery(RecoveryGoal::Appointment(_)),

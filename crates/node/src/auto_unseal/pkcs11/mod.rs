@@ -16,7 +16,6 @@ use key::TokenKey;
 use login::Pin;
 use module_log::ModuleLog;
 use std::path::Path;
-use zeroize::Zeroizing;
 
 /// The module of this process, once it has been initialized.
 #[derive(Default)]
@@ -101,7 +100,7 @@ fn use_token(
         DeviceOperation::Encrypt => key.encrypt(&request.input)?,
         DeviceOperation::Decrypt => key.decrypt(&request.input)?,
     };
-    Ok(DeviceOutput { data: Zeroizing::new(data), warnings: key.warnings(&token) })
+    Ok(DeviceOutput::new(data, key.warnings(&token)))
 }
 
 /// Finds the token by its label, because slot numbers change.

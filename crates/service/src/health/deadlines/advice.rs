@@ -43,6 +43,7 @@ pub(crate) fn consequence(kind: DeadlineKind) -> &'static str {
         | DeadlineKind::RoleBinding
         | DeadlineKind::NodeCertificate
         | DeadlineKind::KmipCertificate
+        | DeadlineKind::UnsealCredential
         | DeadlineKind::CaCertificate
         | DeadlineKind::KeyExpiry => "expires",
         DeadlineKind::Share | DeadlineKind::SiteDrill => "is due for a drill",

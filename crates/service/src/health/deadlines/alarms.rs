@@ -57,6 +57,7 @@ fn describe(entries: &[&CalendarEntry], now: EntryTime) -> Option<(String, &'sta
         }
         DeadlineKind::Credential
         | DeadlineKind::ClientCertificate
+        | DeadlineKind::UnsealCredential
         | DeadlineKind::LastManager
         | DeadlineKind::LastOperator => ("credential", "will expire", "expired"),
         DeadlineKind::RoleBinding => ("role binding", "will expire", "expired"),

@@ -83,6 +83,7 @@ impl CalendarEntry {
                 | Kind::NodeCertificate
                 | Kind::CaCertificate
                 | Kind::KmipCertificate
+                | Kind::UnsealCredential
                 | Kind::KeyCertificate
                 | Kind::LastManager
                 | Kind::LastOperator
@@ -187,6 +188,7 @@ fn of_nodes(reports: &MemberReports) -> Vec<CalendarEntry> {
 fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
     use DeadlineKind::{
         AuditSpace, CaCertificate, ClientCertificate, DiskSpace, KmipCertificate, NodeCertificate,
+        UnsealCredential,
     };
     // An older release reports only the earliest expiry in its certificate chain.
     let of_older =
@@ -201,6 +203,7 @@ fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
             ClientCertificate,
             DiskSpace,
             AuditSpace,
+            UnsealCredential,
         ];
         let kind = kinds.into_iter().find(|kind| kind.as_str() == it.kind)?;
         let detail = if kind == NodeCertificate { hosts_of(member, &it.name) } else { it.name };
@@ -210,7 +213,9 @@ fn of_node(member: &Member, report: &NodeReport) -> Vec<CalendarEntry> {
             ..CalendarEntry::new(kind, subject, it.at_ms, Some(it.warns_at_ms))
         })
     };
-    reported.into_iter().take(MAX_PER_NODE).filter_map(entry).collect()
+
+    let of_device = report.device_check.as_ref().and_then(|check| check.credential.clone());
+    reported.into_iter().take(MAX_PER_NODE).chain(of_device).filter_map(entry).collect()
 }
 
 /// The host names that a member's certificate needs, separated by commas. An older release reports none.

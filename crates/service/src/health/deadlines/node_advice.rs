@@ -49,6 +49,12 @@ pub(super) fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> (String, Str
             "conclave operator reload  # after replacing kmip.cert and kmip.key, with the same names and CA"
                 .to_owned(),
         ),
+        DeadlineKind::UnsealCredential => (
+            format!("the auto-unseal credential of node {id}"),
+            "get a new credential from the remote service, put it in the file that [auto_unseal] names, and reload \
+             the node"
+                .to_owned(),
+        ),
         DeadlineKind::DiskSpace => (
             format!("the disk of node {id}"),
             "enlarge the file system of the node's data directory, or lower audit.keep_mib or \

@@ -1,7 +1,9 @@
 //! Checks of the enabled device that an operator asks for, and the result of the device's latest use.
 
+use super::DeviceOutput;
 use crate::request::call_context::CallContext;
 use crate::seal::CeremonyCoordinator;
+use conclave_core::health::deadlines::{DeadlineKind, NodeDeadline};
 use conclave_core::seal::auto_unseal::{DeviceCheck, DeviceWarning, UnsealDevice};
 use conclave_proto::v1;
 use parking_lot::Mutex;
@@ -10,6 +12,9 @@ use tokio::sync::watch;
 
 /// The part of a call's time that is kept for the work that follows a slow device.
 const TIME_AFTER_DEVICE: Duration = Duration::from_secs(2);
+
+/// An expiry that is computed from a remaining lifetime varies a little, and each new date would be notified again.
+const EXPIRY_TOLERANCE_MS: u64 = 30_000;
 
 /// The result of a requested check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,14 +39,36 @@ pub(super) struct DeviceChecks {
 }
 
 impl DeviceChecks {
-    /// Records a use of the enabled device, and logs the warnings that the previous use did not have.
-    pub(super) fn record(&self, device: &UnsealDevice, check: DeviceCheck) {
-        let before = self.last.lock().replace((device.clone(), check.clone()));
-        let known = before.map_or_else(Vec::new, |(_, before)| before.warnings);
-        for DeviceWarning { text, next } in check.warnings.iter().filter(|it| !known.contains(it)) {
+    /// Records a use of the enabled device, which has no output if it failed. Logs the warnings that are new.
+    pub(super) fn record(&self, device: &UnsealDevice, at_ms: u64, output: Option<&DeviceOutput>) {
+        let mut last = self.last.lock();
+        let before = last.take().filter(|(used, _)| used == device).map(|(_, check)| check);
+        let (known, credential) =
+            before.map(|check| (check.warnings, check.credential)).unwrap_or_default();
+
+        let warnings = output.map_or_else(Vec::new, |output| output.warnings.clone());
+        for DeviceWarning { text, next } in warnings.iter().filter(|new| !known.contains(new)) {
             tracing::warn!(next, "the auto-unseal device works, but {text}");
         }
+
+        let credential = match output {
+            Some(output) => credential_deadline(output, credential, at_ms),
+            None => credential,
+        };
+        *last = Some((device.clone(), DeviceCheck { at_ms, warnings, credential }));
     }
+}
+
+/// Returns the calendar's entry for the credential. Its lifetime counts from when this process first saw it, so that
+/// short credentials that an agent replaces in time raise no alarm.
+fn credential_deadline(
+    output: &DeviceOutput,
+    known: Option<NodeDeadline>,
+    now_ms: u64,
+) -> Option<NodeDeadline> {
+    let at_ms = output.credential_expires_at_ms?;
+    let same = known.filter(|known| known.at_ms.abs_diff(at_ms) <= EXPIRY_TOLERANCE_MS);
+    same.or_else(|| Some(NodeDeadline::new(DeadlineKind::UnsealCredential, Some(now_ms), at_ms)))
 }
 
 /// Returns how long a call may wait for a device.

@@ -1,17 +1,20 @@
 //! The background job that keeps a node's auto-unseal file current, and unseals the node from it.
 
 use super::check::CheckOutcome;
+use super::device::{DeviceClient, ProbeError};
+use super::schedule::CheckSchedule;
 use super::stored_keys::{self, KeyName, StoredKey, StoredKeys};
-use super::{DeviceError, DeviceOperation, DeviceOutput, UnsealHardware};
+use super::{DeviceError, DeviceOutput, UnsealHardware};
 use crate::limits::{CATCH_UP_TIMEOUT, RECORD_TIMEOUT};
 use crate::peer::messages::DeviceTrial;
 use crate::seal::CeremonyCoordinator;
 use crate::seal::wrapping_key_handover::check_keys;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
+use conclave_core::ids::KeyspaceId;
 use conclave_core::machine::command::{Command, RecordAutoUnseal};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::Outcome;
-use conclave_core::seal::auto_unseal::{DeviceCheck, UnsealDevice};
+use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_crypto::seal::storage_key::StorageKey;
@@ -20,14 +23,11 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The delay after a failure. It doubles up to the maximum.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
-
-/// How often an unsealed node checks that its device still decrypts the file.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// How many votes may wait for the device at once.
 const MAX_WAITING_TRIALS: usize = 4;
@@ -117,11 +117,12 @@ impl AutoUnsealJob<'_> {
         let (queue, mut requests) = mpsc::channel(MAX_WAITING_TRIALS);
         *self.node.auto_unseal.trials.lock() = Some(queue);
         while let Some((device, reply)) = requests.recv().await {
-            if reply.is_closed() {
-                continue;
-            }
+            let Some(seal) = self.seal().filter(|_| !reply.is_closed()) else { continue };
             self.hardware.allow_pin_retry();
-            let result = self.round_trip(&device, &StorageKey::generate(&*self.node.entropy)).await;
+            let result = self.client(&device, seal.keyspace).probe().await;
+            let is_this_cluster = Some(matches!(result, Err(ProbeError::ThisCluster)));
+            let result = result.map_err(DeviceError::from);
+
             // The trial says nothing about the stored keys, which may be under a key that has been replaced.
             if self.node.enabled_device() == Some(device) {
                 self.node.request_device_check();
@@ -132,6 +133,7 @@ impl AutoUnsealJob<'_> {
                 warnings: result.map_or_else(|_| Vec::new(), |output| output.warnings),
                 is_sealed: !self.node.key_use.seal.is_open(),
                 has_stored_keys,
+                is_this_cluster,
             };
             reply.send(trial).ok();
         }
@@ -140,26 +142,26 @@ impl AutoUnsealJob<'_> {
     async fn keep_current(&self, alarms: &Alarms) -> Infallible {
         let (mut changes, progress) = (self.node.key_use.seal.changes(), &self.node.auto_unseal);
         let mut requests = progress.checks.requested.subscribe();
-        let (mut verified_at, mut must_check, mut delay) = (None, false, FIRST_RETRY_DELAY);
+        let mut schedule = CheckSchedule::default();
+        let mut delay = FIRST_RETRY_DELAY;
+
         loop {
             changes.mark_unchanged();
             let requested = *requests.borrow_and_update();
             if requested > progress.checks.served.borrow().0 {
                 self.hardware.allow_pin_retry();
-                must_check = true;
+                schedule.is_requested = true;
             }
-            let result = self.step(&mut verified_at, must_check).await;
+            let result = self.step(&mut schedule).await;
             // A requested check that fails is repeated until it passes.
-            must_check &= result.is_err();
+            schedule.is_requested &= result.is_err();
             progress.is_ready.store(result == Ok(true), Ordering::SeqCst);
             progress.is_starting.store(false, Ordering::SeqCst);
             let (outcome, pause) = match result {
                 Ok(_) => {
                     alarms.clear(AlarmKind::AutoUnsealFails);
                     delay = FIRST_RETRY_DELAY;
-                    let age =
-                        verified_at.map(|at| at.elapsed()).filter(|age| *age < CHECK_INTERVAL);
-                    (CheckOutcome::Works, CHECK_INTERVAL - age.unwrap_or_default())
+                    (CheckOutcome::Works, schedule.pause())
                 }
                 Err(error) => {
                     self.raise_alarm(alarms, error);
@@ -187,89 +189,99 @@ impl AutoUnsealJob<'_> {
     }
 
     /// Unseals the node, stores its keys or checks the device, if one is due. Returns whether the node would unseal
-    /// itself after a restart. `verified_at` is when this process last saw the device decrypt the file.
-    async fn step(
-        &self,
-        verified_at: &mut Option<Instant>,
-        must_check: bool,
-    ) -> Result<bool, DeviceError> {
+    /// itself after a restart.
+    async fn step(&self, schedule: &mut CheckSchedule) -> Result<bool, DeviceError> {
         let stored = self.update(None).await;
         let Some(seal) = self.seal() else { return Ok(false) };
         let Some(device) = seal.unseal_device().filter(|_| !self.node.key_use.seal.is_removed())
         else {
             return stored.map(|_| false).map_err(file_error);
         };
-        if !self.node.key_use.seal.is_open() {
-            let stored = stored.map_err(file_error)?.filter(|stored| stored.can_unseal(&seal));
-            let Some(stored) = stored else {
-                if must_check {
-                    let secret = StorageKey::generate(&*self.node.entropy);
-                    self.checked(device, self.round_trip(device, &secret).await)?;
-                }
-                return Ok(false);
-            };
-            *verified_at = None;
-            *verified_at = self.unseal(&stored).await?.then(Instant::now);
-            return Ok(verified_at.is_some());
+
+        let client = self.client(device, seal.keyspace);
+        if self.node.key_use.seal.is_open() {
+            return self.store_or_check(&client, &seal, stored.ok().flatten(), schedule).await;
         }
+
+        schedule.is_file_verified = false;
+        match stored.map_err(file_error)?.filter(|stored| stored.can_unseal(&seal)) {
+            Some(stored) => {
+                let output = self.recorded(device, client.decrypt(&stored.storage_key).await)?;
+                schedule.is_file_verified = self.unseal(&stored, &storage_key_in(&output)?).await?;
+                match device.is_remote() {
+                    // The key may have rotated while the node was down.
+                    true => schedule.check_soon(),
+                    false => schedule.passed(&output),
+                }
+            }
+            // A token must be renewed even while the node waits for custodians.
+            None if schedule.is_requested || device.is_remote() && schedule.is_due() => {
+                let result = client.probe().await.map_err(DeviceError::from);
+                schedule.passed(&self.recorded(device, result)?);
+            }
+            None => {}
+        }
+        Ok(schedule.is_file_verified)
+    }
+
+    /// The step of an unsealed node.
+    async fn store_or_check(
+        &self,
+        client: &DeviceClient<'_>,
+        seal: &SealRecord,
+        stored: Option<StoredKeys>,
+        schedule: &mut CheckSchedule,
+    ) -> Result<bool, DeviceError> {
         let storage_key = StorageKey::generate(&*self.node.entropy);
-        let Some(keys) = self.wrap_keys(&seal, &storage_key) else { return Ok(false) };
+        let Some(keys) = self.wrap_keys(seal, &storage_key) else { return Ok(false) };
         let next =
-            stored_keys::next_key(&seal).filter(|next| keys.iter().any(|it| it.name == *next));
-        let current = stored.ok().flatten().filter(|stored| {
-            stored.decided_at_index == stored_keys::decided_at_index(&seal)
+            stored_keys::next_key(seal).filter(|next| keys.iter().any(|key| key.name == *next));
+        let current = stored.filter(|stored| {
+            schedule.is_file_verified
+                && stored.decided_at_index == stored_keys::decided_at_index(seal)
                 && keys.iter().all(|key| stored.get(key.name).is_some())
         });
-        let result = match current.zip(*verified_at) {
-            Some((_, at)) if !must_check && at.elapsed() < CHECK_INTERVAL => Ok(true),
-            // A failed check does not replace the file, which would accept a changed PCR without any custodian.
-            Some((stored, _)) => self
-                .decrypt(&stored)
-                .await
-                .map(|_| true)
-                .inspect(|_| *verified_at = Some(Instant::now())),
-            None => {
-                let result = self.store(&seal, device, &storage_key, keys).await;
-                result.inspect(|is_stored| *verified_at = is_stored.then(Instant::now))
+
+        let result = match current {
+            Some(_) if !schedule.is_due() => Ok(true),
+            Some(stored) if !client.device.is_remote() => {
+                self.check(client, &stored, schedule).await.map(|()| true)
             }
+            // The check of a remote key moves the file to its newest version, so that older ones can be retired.
+            current => self.store(client, seal, current, (&storage_key, keys), schedule).await,
         };
         *self.node.auto_unseal.handled_next_key.lock() = next.map(|next| next.command_key);
         result
     }
 
-    async fn decrypt(&self, stored: &StoredKeys) -> Result<StorageKey, DeviceError> {
-        let decrypt =
-            self.hardware.call(&stored.device, DeviceOperation::Decrypt, &stored.storage_key);
-        StorageKey::from_bytes(&self.checked(&stored.device, decrypt.await)?.data).map_err(damaged)
+    /// Checks that a local device decrypts the file. A failed check does not replace the file, which would accept a
+    /// changed PCR without any custodian.
+    async fn check(
+        &self,
+        client: &DeviceClient<'_>,
+        stored: &StoredKeys,
+        schedule: &mut CheckSchedule,
+    ) -> Result<(), DeviceError> {
+        let output = self.recorded(client.device, client.decrypt(&stored.storage_key).await)?;
+        storage_key_in(&output)?;
+        client.check_independence().await?;
+
+        schedule.passed(&output);
+        Ok(())
     }
 
-    /// Encrypts `key`, and checks that the device can decrypt the result. Returns the ciphertext.
-    async fn round_trip(
-        &self,
-        device: &UnsealDevice,
-        key: &StorageKey,
-    ) -> Result<DeviceOutput, DeviceError> {
-        let mut encrypted =
-            self.hardware.call(device, DeviceOperation::Encrypt, key.expose()).await?;
-        let decrypted =
-            self.hardware.call(device, DeviceOperation::Decrypt, &encrypted.data).await?;
-        if *decrypted.data != key.expose() {
-            return Err(DeviceError::new("the device returned wrong data", "check the device"));
-        }
-        encrypted.warnings.retain(|warning| !decrypted.warnings.contains(warning));
-        encrypted.warnings.extend(decrypted.warnings);
-        Ok(encrypted)
+    fn client<'a>(&'a self, device: &'a UnsealDevice, keyspace: KeyspaceId) -> DeviceClient<'a> {
+        DeviceClient { node: self.node, hardware: self.hardware, device, keyspace }
     }
 
     /// Records the result of a use of the enabled device for the status, and passes it on.
-    fn checked(
+    fn recorded(
         &self,
         device: &UnsealDevice,
         result: Result<DeviceOutput, DeviceError>,
     ) -> Result<DeviceOutput, DeviceError> {
-        let warnings = result.iter().flat_map(|output| output.warnings.clone()).collect();
-        let check = DeviceCheck { at_ms: self.node.ctx.clock.wall_ms(), warnings };
-        self.node.auto_unseal.checks.record(device, check);
+        let now_ms = self.node.ctx.clock.wall_ms();
+        self.node.auto_unseal.checks.record(device, now_ms, result.as_ref().ok());
         result
     }
 
@@ -289,30 +301,46 @@ impl AutoUnsealJob<'_> {
         })
     }
 
-    /// Replaces the file, after checking that the device can decrypt what it has encrypted.
+    /// Replaces the file, after checking that the device can decrypt what it has encrypted. The device must also decrypt
+    /// a file that is still `current`, so that only custodians can accept another key under the same name.
     async fn store(
         &self,
+        client: &DeviceClient<'_>,
         seal: &SealRecord,
-        device: &UnsealDevice,
-        storage_key: &StorageKey,
-        keys: Vec<StoredKey>,
+        current: Option<StoredKeys>,
+        (storage_key, keys): (&StorageKey, Vec<StoredKey>),
+        schedule: &mut CheckSchedule,
     ) -> Result<bool, DeviceError> {
-        let encrypted = self.checked(device, self.round_trip(device, storage_key).await)?.data;
+        let encrypt = async {
+            if let Some(current) = &current {
+                client.decrypt(&current.storage_key).await?;
+            }
+            client.check_independence().await?;
+            client.encrypt(storage_key.expose()).await
+        };
+        let output = self.recorded(client.device, encrypt.await)?;
+
         let new = StoredKeys {
             keyspace: seal.keyspace,
             seal_generation: seal.generation,
-            device: device.clone(),
-            storage_key: encrypted.to_vec(),
+            device: client.device.clone(),
+            storage_key: output.data.to_vec(),
             keys,
             decided_at_index: stored_keys::decided_at_index(seal),
         };
         let kept = self.update(Some(new)).await.map_err(file_error)?;
-        Ok(kept.is_some_and(|kept| kept.storage_key == *encrypted))
+
+        schedule.passed(&output);
+        schedule.is_file_verified = kept.is_some_and(|kept| kept.storage_key == *output.data);
+        Ok(schedule.is_file_verified)
     }
 
     /// Unseals the node. Returns false if the seal record has changed so that the keys are no longer usable.
-    async fn unseal(&self, stored: &StoredKeys) -> Result<bool, DeviceError> {
-        let storage_key = self.decrypt(stored).await?;
+    async fn unseal(
+        &self,
+        stored: &StoredKeys,
+        storage_key: &StorageKey,
+    ) -> Result<bool, DeviceError> {
         // The device may have taken long, during which the cluster may have been sealed.
         self.catch_up().await;
         let Some(seal) = self.seal() else { return Ok(false) };
@@ -350,6 +378,10 @@ impl AutoUnsealJob<'_> {
             sleep(FIRST_RETRY_DELAY).await;
         }
     }
+}
+
+fn storage_key_in(output: &DeviceOutput) -> Result<StorageKey, DeviceError> {
+    StorageKey::from_bytes(&output.data).map_err(damaged)
 }
 
 fn file_error(error: io::Error) -> DeviceError {

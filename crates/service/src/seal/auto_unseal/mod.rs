@@ -1,8 +1,10 @@
-//! Auto-unseal: an unsealed node stores the wrapping keys in a file under a hardware device, and recovers them after a
+//! Auto-unseal: an unsealed node stores the wrapping keys in a file under a device, and recovers them after a
 //! restart. The root key and the shares are not involved, so the shares always still unseal.
 
 mod check;
+mod device;
 mod job;
+mod schedule;
 mod stored_keys;
 mod vote;
 
@@ -16,6 +18,7 @@ use crate::request::call_context::CallContext;
 use crate::request::mutation::Mutation;
 use crate::request::read_point::AccessTarget;
 use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyspaceId;
 use conclave_core::machine::command::{Command, DisableAutoUnseal};
 use conclave_core::ports::BoxFuture;
 use conclave_core::seal::auto_unseal::{DeviceWarning, UnsealDevice};
@@ -25,14 +28,17 @@ use minicbor::{Decode, Encode};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use zeroize::Zeroizing;
 
-/// The node's hardware device, and the file with the keys that it protects.
+/// The node's access to its device, and the file with the keys that it protects.
 pub trait UnsealHardware: Sync {
-    /// Has the device process `input`. Returns within a bounded time, even if the device hangs.
+    /// Has the device process `input`. Returns within a bounded time, even if the device hangs. A remote device
+    /// binds its ciphertexts to `keyspace`.
     fn call<'a>(
         &'a self,
         device: &'a UnsealDevice,
+        keyspace: KeyspaceId,
         operation: DeviceOperation,
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>>;
@@ -64,6 +70,22 @@ pub struct DeviceOutput {
     pub data: Zeroizing<Vec<u8>>,
     /// What the operator should know about the device.
     pub warnings: Vec<DeviceWarning>,
+    /// When the node's credential for the device expires, unless it is renewed without a person.
+    pub credential_expires_at_ms: Option<u64>,
+    /// How soon the device must be used again to keep that credential valid.
+    pub renew_within: Option<Duration>,
+}
+
+impl DeviceOutput {
+    /// Creates the output of a device whose credential does not expire.
+    pub fn new(data: Vec<u8>, warnings: Vec<DeviceWarning>) -> Self {
+        Self {
+            data: Zeroizing::new(data),
+            warnings,
+            credential_expires_at_ms: None,
+            renew_within: None,
+        }
+    }
 }
 
 /// Why the keys could not be stored or recovered.
@@ -139,15 +161,34 @@ impl CeremonyCoordinator {
 /// Validates the device that a custodian votes for.
 pub(super) fn parse_device(field: &str, given: v1::UnsealDevice) -> Result<UnsealDevice, ApiError> {
     let invalid = |rule: String| ApiError::field(field, rule);
-    let v1::UnsealDevice { tpm_pcrs, pkcs11_token_label: token, pkcs11_key_label: key } = given;
-    let device = match (tpm_pcrs.is_empty(), token.is_empty() && key.is_empty()) {
-        (true, false) => UnsealDevice::Pkcs11 { token, key },
-        (false, true) => {
-            let pcrs = tpm_pcrs.into_iter().map(|pcr| u8::try_from(pcr).unwrap_or(u8::MAX));
+    let v1::UnsealDevice {
+        tpm_pcrs,
+        pkcs11_token_label: token,
+        pkcs11_key_label: key,
+        transit,
+        aws_kms,
+    } = given;
+    let has_labels = !token.is_empty() || !key.is_empty();
+
+    let device = match (&tpm_pcrs[..], has_labels, transit, aws_kms) {
+        ([_, ..], false, None, None) => {
+            let pcrs = tpm_pcrs.iter().map(|pcr| u8::try_from(*pcr).unwrap_or(u8::MAX));
             UnsealDevice::Tpm { pcrs: pcrs.collect() }
         }
-        _ => return Err(invalid("name either PCRs or a PKCS #11 token and key".to_owned())),
+        ([], true, None, None) => UnsealDevice::Pkcs11 { token, key },
+        ([], false, Some(v1::TransitDevice { address, mount, key }), None) => {
+            UnsealDevice::Transit { address, mount, key }
+        }
+        ([], false, None, Some(v1::AwsKmsDevice { address, key_arn })) => {
+            UnsealDevice::AwsKms { address, key_arn }
+        }
+        _ => {
+            let rule =
+                "name one device: PCRs, a PKCS #11 token and key, a transit key, or an AWS KMS key";
+            return Err(invalid(rule.to_owned()));
+        }
     };
+
     device.check().map_err(invalid)?;
     Ok(device)
 }
@@ -166,6 +207,14 @@ pub fn render_device(device: &UnsealDevice) -> v1::UnsealDevice {
         UnsealDevice::Pkcs11 { token, key } => v1::UnsealDevice {
             pkcs11_token_label: token,
             pkcs11_key_label: key,
+            ..Default::default()
+        },
+        UnsealDevice::Transit { address, mount, key } => v1::UnsealDevice {
+            transit: Some(v1::TransitDevice { address, mount, key }),
+            ..Default::default()
+        },
+        UnsealDevice::AwsKms { address, key_arn } => v1::UnsealDevice {
+            aws_kms: Some(v1::AwsKmsDevice { address, key_arn }),
             ..Default::default()
         },
     }

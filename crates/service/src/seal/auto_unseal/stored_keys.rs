@@ -134,4 +134,15 @@ mod tests {
         assert_eq!(StoredKeys::decode(&file.encode()).unwrap(), file);
         insta::assert_snapshot!("file", HEXLOWER.encode(&file.encode()));
     }
+
+    #[test]
+    fn the_encoding_of_remote_devices_is_stable() {
+        let transit =
+            UnsealDevice::Transit { address: "a".into(), mount: "m".into(), key: "k".into() };
+        let aws = UnsealDevice::AwsKms { address: "a".into(), key_arn: "k".into() };
+
+        let encoded =
+            [transit, aws].map(|device| HEXLOWER.encode(&minicbor::to_vec(device).unwrap()));
+        assert_eq!(encoded, ["8202836161616d616b", "8203826161616b"]);
+    }
 }

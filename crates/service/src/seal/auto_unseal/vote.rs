@@ -5,6 +5,7 @@
 //! therefore protected here, by refusing the vote.
 
 use super::check::time_for_device;
+use super::device::could_be_this_cluster;
 use super::{parse_device, render_warning};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, MAX_DEADLINE};
@@ -57,6 +58,9 @@ impl CeremonyCoordinator {
         device: &UnsealDevice,
         allow_failing_nodes: bool,
     ) -> Result<Vec<NodeTrial>, ApiError> {
+        // Members of an earlier release could not try the device. Verifying the vote has passed a read barrier.
+        self.ctx.local().check_level(device.since())?;
+
         let limit = time_for_device(call);
         let asked = self.ctx.key_holders().into_iter().map(|member| async move {
             let result = match MemberId(member.member) {
@@ -68,6 +72,14 @@ impl CeremonyCoordinator {
             NodeTrial { node: member.node_id, result }
         });
         let trials = join_all(asked).await;
+
+        if could_be_this_cluster(device)
+            && let Some(trial) = trials.iter().find(|trial| trial.is_this_cluster())
+        {
+            let problem = trial.problem().unwrap_or_default();
+            return Err(not_counted(format!("on node {} {problem}", trial.node), trial.next()));
+        }
+
         let replaces = self.enabled_device().is_some_and(|enabled| enabled != *device);
         let works_nowhere = trials.iter().all(|trial| trial.works() != Some(true));
         let failed = trials.iter().find(|trial| trial.works() == Some(false));
@@ -158,6 +170,10 @@ impl CeremonyCoordinator {
 impl NodeTrial {
     fn works(&self) -> Option<bool> {
         self.result.as_ref().ok().map(|trial| trial.failure.is_none())
+    }
+
+    fn is_this_cluster(&self) -> bool {
+        self.result.as_ref().is_ok_and(|trial| trial.is_this_cluster == Some(true))
     }
 
     fn problem(&self) -> Option<String> {

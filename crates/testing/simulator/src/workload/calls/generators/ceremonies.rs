@@ -21,9 +21,22 @@ use crate::workload::uuid;
 const SHARE: u8 = 1;
 
 pub async fn auto_unseal(client: &mut CallClient) -> Step {
-    let intent = CustodianIntent::EnableAutoUnseal(UnsealDevice::Tpm { pcrs: [7].into() });
-    let proof = prove(client, Some(intent)).await?;
-    let vote = json!({"proof": proof, "device": {"tpmPcrs": [7]}});
+    let address = "https://unseal.example.org";
+    let arn = "arn:aws:kms:eu-west-1:111122223333:key/1234";
+    let (device, in_request) = match client.dice().below(3) {
+        0 => (UnsealDevice::Tpm { pcrs: [7].into() }, json!({"tpmPcrs": [7]})),
+        1 => (
+            UnsealDevice::transit(address, None, "conclave"),
+            json!({"transit": {"address": address, "mount": "transit", "key": "conclave"}}),
+        ),
+        _ => (
+            UnsealDevice::aws_kms(arn, Some(address)),
+            json!({"awsKms": {"address": address, "keyArn": arn}}),
+        ),
+    };
+
+    let proof = prove(client, Some(CustodianIntent::EnableAutoUnseal(device))).await?;
+    let vote = json!({"proof": proof, "device": in_request});
     client.send_to_same_node(Anonymous, VoteAutoUnseal, vote).await?;
 
     client.send(Admin, DisableAutoUnseal, json!({})).await?;

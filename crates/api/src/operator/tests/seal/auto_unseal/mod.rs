@@ -1,10 +1,14 @@
 //! Auto-unseal on an in-memory cluster. `tests/programs/test_auto_unseal.py` uses real devices.
 
+mod remote;
+
 use super::*;
+use conclave_core::ids::KeyspaceId;
 use conclave_core::limits::CEREMONY_MS;
 use conclave_core::machine::command::CustodianIntent;
 use conclave_core::ports::BoxFuture;
 use conclave_core::seal::auto_unseal::{DeviceWarning, UnsealDevice};
+use conclave_service::request::node_context::NodeContext;
 use conclave_service::seal::auto_unseal::{
     DeviceError, DeviceOperation, DeviceOutput, UnsealHardware, render_device,
 };
@@ -13,7 +17,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::time::Duration;
-use zeroize::Zeroizing;
 
 /// With this span, `work_for_ms` advances the cluster's clock as fast as the devices' delays pass.
 const ENOUGH_MS: u64 = 25_000;
@@ -25,6 +28,13 @@ struct FakeHardware {
     is_broken: AtomicBool,
     /// Another value stands for a replaced key.
     key: AtomicU8,
+    /// How many earlier values of `key` still decrypt, like the versions of a remote key.
+    old_versions: AtomicU8,
+    refuses_encryption: AtomicBool,
+    /// The node that really decrypts.
+    leads_to: Mutex<Option<Arc<NodeContext>>>,
+    credential_expires_at_ms: Mutex<Option<u64>>,
+    renew_within: Mutex<Option<Duration>>,
     /// The device fails for this PCR only.
     lacks_pcr: AtomicU8,
     warns: AtomicBool,
@@ -35,6 +45,7 @@ impl UnsealHardware for FakeHardware {
     fn call<'a>(
         &'a self,
         device: &'a UnsealDevice,
+        _: KeyspaceId,
         operation: DeviceOperation,
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>> {
@@ -46,14 +57,28 @@ impl UnsealHardware for FakeHardware {
             }
             let key = self.key.load(Ordering::SeqCst);
             let mut data: Vec<u8> = input.iter().map(|byte| !byte).collect();
+            let versions = key.saturating_sub(self.old_versions.load(Ordering::SeqCst))..=key;
             match operation {
+                DeviceOperation::Encrypt if self.refuses_encryption.load(Ordering::SeqCst) => {
+                    return Err(DeviceError::new("denied", "allow it"));
+                }
                 DeviceOperation::Encrypt => data.push(!key),
-                DeviceOperation::Decrypt if data.pop() == Some(key) => {}
+                DeviceOperation::Decrypt
+                    if data.pop().is_some_and(|used| versions.contains(&used)) =>
+                {
+                    if let Some(node) = &*self.leads_to.lock() {
+                        node.decrypted_probes.note(&data);
+                    }
+                }
                 DeviceOperation::Decrypt => return Err(DeviceError::new("replaced", "vote")),
             }
             let warning =
                 self.warns.load(Ordering::SeqCst).then(|| DeviceWarning::new("weak", "fix"));
-            Ok(DeviceOutput { data: Zeroizing::new(data), warnings: warning.into_iter().collect() })
+            Ok(DeviceOutput {
+                credential_expires_at_ms: *self.credential_expires_at_ms.lock(),
+                renew_within: *self.renew_within.lock(),
+                ..DeviceOutput::new(data, warning.into_iter().collect())
+            })
         })
     }
 
@@ -97,8 +122,16 @@ impl Hosts {
     }
 
     async fn enabled() -> Self {
+        Self::using(tpm_device(7)).await
+    }
+
+    async fn using(device: UnsealDevice) -> Self {
         let hosts = Self::new().await;
-        hosts.cluster.sign(&hosts.shares[..3], tpm(7)).await.unwrap();
+        hosts
+            .cluster
+            .sign(&hosts.shares[..3], CustodianIntent::EnableAutoUnseal(device))
+            .await
+            .unwrap();
         hosts.work().await;
         assert_eq!(hosts.files(), [true; 3]);
         hosts
@@ -172,10 +205,20 @@ impl Hosts {
         pcr: u8,
         allow_failing_nodes: bool,
     ) -> Result<v1::VoteAutoUnsealAnswer, tonic::Status> {
+        self.vote_for(share, &tpm_device(pcr), allow_failing_nodes).await
+    }
+
+    async fn vote_for(
+        &self,
+        share: usize,
+        device: &UnsealDevice,
+        allow_failing_nodes: bool,
+    ) -> Result<v1::VoteAutoUnsealAnswer, tonic::Status> {
+        let intent = CustodianIntent::EnableAutoUnseal(device.clone());
         let nobody = TestCaller::nobody(&self.cluster.nodes[0]);
         self.cluster.clock.advance_ms(1);
-        let proof = Some(nobody.signed(&self.shares[share], Some(tpm(pcr))).await?);
-        let device = Some(render_device(&tpm_device(pcr)));
+        let proof = Some(nobody.signed(&self.shares[share], Some(intent)).await?);
+        let device = Some(render_device(device));
         let request = v1::VoteAutoUnsealRequest { proof, device, allow_failing_nodes };
         let answer = nobody.vote_auto_unseal(request).await;
         settle().await;
