@@ -56,6 +56,7 @@ pub fn run(args: &ServerArgs, build: Build) -> Result<u8, ExitError> {
         super::preflight::warn_of_missing_unseal_files(&config);
         NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
         crate::audit::sinks::check(&config)?;
+        crate::auto_unseal::remote::check_settings(&config.auto_unseal)?;
         OffsiteSettings::of(&config.offsite)?.map(|it| it.check_files()).transpose()?;
         // A failed write does not matter: the exit code carries the result too.
         let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());

@@ -138,6 +138,9 @@ impl Reloader<'_> {
         if let Some(settings) = offsite.as_ref().filter(|_| new.offsite != old.offsite) {
             settings.check_files()?;
         }
+        if new.auto_unseal != old.auto_unseal {
+            crate::auto_unseal::remote::check_settings(&new.auto_unseal)?;
+        }
         self.listeners.reload(&old, &new)?;
 
         // Nothing can fail from here on.

@@ -24,11 +24,13 @@ pub use audit::{audit_exports, audit_files};
 pub use backups::{backups, ledgers};
 pub use certificates::certificates;
 pub use ciphertexts::{envelopes, saved_values, streams};
-pub use connections::{connection_prefaces, peer_messages, sigv4, ttlv, vault_responses};
+pub use connections::{
+    connection_prefaces, peer_messages, sigv4, ttlv, unseal_responses, vault_responses,
+};
 pub use node_files::{identity_files, log_segments, old_records, records, snapshots};
 pub use requests::{aws_kms, console, grpc, json, key_protect, kmip, transit};
 pub use secrets::{key_files, key_search, private_keys, shares, tokens};
-pub use text::{bundles, configuration, receipts, text};
+pub use text::{bundles, cluster_files, configuration, host_bundles, receipts, text};
 
 /// Defines the `main` of a target's program.
 #[macro_export]
