@@ -89,6 +89,7 @@ class Pod:
         self.number = int(self.labels.get("apps.kubernetes.io/pod-index") or next(JOB_NUMBERS))
         self.directory, self.group = WORK / pod["metadata"]["uid"], self.spec["securityContext"]["fsGroup"]
         self.volumes, self.projected, self.processes, self.started_at = {}, {}, {}, {}
+        self.tokens = {}
         self.directory.mkdir()
         link = WORK / self.labels.get("job-name", self.name)
         link.unlink(missing_ok=True)
@@ -99,7 +100,7 @@ class Pod:
         """Creates or refreshes the volumes. Returns whether the pod has all of them."""
         for volume in self.spec["volumes"]:
             name, directory = volume["name"], self.directory / volume["name"]
-            if source := volume.get("secret") or volume.get("configMap"):
+            if source := volume.get("secret") or volume.get("configMap") or volume.get("projected"):
                 files = self.files(volume, source, found)
                 if files is not None and files != self.projected.get(name):
                     project(files, directory, source["defaultMode"], self.group)
@@ -115,11 +116,23 @@ class Pod:
                 self.volumes[name] = directory
         return len(self.volumes) == len(self.spec["volumes"])
 
-    @staticmethod
-    def files(volume, source, found):
+    def token(self, source):
+        """Returns a token of the pod's service account. No test runs long enough to need a second one."""
+        if source["audience"] not in self.tokens:
+            spec = {"audiences": [source["audience"]], "expirationSeconds": source["expirationSeconds"]}
+            path = f"{API}/serviceaccounts/{self.spec['serviceAccountName']}/token"
+            self.tokens[source["audience"]] = json.loads(SERVER.send("POST", path, {"spec": spec})[1])["status"]
+        return self.tokens[source["audience"]]["token"].encode()
+
+    def files(self, volume, source, found):
+        if "projected" in volume:
+            parts = [self.files(part, *part.values(), found) for part in source["sources"]]
+            return None if None in parts else {name: data for part in parts for name, data in part.items()}
+        if "serviceAccountToken" in volume:
+            return {source["path"]: self.token(source)}
         if "configMap" in volume:
             return {name: text.encode() for name, text in found["configmaps"][source["name"]]["data"].items()}
-        if not (secret := found["secrets"].get(source["secretName"])):
+        if not (secret := found["secrets"].get(source.get("secretName") or source["name"])):
             return {} if source.get("optional") else None
         files = {name: base64.b64decode(data) for name, data in secret["data"].items()}
         return {it["path"]: files[it["key"]] for it in source["items"]} if "items" in source else files

@@ -19,6 +19,7 @@ EVERYTHING = {
     "metrics": {"podMonitor": {"enabled": True, "interval": "15s"}, "prometheusRule": {"enabled": True}},
     "networkPolicy": {"enabled": True, "apiFrom": [{"namespaceSelector": {}}], "metricsFrom": [{"podSelector": {}}]},
     "serviceAccount": {"create": True},
+    "autoUnseal": {"endpoint": "https://bao:8200", "caSecret": "bao", "tokenAudience": "bao", "role": "conclave"},
     "runAsUser": 1_000_660_000,
     "resources": LIMITED,
     "helperResources": LIMITED,
@@ -34,6 +35,7 @@ MOUNTED = {"enabled": True, "backup": "/from/data/a", "volumes": [{"name": "data
 CASES = [
     ("requests", {}, 2),
     ("requests", {"runAsUser": "auto", "antiAffinity": "preferred", "backups": {"enabled": False}}, 1),
+    ("requests", {"autoUnseal": {"endpoint": "https://bao:8200", "clientCertSecret": "bao"}}, 2),
     ("requests", {"restore": SENT}, 1),
     ("requests", {"restore": {"enabled": True, "recoverQuorum": True, "pod": 3}}, 1),
     ("limits", EVERYTHING, 2),

@@ -9,6 +9,9 @@ import yaml
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "deploy/helm/conclave"
+# The same name as the release, but in another namespace.
+SERVICE = {"endpoint": "https://conclave.other.svc:7400"}
+AWS_LOGIN = {"tokenAudience": "sts.amazonaws.com", "role": "arn:aws:iam::111122223333:role/conclave"}
 
 
 @pytest.fixture
@@ -114,3 +117,59 @@ def test_sites_are_recorded_only_if_the_scheduler_must_keep_them_apart(helm):
         rules = found["StatefulSet"]["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"]
         [term] = rules["requiredDuringSchedulingIgnoredDuringExecution"]
         assert term["topologyKey"] == (key or "kubernetes.io/hostname")
+
+
+def test_a_plan_needs_the_backup_volume_but_no_job(helm):
+    found = by_kind(helm({"backups": {"scheduleJob": False}}))
+    claims = [it["metadata"]["name"] for it in found["StatefulSet"]["spec"]["volumeClaimTemplates"]]
+    assert "Job" not in found and "backups" in claims
+    # `helm upgrade --reuse-values` provides no value that the installed chart lacks.
+    assert "Job" in by_kind(helm({"backups": {"scheduleJob": None}, "autoUnseal": None}))
+
+
+@pytest.mark.parametrize(
+    "source, settings",
+    [
+        ({"credentialsSecret": "bao", "caSecret": "bao"}, {"CREDENTIALS_FILE", "CA"}),
+        ({"clientCertSecret": "bao", "loginMount": "tls"}, {"CLIENT_CERT", "CLIENT_KEY", "LOGIN_MOUNT"}),
+        (AWS_LOGIN | {"stsEndpoint": "https://sts.example.org"}, {"IDENTITY_TOKEN_FILE", "ROLE", "STS_ENDPOINT"}),
+    ],
+)
+def test_only_the_node_gets_the_credentials_for_auto_unseal(helm, site, source, settings):
+    found = by_kind(helm({"autoUnseal": SERVICE | source, "serviceAccount": {"create": True}}))
+    pod = found["StatefulSet"]["spec"]["template"]["spec"]
+    node, *others = pod["containers"] + pod["initContainers"]
+    assert "unseal" not in json.dumps([others, found["Job"]]).lower() and not pod["automountServiceAccountToken"]
+
+    variables = {it["name"]: it["value"] for it in node["env"] if "AUTO_UNSEAL" in it["name"]}
+    assert {name.split("__")[-1] for name in variables} == {"ENDPOINT", *settings}
+    [mount] = [it["mountPath"] for it in node["volumeMounts"] if it["name"] == "auto-unseal"]
+    [sources] = [it["projected"]["sources"] for it in pod["volumes"] if it["name"] == "auto-unseal"]
+    tokens = [it["serviceAccountToken"] for it in sources if "secret" not in it]
+    files = tokens + [item for it in sources if "secret" in it for item in it["secret"]["items"]]
+    assert {f"{mount}/{it['path']}" for it in files} == {it for it in variables.values() if it.startswith("/")}
+    assert all(token["audience"] == source["tokenAudience"] for token in tokens)
+
+    site.configure()
+    for name, target in ("ca.crt", "ca.pem"), ("tls.crt", "operator.pem"), ("tls.key", "operator.key"):
+        (site.directory / name).symlink_to(f"pki/{target}")
+    site.environment |= {name: value.replace(mount, str(site.directory)) for name, value in variables.items()}
+    site.run("server", "--config", "1.toml", "--check-config")
+
+
+def test_auto_unseal_that_cannot_work_is_refused(helm):
+    secret = {"credentialsSecret": "bao"}
+    for values, message in [
+        (secret, "endpoint is empty"),
+        (secret | {"endpoint": "http://bao:8200"}, "endpoint"),
+        (secret | {"endpoint": "https://conclave.kms.svc:7400"}, "cannot unseal itself"),
+        (secret | {"endpoint": "https://conclave-2.conclave-nodes:7400"}, "cannot unseal itself"),
+        (SERVICE, "exactly one"),
+        (SERVICE | secret | {"clientCertSecret": "bao"}, "exactly one"),
+        (SERVICE | secret | {"role": "conclave"}, "needs no login"),
+        (SERVICE | {"tokenAudience": "bao"}, "needs autoUnseal.role"),
+        (SERVICE | {"tokenAudience": "bao", "role": "conclave"}, "serviceAccount.create"),
+        (SERVICE | AWS_LOGIN, "needs autoUnseal.stsEndpoint"),
+    ]:
+        refused = helm({"autoUnseal": values}, check=False)
+        assert refused.returncode != 0 and message in refused.stderr, values

@@ -37,9 +37,12 @@ data:
   # Default: the cluster's default class.
   storageClass: ""
 
-# Each node writes backups to a volume of its own. A Job sets the schedule once its Secret exists.
+# Each node writes backups to a volume of its own.
 backups:
   enabled: true
+  # A Job sets the schedule from `every` and `keep`, once its Secret exists. Turn the Job off if you initialize with a
+  # plan, which has its own schedule.
+  scheduleJob: true
   # From 1m to 365d.
   every: 6h
   keep: 28
@@ -47,6 +50,28 @@ backups:
   storageClass: ""
   # The Secret with the key `token`: a token of an Operator. Default: RELEASE-operator.
   tokenSecret: ""
+
+# How the nodes reach a transit engine or AWS KMS. They use it only once custodians have chosen it, in a plan or a vote.
+autoUnseal:
+  # The only service that gets the credentials, such as https://bao.example.org:8200 or https://kms.REGION.amazonaws.com.
+  endpoint: ""
+  # A Secret with the service's CA certificate under the key ca.crt. Default: the public CAs.
+  caSecret: ""
+
+  # Set exactly one of the next three.
+  # A Secret whose key `credentials` holds a transit token, or aws_access_key_id and aws_secret_access_key.
+  credentialsSecret: ""
+  # For transit: a Secret of the type kubernetes.io/tls with a client certificate.
+  clientCertSecret: ""
+  # Log in with a token of the service account that is valid only for this audience, such as sts.amazonaws.com.
+  tokenAudience: ""
+
+  # The login role of transit, or the ARN of an AWS role. Required with tokenAudience.
+  role: ""
+  # For transit: the path of the login method, such as kubernetes. Default: jwt, or cert for a client certificate.
+  loginMount: ""
+  # For AWS with tokenAudience: https://sts.REGION.amazonaws.com.
+  stsEndpoint: ""
 
 # While a restore is enabled, the release has the Job RELEASE-restore instead of nodes.
 restore:
@@ -93,7 +118,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Admits only nodes to the peer port. Outgoing connections are not restricted.
+# Admits only nodes to the peer port. Outgoing connections, such as those for auto-unseal, are not restricted.
 networkPolicy:
   enabled: false
   # Who else may reach the API and KMIP ports, as in the `from` of a NetworkPolicy. Default: anyone.
@@ -101,7 +126,7 @@ networkPolicy:
   # Who may reach the metrics port. Default: anyone.
   metricsFrom: []
 
-# No pod gets the account's token.
+# No pod gets a token for the Kubernetes API.
 serviceAccount:
   create: false
   # Default: RELEASE if the chart creates the account, otherwise the namespace's default account.

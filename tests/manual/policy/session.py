@@ -16,7 +16,7 @@ from .special_cases import SpecialCase
 
 # The exit code of a command that waits for approval.
 WAITING = 4
-OWN_POLICY = re.compile(r"policy (set|remove) cluster|\bdev .*--policy|setup example")
+OWN_POLICY = re.compile(r"policy (set|remove) cluster|\bdev .*--policy|setup example|init --plan")
 
 
 class PolicySession(Session):

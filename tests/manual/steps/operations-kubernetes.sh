@@ -218,3 +218,73 @@ check-recovered() {
     unseal-restored Disabled
     conclave key show latest
 }
+
+# Plays "Install" up to the chart, and writes the cluster file as the page describes it.
+prepare-plan() {
+    local name
+    prepare-cluster
+    conclave pki cluster --dir pki --cluster conclave --operator alice \
+        --shared-name conclave.kms.svc,localhost conclave-{1,2,3}.conclave-nodes.kms.svc
+    kubectl create namespace kms
+    kubectl -n kms create secret generic conclave-tls --from-file=pki/{ca.pem,node-{1,2,3}.{pem,key}}
+
+    conclave setup example | sed -e '/^\[\[host\]\]/,/^$/d' -e '/^\[settings/,$d' -e 's/"example"/"conclave"/' \
+        -e 's|^to = .*|to = "/var/backups/conclave/scheduled"|' >cluster.toml
+    for name in ann bob mona olga audrey; do
+        age-keygen -o $name.key
+        sed -i "s/AGE-PUBLIC-KEY-OF-$name/$(age-keygen -y $name.key)/" cluster.toml
+    done
+    start-openbao
+}
+
+# OpenBao listens on the pods' bridge, and accepts the API server's tokens for one account and audience.
+start-openbao() {
+    local PATH=$PATH:/run/manual/clone/target/ci-tools/venv/bin
+    conclave pki init --dir bao --cluster bao
+    conclave pki issue --dir bao --node 1 --host bao.example.org
+    cp bao/ca.pem bao-ca.pem
+    echo '192.0.2.254 bao.example.org' >>/tmp/pods/hosts
+    jq -n '{listener: {tcp: {address: "192.0.2.254:8200", tls_cert_file: "bao/node-1.pem", tls_key_file: "bao/node-1.key"}}}' \
+        >bao/config.json
+    in-background 'Root Token' 'bao server -dev -dev-no-store-token -dev-root-token-id=root -config=bao/config.json'
+
+    local -x BAO_ADDR=http://127.0.0.1:8200 BAO_TOKEN=root
+    bao secrets enable transit
+    bao write -f transit/keys/conclave
+    printf 'path "transit/%s/conclave" { capabilities = ["update"] }\n' encrypt decrypt | bao policy write unseal -
+    bao auth enable jwt
+    openssl pkey -in /tmp/kubernetes/server.key -pubout |
+        bao write auth/jwt/config jwt_validation_pubkeys=- jwt_supported_algs=RS256,ES256
+    bao write auth/jwt/role/conclave role_type=jwt user_claim=sub token_policies=unseal \
+        bound_audiences=bao.example.org bound_subject=system:serviceaccount:kms:conclave
+}
+
+_are-new-and-ready() {
+    kubectl -n kms get pods -o json | jq -e --arg old "$1" \
+        '[.items[] | select(.metadata.uid | inside($old) | not) | .status.conditions[]? | select(.type == "Ready") | .status]
+        == ["True", "True", "True"]'
+}
+
+# The plan alone brings backups and auto-unseal: all pods are replaced at once, and serve without a share.
+check-planned-cluster() {
+    local name old
+    for name in ann bob mona; do
+        conclave operator unseal --plan handover/$name/cluster.toml --share-file handover/$name/share.age \
+            --identity $name.key --token-out $name.token --yes
+    done
+    export CONCLAVE_TOKEN_FILE=mona.token
+    wait-for conclave key create orders
+    echo 'attack at dawn' | conclave encrypt orders --out cipher
+    wait-for kubectl -n kms exec conclave-2 -- conclave operator snapshot verify /var/backups/conclave/scheduled
+    [ -z "$(kubectl -n kms get jobs -o name)" ]
+    wait-for _have-stored-keys
+
+    old=$(kubectl -n kms get pods -o 'jsonpath={.items[*].metadata.uid}')
+    kubectl -n kms delete pod conclave-{1,2,3}
+    wait-for _are-new-and-ready "$old"
+    conclave decrypt cipher | grep -x 'attack at dawn'
+}
+
+_have-stored-keys() {
+    conclave operator status auto-unseal -o json | jq -e '[.nodes[].state] == ["ready", "ready", "ready"]'
+}

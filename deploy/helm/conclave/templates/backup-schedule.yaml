@@ -39,7 +39,7 @@ spec:
         defaultMode: 0440
 {{- end }}
 
-{{- if and (include "conclave.enabled" .) .Values.backups.enabled (not (.Values.restore).enabled) }}
+{{- if and (include "conclave.enabled" .) .Values.backups.enabled (ne (toString .Values.backups.scheduleJob) "false") (not (.Values.restore).enabled) }}
 {{- $pod := include "conclave.backupSchedulePod" . }}
 # The schedule is part of the cluster's state, and the nodes write and delete the backups. This Job only sets it. A
 # Job cannot be changed, so its name follows its contents.

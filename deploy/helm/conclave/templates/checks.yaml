@@ -14,6 +14,8 @@
   {{- fail (printf "extraConfig has the section %s, which the chart writes; remove it" (trim .)) }}
 {{- end }}
 
+{{- include "conclave.checkAutoUnseal" . }}
+
 {{- if and (.Values.sites).topologyKey (ne .Values.antiAffinity "required") }}
   {{- fail "sites.topologyKey needs antiAffinity=required, because two nodes could otherwise share a site" }}
 {{- end }}

@@ -88,6 +88,9 @@ spec:
           {{- include "conclave.container" . | nindent 10 }}
           args: [server, --config, {{ $config }}]
           env: {{- include "conclave.env" . | nindent 12 }}
+            {{- if (.Values.autoUnseal).endpoint }}
+            {{- include "conclave.autoUnsealEnv" .Values.autoUnseal | trim | nindent 12 }}
+            {{- end }}
           ports:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}
@@ -119,6 +122,9 @@ spec:
             - {name: config, mountPath: /etc/conclave/config, readOnly: true}
             - {name: join, mountPath: /etc/conclave/join, readOnly: true}
             - {name: own-tls, mountPath: /etc/conclave/tls, readOnly: true}
+            {{- if (.Values.autoUnseal).endpoint }}
+            - {name: auto-unseal, mountPath: /etc/conclave/unseal, readOnly: true}
+            {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
@@ -143,6 +149,9 @@ spec:
             defaultMode: 0440
         - name: own-tls
           emptyDir: {medium: Memory, sizeLimit: 8Mi}
+        {{- if (.Values.autoUnseal).endpoint }}
+        {{- include "conclave.autoUnsealVolume" .Values.autoUnseal | nindent 8 }}
+        {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
