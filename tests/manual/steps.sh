@@ -62,6 +62,14 @@ create-olga() {
     conclave token create olga --ttl 90d --token-out olga.token
 }
 
+# approve-open-requests: has Ann of `hosts set-up` approve every open request.
+approve-open-requests() {
+    local id
+    for id in $(conclave --token-file ann.token approval list --state open -o json | jq -r '.requests[].id'); do
+        conclave --token-file ann.token approval approve "$id" --yes
+    done
+}
+
 # kill-node ID: kills a node with SIGKILL.
 kill-node() {
     if [ -d conclave-dev ]; then

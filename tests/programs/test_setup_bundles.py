@@ -74,6 +74,34 @@ def test_only_its_holders_can_use_the_ca_key(cluster):
     cluster.execute("openssl", "verify", "-CAfile", "pki/ca.pem", "pki/app.pem")
 
 
+def test_a_wrong_key_for_the_only_holder_does_not_lose_the_ca_key(cluster):
+    key, kept = cluster.directory / "pki/ca.key.age", cluster.directory / "pki/old/ca.key.age"
+    correct = cluster.file.read_text().replace('["ann", "bob"]', '["ann"]')
+    cluster.file.write_text(correct)
+    cluster.bundle("--identity", "/dev/stdin", input=(cluster.directory / "ann.key").read_text())
+    assert not kept.exists(), "a former holder could decrypt a needless copy"
+
+    cluster.file.write_text(correct.replace(cluster.recipients["ann"], cluster.create_key("other")))
+    assert "kept as pki/old/ca.key.age" in cluster.bundle(*AS_HOLDER).stderr
+
+    shutil.copy(kept, key)
+    cluster.file.write_text(correct)
+    cluster.bundle("--renew", *AS_HOLDER)
+    assert "PRIVATE KEY" in cluster.execute("age", "-d", "-i", "ann.key", key).stdout
+
+
+def test_a_new_file_system_is_not_a_members_data(cluster):
+    bundle = cluster.bundle_file(1)
+    bundle.write_text(json.dumps(bundle_of(cluster, 1) | {"is_cluster_formed": True}))
+    data = cluster.root(1) / "var/lib/conclave/data"
+    (data / "lost+found").mkdir(parents=True)
+    data.chmod(0o700)
+    assert install_file(cluster, bundle)["action"] == "needs_join_token"
+
+    (data / "restored").touch()
+    assert install_file(cluster, bundle)["action"] == "none"
+
+
 def test_a_repeated_run_changes_nothing_and_a_setting_needs_no_ca_key(cluster):
     pki = cluster.directory / "pki"
     (pki / "ca.key.age").unlink()
@@ -204,7 +232,7 @@ def test_a_killed_command_can_be_repeated(cluster, killed):
 
 
 def follow(cluster: PlannedCluster, output: str, node: int) -> None:
-    """Runs the suggested commands as the Operator, and those that they suggest. Others approve the requests."""
+    """Runs the suggested commands as the Operator, and those that they suggest. Ann approves the requests."""
     for line in output.splitlines():
         if line.startswith(f"next: ssh root@{cluster.ip(node)} "):
             cluster.install(node)
@@ -217,11 +245,8 @@ def follow(cluster: PlannedCluster, output: str, node: int) -> None:
 
 
 def approve_all(cluster: PlannedCluster) -> None:
-    for name in "ann", "bob":
-        for request in cluster.json("approval", "list", person=name)["requests"]:
-            if request["state"] == "open":
-                done = cluster.run("approval", "approve", request["id"], "--yes", person=name, code=None)
-                assert done.returncode in (0, 4), done
+    for request in cluster.json("approval", "list", "--state", "open", person="ann")["requests"]:
+        cluster.run("approval", "approve", request["id"], "--yes", person="ann")
 
 
 def wait_for_voters(cluster: PlannedCluster) -> list[dict]:
