@@ -131,7 +131,7 @@ def test_a_plan_needs_the_backup_volume_but_no_job(helm):
     "source, settings",
     [
         ({"credentialsSecret": "bao", "caSecret": "bao"}, {"CREDENTIALS_FILE", "CA"}),
-        ({"clientCertSecret": "bao", "loginMount": "tls"}, {"CLIENT_CERT", "CLIENT_KEY", "LOGIN_MOUNT"}),
+        ({"clientCertSecret": "bao", "loginMount": "team/tls/"}, {"CLIENT_CERT", "CLIENT_KEY", "LOGIN_MOUNT"}),
         (AWS_LOGIN | {"stsEndpoint": "https://sts.example.org"}, {"IDENTITY_TOKEN_FILE", "ROLE", "STS_ENDPOINT"}),
     ],
 )
@@ -158,7 +158,8 @@ def test_only_the_node_gets_the_credentials_for_auto_unseal(helm, site, source, 
 
 
 def test_auto_unseal_that_cannot_work_is_refused(helm):
-    secret = {"credentialsSecret": "bao"}
+    secret, certificate = {"credentialsSecret": "bao"}, {"clientCertSecret": "bao"}
+    aws = {"endpoint": "https://kms.eu-west-1.amazonaws.com"}
     for values, message in [
         (secret, "endpoint is empty"),
         (secret | {"endpoint": "http://bao:8200"}, "endpoint"),
@@ -170,6 +171,11 @@ def test_auto_unseal_that_cannot_work_is_refused(helm):
         (SERVICE | {"tokenAudience": "bao"}, "needs autoUnseal.role"),
         (SERVICE | {"tokenAudience": "bao", "role": "conclave"}, "serviceAccount.create"),
         (SERVICE | AWS_LOGIN, "needs autoUnseal.stsEndpoint"),
+        (aws | {"tokenAudience": "sts", "role": "conclave"}, "needs autoUnseal.stsEndpoint"),
+        (aws | certificate, "takes no client certificate"),
+        (SERVICE | certificate | {"role": AWS_LOGIN["role"]}, "takes no client certificate"),
+        (certificate | {"endpoint": "http://127.0.0.1:8200"}, "requires TLS"),
+        *((SERVICE | certificate | {"loginMount": path}, "path of a mount") for path in ("a b", "a/../b", "/")),
     ]:
         refused = helm({"autoUnseal": values}, check=False)
         assert refused.returncode != 0 and message in refused.stderr, values

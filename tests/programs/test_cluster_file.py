@@ -146,6 +146,8 @@ MISTAKES = [
     ('recipient = "{olga}"', 'recipient = "olga" #!', "age-keygen"),
     ("[settings.offsite]\nbucket", "[settings.offsite] #!\n# bucket", "set all of"),
     ("[settings.auto_unseal]", '[settings.auto_unseal]\nidentity_token_file = "/token" #!', "exactly one"),
+    ("[settings.api]", '[settings.kmip]\nlisten = "0.0.0.0:7402" #!\n[settings.api]', "also used by local_port"),
+    ("[settings.api]", '[settings.kmip]\nlisten = "0.0.0.0:7400" #!\n[settings.api]', "also used by api_port"),
 ]
 
 
@@ -178,8 +180,22 @@ def test_each_device_needs_its_settings_on_the_hosts(author):
         assert last.split()[0] in author.refused(text)
         assert name in author.check(text + last)["plan"]["auto_unseal"].values()
 
-    tpm = author.check(f'{author.plain}[auto_unseal]\ndevice = "tpm"\npcrs = [7, 11]')["plan"]["auto_unseal"]
-    assert tpm == {"kind": "tpm", "pcrs": [7, 11]}
+    for line, pcrs in ("pcrs = [7, 11]", [7, 11]), ("", [7]):
+        tpm = author.check(f'{author.plain}[auto_unseal]\ndevice = "tpm"\n{line}')["plan"]["auto_unseal"]
+        assert tpm == {"kind": "tpm", "pcrs": pcrs}
+    assert "at least one PCR" in author.refused(f'{author.plain}[auto_unseal]\ndevice = "tpm"\npcrs = []')
+
+
+def test_nodes_on_one_machine_need_their_own_kmip_addresses(author):
+    text = author.plain + '[settings.kmip]\nlisten = "0.0.0.0:5696" #!\n'
+    assert author.check(text)["warnings"] == []
+
+    text = re.sub(r"kms-(\d)\.example\.org", r"127.0.0.\1", text)
+    error = author.refused(text)
+    assert "also used by kmip.listen of node 1" in error and reported_lines(error) == lines_with("#!", text), error
+
+    text = re.sub(r"(?m)^id = (\d)", r'settings.kmip.listen = "127.0.0.\1:5696"\n\g<0>', text)
+    assert author.check(text)["warnings"] == []
 
 
 def test_a_secret_is_refused_and_not_shown(author):

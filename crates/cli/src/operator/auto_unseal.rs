@@ -8,7 +8,7 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
 use crate::offline::OfflineRunner;
-use crate::status::auto_unseal::{self, device_of, wire_device};
+use crate::status::auto_unseal::{self, DEFAULT_KEY, DEFAULT_PCRS, device_of, wire_device};
 use crate::status::custodians::Roster;
 use clap::{ArgGroup, Args, Subcommand};
 use conclave_client::v1::submit_proof_request::Intent;
@@ -58,7 +58,7 @@ pub struct EnableArgs {
         long,
         value_name = "PCR[,…]",
         value_delimiter = ',',
-        default_value = "7",
+        default_values_t = DEFAULT_PCRS,
         conflicts_with_all = ["pkcs11", "transit", "aws_kms"]
     )]
     pcrs: Vec<u8>,
@@ -79,7 +79,7 @@ pub struct EnableArgs {
     #[arg(long, value_name = "URL", conflicts_with_all = ["tpm", "pkcs11", "transit"])]
     aws_endpoint: Option<String>,
     /// Label of the AES or RSA key on the token, or name of the transit key
-    #[arg(long, value_name = "LABEL", default_value = "conclave", conflicts_with_all = ["tpm", "aws_kms"])]
+    #[arg(long, value_name = "LABEL", default_value = DEFAULT_KEY, conflicts_with_all = ["tpm", "aws_kms"])]
     key_label: String,
     /// Change to another device even if some nodes are down or cannot use it. Those nodes lose the keys
     /// that they stored for auto-unseal

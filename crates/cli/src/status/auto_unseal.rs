@@ -1,9 +1,14 @@
-//! Formats the auto-unseal setting as text and as JSON.
+//! The auto-unseal setting: its defaults, and its forms in the API, as text and as JSON.
 
 use crate::io::value_formats::time_json;
 use conclave_client::v1;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use serde_json::{Value, json};
+
+/// The key on a token or in a transit engine, unless a vote or a cluster file names another.
+pub(crate) const DEFAULT_KEY: &str = "conclave";
+/// The TPM register with the Secure Boot state.
+pub(crate) const DEFAULT_PCRS: [u8; 1] = [7];
 
 /// Converts a device from its form in the API.
 pub(crate) fn device_of(device: &v1::UnsealDevice) -> UnsealDevice {

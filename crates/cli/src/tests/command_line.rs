@@ -50,6 +50,7 @@ fn help_names_what_exists_and_nothing_else() {
             "audit",
             "erasure",
             "notify",
+            "setup",
             "pki",
             "migrate",
             "completions",

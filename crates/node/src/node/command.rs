@@ -1,7 +1,6 @@
 //! The `conclave server` command, which runs a node.
 
 use crate::exit_error::ExitError;
-use crate::offsite::settings::OffsiteSettings;
 use crate::process::clock_and_entropy::SystemClock;
 use crate::process::{hardening, logging};
 use crate::tls::NodeTls;
@@ -56,8 +55,7 @@ pub fn run(args: &ServerArgs, build: Build) -> Result<u8, ExitError> {
         super::preflight::warn_of_missing_unseal_files(&config);
         NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
         crate::audit::sinks::check(&config)?;
-        crate::auto_unseal::remote::check_settings(&config.auto_unseal)?;
-        OffsiteSettings::of(&config.offsite)?.map(|it| it.check_files()).transpose()?;
+        crate::config_check::on_this_host(&config, None)?;
         // A failed write does not matter: the exit code carries the result too.
         let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());
         return Ok(exit::DONE);

@@ -134,13 +134,7 @@ impl Reloader<'_> {
         let (new, mut changes) = self.files.read_file()?;
         let tls_files = self.files.tls.read_again(&new, &SystemClock)?;
         let offsite = OffsiteSettings::of(&new.offsite)?;
-        // A problem with an unchanged bucket has its alarm, and must not hold up the renewal of a certificate.
-        if let Some(settings) = offsite.as_ref().filter(|_| new.offsite != old.offsite) {
-            settings.check_files()?;
-        }
-        if new.auto_unseal != old.auto_unseal {
-            crate::auto_unseal::remote::check_settings(&new.auto_unseal)?;
-        }
+        crate::config_check::on_this_host(&new, Some(&*old))?;
         self.listeners.reload(&old, &new)?;
 
         // Nothing can fail from here on.

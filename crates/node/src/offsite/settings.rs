@@ -6,7 +6,6 @@ use crate::exit_error::ExitError;
 use conclave_config::OffsiteConfig;
 use conclave_crypto::seal::backup_encryption;
 use conclave_crypto::seal::share_encryption::{self, ShareEncryptionError};
-use conclave_service::config::ReloadError;
 use conclave_service::offsite::bucket::{ObjectStore, StoreError};
 use conclave_service::offsite::{UploadHost, UploadSettings};
 use std::fmt::Display;
@@ -58,12 +57,14 @@ impl OffsiteSettings {
         }
     }
 
-    /// Describes what is wrong with the section, apart from its files, which may be on another host.
-    pub fn problem(config: &OffsiteConfig) -> Option<String> {
-        if let Err(error) = Self::of(config) {
-            return Some(ReloadError::from(error).problem);
-        }
+    /// Checks the section, apart from its files, which may be on another host.
+    pub fn check_values(config: &OffsiteConfig) -> Result<(), ExitError> {
+        Self::of(config)?;
+        Self::location_problem(config)
+            .map_or(Ok(()), |problem| Err(ExitError::usage(problem, CORRECT_SETTINGS)))
+    }
 
+    fn location_problem(config: &OffsiteConfig) -> Option<String> {
         let OffsiteConfig { bucket, endpoint, region, url_style, credentials_file, ca, .. } =
             config.clone();
         let bucket = BucketSettings {
@@ -80,9 +81,10 @@ impl OffsiteSettings {
         })
     }
 
-    /// Checks the rest of the settings, and reads their files. Sends nothing.
-    pub fn check_files(&self) -> Result<(), ExitError> {
-        self.host.open_bucket().map(drop).map_err(invalid)
+    /// Reads the files that the section names. Sends nothing.
+    pub fn check_files(config: &OffsiteConfig) -> Result<(), ExitError> {
+        let Some(settings) = Self::of(config)? else { return Ok(()) };
+        settings.host.open_bucket().map(drop).map_err(invalid)
     }
 }
 

@@ -62,11 +62,30 @@ files current, and the node reads them at each use.
     {{- fail "autoUnseal.endpoint is this release, and a sealed cluster cannot unseal itself; name another service" }}
   {{- end }}
 
+  {{- $awsHost := `(?i)^https://([^/]+\.)?kms(-fips)?\.[a-z0-9-]+\.((vpce\.)?amazonaws\.com(\.cn)?|api\.aws)\.?([:/]|$)` }}
+  {{- $isAws := or (hasPrefix "arn:" ($unseal.role | default "")) (regexMatch $awsHost $unseal.endpoint) }}
+  {{- if $unseal.clientCertSecret }}
+    {{- if $isAws }}
+      {{- fail "AWS KMS takes no client certificate; replace autoUnseal.clientCertSecret with credentialsSecret or tokenAudience" }}
+    {{- end }}
+    {{- if hasPrefix "http:" $unseal.endpoint }}
+      {{- fail "autoUnseal.clientCertSecret requires TLS; set autoUnseal.endpoint to an https URL" }}
+    {{- end }}
+  {{- end }}
+
+  {{- with $unseal.loginMount }}
+    {{- range trimAll "/" . | splitList "/" }}
+      {{- if or (has . (list "." "..")) (not (regexMatch `^[\w.-]+$` .)) }}
+        {{- fail "autoUnseal.loginMount is not the path of a mount; set it to a path such as kubernetes" }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+
   {{- if $unseal.tokenAudience }}
     {{- if not $unseal.role }}
       {{- fail "autoUnseal.tokenAudience needs autoUnseal.role; set it to the role for which the nodes log in" }}
     {{- end }}
-    {{- if and (hasPrefix "arn:" $unseal.role) (not $unseal.stsEndpoint) }}
+    {{- if and $isAws (not $unseal.stsEndpoint) }}
       {{- fail "an AWS role needs autoUnseal.stsEndpoint; set it to https://sts.REGION.amazonaws.com" }}
     {{- end }}
     {{- if has (include "conclave.serviceAccount" .) (list "" "default") }}

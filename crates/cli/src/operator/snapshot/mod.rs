@@ -43,7 +43,7 @@ pub enum SnapshotSubcommand {
     /// Confirm that the off-site backups have ended on purpose
     ///
     /// This clears the alarm offsite_uploader_missing, and deletes no backup. First remove the offsite section from the
-    /// configuration of every node, and restart those nodes. Requires the Operator role.
+    /// configuration of every node, and reload those nodes. Requires the Operator role.
     EndOffsite,
     /// Restore a backup into the data directory of a new cluster
     ///

@@ -3,13 +3,9 @@
 use super::findings::Findings;
 use super::section::Section;
 use super::{ClusterFile, values};
+use crate::status::auto_unseal::{DEFAULT_KEY, DEFAULT_PCRS};
 use conclave_core::seal::auto_unseal::{UnsealDevice, canonical_address};
 use conclave_formats::values::name::choose_by;
-use std::collections::BTreeSet;
-
-// The defaults of `operator auto-unseal enable`.
-const KEY: &str = "conclave";
-const SECURE_BOOT_PCR: u8 = 7;
 
 type DeviceReader = fn(&mut Section<'_>) -> Option<UnsealDevice>;
 
@@ -79,7 +75,7 @@ fn transit(section: &mut Section<'_>) -> Option<UnsealDevice> {
     let address = section.required("address", values::word);
     let mount = section.optional("mount", values::word);
     let key = section.optional("key", values::word);
-    Some(UnsealDevice::transit(&address?, mount.as_deref(), key.as_deref().unwrap_or(KEY)))
+    Some(UnsealDevice::transit(&address?, mount.as_deref(), key.as_deref().unwrap_or(DEFAULT_KEY)))
 }
 
 fn aws_kms(section: &mut Section<'_>) -> Option<UnsealDevice> {
@@ -89,16 +85,14 @@ fn aws_kms(section: &mut Section<'_>) -> Option<UnsealDevice> {
 }
 
 fn tpm(section: &mut Section<'_>) -> Option<UnsealDevice> {
-    let mut pcrs: BTreeSet<u8> =
-        section.list("pcrs", values::number(0..=u8::MAX)).into_iter().collect();
-    if pcrs.is_empty() {
-        pcrs.insert(SECURE_BOOT_PCR);
-    }
+    let is_given = section.has("pcrs");
+    let given = section.list("pcrs", values::number(0..=u8::MAX));
+    let pcrs = if is_given { given.into_iter().collect() } else { DEFAULT_PCRS.into() };
     Some(UnsealDevice::Tpm { pcrs })
 }
 
 fn pkcs11(section: &mut Section<'_>) -> Option<UnsealDevice> {
     let token = section.required("token", values::text);
-    let key = section.optional("key", values::text).unwrap_or_else(|| KEY.to_owned());
+    let key = section.optional("key", values::text).unwrap_or_else(|| DEFAULT_KEY.to_owned());
     Some(UnsealDevice::Pkcs11 { token: token?, key })
 }

@@ -98,6 +98,7 @@ pub(super) fn check_against_rest(file: &ClusterFile, findings: &Findings) {
     }
 
     check_unique(file, findings);
+    check_kmip_ports(file, findings);
     check_key_holders(file, findings);
 
     // With a shared name, a witness could pose as a node that takes shares.
@@ -146,13 +147,19 @@ fn listeners(section: &mut Section<'_>, name: &str) -> Listeners {
     }
 }
 
+/// Returns the listeners that a `[[host]]` describes, each with its field.
+fn open_ports(file: &ClusterFile, host: &Host) -> Vec<(&'static str, SocketAddr)> {
+    let Listeners { api, peer, local, metrics } = host.listeners;
+    let mut ports = vec![("api_port", api), ("peer_port", peer), ("local_port", local)];
+    ports.extend(file.metrics.then_some(("metrics_port", metrics)));
+    ports
+}
+
 fn check_unique(file: &ClusterFile, findings: &Findings) {
     let mut users = BTreeMap::new();
     for host in &file.hosts {
-        let Listeners { api, peer, local, metrics } = host.listeners;
-        let mut ports = vec![("api_port", api), ("peer_port", peer), ("local_port", local)];
-        ports.extend(file.metrics.then_some(("metrics_port", metrics)));
-        let addresses = ports.into_iter().map(|(key, port)| (key, address(&host.name, port)));
+        let ports = open_ports(file, host).into_iter();
+        let addresses = ports.map(|(key, port)| (key, address(&host.name, port)));
 
         for (key, used) in addresses.chain([("id", format!("the ID {}", host.id))]) {
             // A default port has no line of its own.
@@ -164,6 +171,53 @@ fn check_unique(file: &ClusterFile, findings: &Findings) {
             }
         }
     }
+}
+
+/// Unlike the other listeners, that for KMIP has an IP address of its own, and one line can set it for all hosts.
+fn check_kmip_ports(file: &ClusterFile, findings: &Findings) {
+    for host in &file.hosts {
+        let Some(kmip) = kmip_listener(file, host) else { continue };
+        let shared = "settings.kmip.listen";
+        let own = child(&host.place, shared);
+        let place = if findings.is_written(&own) { own.as_str() } else { shared };
+
+        for other in file.hosts.iter().filter(|other| is_same_machine(host, other)) {
+            let mut ports = open_ports(file, other);
+            if other.id < host.id {
+                ports.extend(kmip_listener(file, other).map(|used| ("kmip.listen", used)));
+            }
+
+            if let Some((key, _)) = ports.iter().find(|(_, used)| overlap(kmip, *used)) {
+                let text = format!(
+                    "kmip.listen of node {}: port {} is also used by {key} of node {}; choose another, in [host.settings.kmip] if nodes share a host",
+                    host.id,
+                    kmip.port(),
+                    other.id
+                );
+                findings.mistake_if_first(place, &text);
+            }
+        }
+    }
+}
+
+/// Returns `None` for an invalid address too, which the node's own check reports.
+fn kmip_listener(file: &ClusterFile, host: &Host) -> Option<SocketAddr> {
+    let mut sources = [&host.settings, &file.settings].into_iter();
+    let value = sources.find_map(|settings| settings.get("kmip")?.get("listen"))?;
+    Address::parse(value.as_str()?).ok()?.to_string().parse().ok()
+}
+
+fn is_same_machine(one: &Host, other: &Host) -> bool {
+    let is_local = |host: &Host| host.name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    one.name == other.name || (is_local(one) && is_local(other))
+}
+
+/// Whether a machine cannot listen on both addresses. The IPv6 wildcard also covers IPv4.
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let covers = |wide: IpAddr, ip: IpAddr| {
+        wide == ip || (wide.is_unspecified() && (wide.is_ipv6() || ip.is_ipv4()))
+    };
+    one.port() == other.port() && (covers(one.ip(), other.ip()) || covers(other.ip(), one.ip()))
 }
 
 fn check_key_holders(file: &ClusterFile, findings: &Findings) {

@@ -1,4 +1,4 @@
-//! The cluster file: hosts, people and settings in TOML, without any secret. `example.toml` explains its fields.
+//! The cluster file: hosts, people and settings in TOML, without any secret. `../cluster.toml` explains its fields.
 //!
 //! Reading continues after a mistake, so that one run reports them all. The rules of the plan are in `conclave-core`,
 //! and those of node settings in `conclave-config`; this module finds the lines to which their problems belong.

@@ -20,6 +20,11 @@ impl<'a> Section<'a> {
         Self { place: String::new(), rest: table, known: Vec::new(), findings }
     }
 
+    /// Whether the field is present and has not been taken yet.
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.rest.contains_key(key)
+    }
+
     /// Returns `None` if the field is absent or invalid.
     pub(super) fn optional<T>(
         &mut self,
@@ -35,7 +40,7 @@ impl<'a> Section<'a> {
         key: &'static str,
         parse: impl Fn(&Value) -> Result<T, String>,
     ) -> Option<T> {
-        if !self.rest.contains_key(key) {
+        if !self.has(key) {
             self.mistake(key, &format!("{} has no {key}; add it", self.header()));
         }
         self.optional(key, parse)

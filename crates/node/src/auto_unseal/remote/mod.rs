@@ -58,18 +58,27 @@ impl RemoteDevices {
     }
 }
 
-/// Checks the endpoints and reads the certificates, for `--check-config`. Sends nothing.
-pub(crate) fn check_settings(config: &AutoUnsealConfig) -> Result<(), ExitError> {
-    let check = |url: &String| {
-        connection::parse_url(url)?;
-        credentials::TlsSettings::read(config).map(drop)
-    };
-    config.endpoint.iter().chain(&config.sts_endpoint).try_for_each(check).map_err(
-        |error: RemoteError| {
+/// Checks the endpoints, without resolving their names.
+pub(crate) fn check_values(config: &AutoUnsealConfig) -> Result<(), ExitError> {
+    for (name, url) in [("endpoint", &config.endpoint), ("sts_endpoint", &config.sts_endpoint)] {
+        if let Some(Err(error)) = url.as_deref().map(connection::parse_url) {
             let DeviceError { problem, next } = error.into();
-            ExitError::usage(problem, next)
-        },
-    )
+            return Err(ExitError::usage(format!("auto_unseal.{name}: {problem}"), next));
+        }
+    }
+    Ok(())
+}
+
+/// Reads the certificates. Sends nothing.
+pub(crate) fn check_files(config: &AutoUnsealConfig) -> Result<(), ExitError> {
+    if config.endpoint.is_none() {
+        return Ok(());
+    }
+
+    credentials::TlsSettings::read(config).map(drop).map_err(|error: RemoteError| {
+        let DeviceError { problem, next } = error.into();
+        ExitError::usage(problem, next)
+    })
 }
 
 /// Reads a response with every parser, and returns whether one of them has recognized it.
