@@ -4,7 +4,7 @@ use super::check::CheckOutcome;
 use super::device::{DeviceClient, ProbeError};
 use super::schedule::CheckSchedule;
 use super::stored_keys::{self, KeyName, StoredKey, StoredKeys};
-use super::{DeviceError, DeviceOutput, UnsealHardware};
+use super::{DeviceError, DeviceOperation, DeviceOutput, UnsealHardware};
 use crate::limits::{CATCH_UP_TIMEOUT, RECORD_TIMEOUT};
 use crate::peer::messages::DeviceTrial;
 use crate::seal::CeremonyCoordinator;
@@ -58,10 +58,61 @@ impl AutoUnsealJob<'_> {
         self.update(None).await.map(drop)
     }
 
+    /// Waits for a quorum, which can take longer than a remote device's token lives.
     async fn catch_up(&self) {
-        while self.node.ctx.barrier(CATCH_UP_TIMEOUT).await.is_err() {
-            sleep(FIRST_RETRY_DELAY).await;
+        let barrier = async {
+            while self.node.ctx.barrier(CATCH_UP_TIMEOUT).await.is_err() {
+                sleep(FIRST_RETRY_DELAY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = barrier => {}
+            never = self.keep_renewing() => match never {},
         }
+    }
+
+    /// Renews the token of a remote device by encrypting random bytes. The stored keys stay encrypted, because the
+    /// cluster may have been sealed.
+    async fn keep_renewing(&self) -> Infallible {
+        let mut schedule = CheckSchedule::default();
+        let mut last_problem = None;
+        // With a quorum, the wait ends before the first renewal.
+        let mut pause = FIRST_RETRY_DELAY;
+
+        loop {
+            sleep(pause).await;
+            pause = MAX_RETRY_DELAY;
+            let Some((device, keyspace)) = self.remote_device().await else { continue };
+
+            let unused = StorageKey::generate(&*self.node.entropy);
+            match self
+                .hardware
+                .call(&device, keyspace, DeviceOperation::Encrypt, unused.expose())
+                .await
+            {
+                Ok(output) => {
+                    schedule.passed(&output);
+                    pause = schedule.pause();
+                    last_problem = None;
+                }
+                Err(DeviceError { problem, next }) => {
+                    if last_problem.as_ref() != Some(&problem) {
+                        tracing::warn!(
+                            next,
+                            "the auto-unseal device fails while the node waits for a quorum: {problem}"
+                        );
+                    }
+                    last_problem = Some(problem);
+                }
+            }
+        }
+    }
+
+    /// Returns the file's device if it is remote. Without a quorum, the local state can be older than the file.
+    async fn remote_device(&self) -> Option<(UnsealDevice, KeyspaceId)> {
+        let stored = StoredKeys::decode(&self.hardware.read().await.ok()??).ok()?;
+        stored.device.is_remote().then_some((stored.device, stored.keyspace))
     }
 
     fn seal(&self) -> Option<SealRecord> {

@@ -38,6 +38,7 @@ struct FakeHardware {
     /// The device fails for this PCR only.
     lacks_pcr: AtomicU8,
     warns: AtomicBool,
+    operations: Mutex<Vec<DeviceOperation>>,
     delay: Duration,
 }
 
@@ -51,6 +52,7 @@ impl UnsealHardware for FakeHardware {
     ) -> BoxFuture<'a, Result<DeviceOutput, DeviceError>> {
         Box::pin(async move {
             tokio::time::sleep(self.delay).await;
+            self.operations.lock().push(operation);
             let lacks_pcr = *device == tpm_device(self.lacks_pcr.load(Ordering::SeqCst));
             if self.is_broken.load(Ordering::SeqCst) || lacks_pcr {
                 return Err(DeviceError::new("broken", "repair it"));

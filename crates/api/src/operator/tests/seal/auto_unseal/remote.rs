@@ -205,6 +205,28 @@ async fn a_short_token_is_renewed_in_time_even_by_a_sealed_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_node_that_waits_for_a_quorum_renews_its_token_and_decrypts_nothing() {
+    for (device, renewals) in [(transit(), 2), (token(), 0)] {
+        let hosts = Hosts::using(device).await;
+        let (node, hardware) = (&hosts.cluster.nodes[2], &hosts.hardware[2]);
+        *hardware.renew_within.lock() = Some(Duration::from_secs(20));
+        hardware.operations.lock().clear();
+        node.restart();
+        node.barriers_open.send_replace(false);
+
+        let scenario = async {
+            assert_eq!(*hardware.operations.lock(), vec![DeviceOperation::Encrypt; renewals]);
+            assert!(node.is_sealed());
+
+            node.barriers_open.send_replace(true);
+            settle().await;
+            assert!(!node.is_sealed());
+        };
+        hosts.with_jobs(scenario).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_vote_needs_the_feature_level_and_a_valid_name() {
     let (cluster, _, shares) = FakeCluster::at_level(REMOTE_DEVICES - 1).opened().await;
     let vote =
