@@ -1,12 +1,14 @@
 //! Global options shared by all commands. A flag takes precedence over its environment variable.
 
 use crate::error::CliError;
+use crate::io::age_file;
 use crate::io::key_file::KeyFile;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
 use crate::io::{choice, confirm};
 use conclave_client::{Client, Error, Reason, RequestId, environment};
 use conclave_formats::text::{InputText, is_dash, is_open_to_others};
+use conclave_formats::values::shell;
 use conclave_key_file::KeyPair;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -278,6 +280,7 @@ impl GlobalArgs {
         }
         if let Some(path) = given(&self.token_file).filter(|_| !self.certificate_overrides_token())
         {
+            check_token_is_decrypted(path)?;
             warn_if_others_may_read(path);
             builder = builder.token_file(path);
         }
@@ -350,6 +353,22 @@ fn parse_request_id(text: &str) -> Result<RequestId, String> {
 /// Returns the path unless it is empty: an empty environment variable counts as unset.
 fn given(path: &Option<PathBuf>) -> Option<&Path> {
     path.as_deref().filter(|path| !path.as_os_str().is_empty())
+}
+
+/// Fails if the token file is missing from a handover folder, which holds the token in encrypted form.
+fn check_token_is_decrypted(path: &Path) -> Result<(), CliError> {
+    let encrypted = path.with_file_name(age_file::TOKEN_FILE);
+    if is_dash(path) || path.exists() || !encrypted.is_file() {
+        return Ok(());
+    }
+
+    let message = format!("the token file {} does not exist", path.display());
+    let next = format!(
+        "decrypt your token with your age key: (umask 077; age -d -i KEY -o {} {})",
+        shell::quoted(&path.to_string_lossy()),
+        shell::last_argument(&encrypted.to_string_lossy())
+    );
+    Err(CliError::Usage(Box::new(Error::new(Reason::LocalFile, message, next))))
 }
 
 fn warn_if_others_may_read(path: &Path) {

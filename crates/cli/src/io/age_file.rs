@@ -9,6 +9,9 @@ use zeroize::Zeroizing;
 
 use crate::error::CliError;
 
+/// The encrypted token in a person's handover folder.
+pub(crate) const TOKEN_FILE: &str = "token.age";
+
 /// The first bytes of a binary age file.
 const MAGIC: &[u8] = b"age-encryption.org/";
 /// The PEM label of an armored age file.

@@ -61,7 +61,7 @@ pub(super) async fn run(
     let submit = async |share: ShareText| {
         let text = share.encode().to_string();
         let answer = match &plan_hash {
-            Some(hash) => client.submit_share_for_plan(text, hash).await?,
+            Some(hash) => submit_for_plan(client, text, hash).await?,
             None => client.submit_share(text).await?,
         };
         report(&answer);
@@ -87,6 +87,34 @@ pub(super) async fn run(
 
     let command = if seal.plan_pending { UNSEAL_COMMAND } else { "conclave operator unseal" };
     Ok(CommandOutput::new(answer_json(&answer), answer_text(&answer, command)))
+}
+
+/// A share that already counts is no error, because a custodian may repeat the command, for example to add `--token-out`.
+async fn submit_for_plan(
+    client: &Client,
+    share: String,
+    hash: &str,
+) -> Result<v1::SubmitShareAnswer, CliError> {
+    let repeated = match client.submit_share_for_plan(share, hash).await {
+        Err(error) if error.reason == Reason::ShareRepeated => error,
+        result => return Ok(result?),
+    };
+
+    let number = |name: &str| repeated.metadata.get(name)?.parse::<u32>().ok();
+    let [Some(index), Some(have), Some(needed)] = ["index", "have", "needed"].map(number) else {
+        return Err(repeated.into());
+    };
+    output::note(&repeated.message);
+
+    let node_unsealed = client.status(None).await?.cluster.is_some_and(|seen| !seen.sealed);
+    Ok(v1::SubmitShareAnswer {
+        accepted: true,
+        index,
+        have,
+        needed,
+        node_unsealed,
+        ..Default::default()
+    })
 }
 
 async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {

@@ -8,9 +8,11 @@ use std::time::Duration;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::health::deadlines::{DeadlineKind, NodeDeadline};
 use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::Replica;
+use conclave_core::state::State;
 use conclave_formats::values::warning_period::warning_start_ms;
 use conclave_raft::RaftNode;
-use conclave_service::health::deadlines::node_advice::node_renewal;
+use conclave_service::health::deadlines::node_advice::{bundle_renewal, node_renewal};
 use conclave_service::health::deadlines::space::{SpaceForecast, SpaceReading};
 use conclave_storage::AuditJournals;
 use conclave_storage::limits::disk_headroom;
@@ -87,7 +89,9 @@ impl CertAndDiskMonitor<'_> {
             ChainLink::Kmip => "replace kmip.cert and kmip.key".to_owned(),
             ChainLink::Own => {
                 let command = node_renewal(self.node_id, &expiry.hosts.join(","));
-                format!("renew the certificate: {command}; then replace the old files")
+                let by_hand = format!("{command}; then replace the old files");
+                let steps = bundle_renewal(&State(&*self.member.state()), &by_hand);
+                format!("renew the certificate: {}", steps.unwrap_or(by_hand))
             }
             _ => "renew the CA (see `conclave manual operations/certificates`), replace the old files"
                 .to_owned(),

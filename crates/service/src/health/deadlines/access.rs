@@ -114,6 +114,11 @@ pub(super) fn find(
     approvers.retain(|end: &End| !in_use.contains(&end.subject));
     found.extend(approvers.into_iter().map(|end| end.entry(DeadlineKind::Credential)));
 
+    let auditor = principals.last_auditor_token(&bindings);
+    let auditor =
+        auditor.filter(|end| found.iter().all(|entry| entry.deadline.subject != end.subject));
+    found.extend(auditor.map(|end| end.entry(DeadlineKind::Credential)));
+
     found.extend(policies.into_iter().map(|(scope, end)| {
         let mut entry = end.entry(DeadlineKind::LastApprovers);
         entry.deadline.scope = scope;
@@ -128,6 +133,10 @@ fn is_for_fetching(binding: &BindingRecord, now_ms: u64) -> bool {
     binding.is_current(now_ms)
         && silent_clients::can_fetch(rights)
         && rights != Rights::of(Role::Manager)
+}
+
+fn is_lasting_token(end: &End) -> bool {
+    matches!(end.subject, DeadlineSubject::Token(..)) && !end.is_short_lived()
 }
 
 fn of_binding(binding: &BindingRecord) -> Option<End> {
@@ -164,6 +173,14 @@ impl Principals<'_> {
 
         found.extend(self.last_administrator(administrators));
         found
+    }
+
+    /// Returns the end of the token after which no Auditor can log in, unless it was issued for one task.
+    fn last_auditor_token(&self, bindings: &[BindingRecord]) -> Option<End> {
+        match self.access_of(Role::Auditor, bindings).longest? {
+            Lasts::Until(end) => Some(end).filter(is_lasting_token),
+            Lasts::Forever => None,
+        }
     }
 
     /// Finds how long the holders of a whole, cluster-wide role can use it, whether or not they ever have.
@@ -269,10 +286,7 @@ impl Principals<'_> {
             Lasts::Until(end) => Some(end),
             Lasts::Forever => None,
         });
-        ends.filter(|end| {
-            matches!(end.subject, DeadlineSubject::Token(..)) && !end.is_short_lived()
-        })
-        .collect()
+        ends.filter(is_lasting_token).collect()
     }
 
     /// Returns the end that leaves a policy one approver short. A policy that is short already has an alarm of its own.

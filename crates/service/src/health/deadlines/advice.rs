@@ -102,7 +102,7 @@ impl<'a> Advisor<'a> {
             }
             DeadlineSubject::Binding(grant) => self.of_binding(grant, deadline, may_read_key),
             DeadlineSubject::Node(id) => {
-                let (subject, next) = node_advice::of_node(deadline.kind, *id, detail);
+                let (subject, next) = node_advice::of_node(self.state, deadline.kind, *id, detail);
                 advice(subject, id, next)
             }
             DeadlineSubject::Share(index) => advice(
@@ -217,7 +217,7 @@ impl<'a> Advisor<'a> {
                 ("out", format!("{name}-new.credentials")),
             ]);
             let next = format!(
-                "conclave access-key create {who}{with}  # switch to it, then: conclave token revoke {id}"
+                "conclave access-key create {who}{with}  # {BY_ADMINISTRATOR}; switch to it, then: conclave token revoke {id}"
             );
             return advice(format!("the access key {id} of {name}"), id, next);
         }
@@ -252,7 +252,7 @@ impl<'a> Advisor<'a> {
             ]);
             let handover = self.handover(token);
             format!(
-                "conclave token create {who}{with}  # {handover} then: conclave token revoke {id}"
+                "conclave token create {who}{with}  # {BY_ADMINISTRATOR}; {handover} then: conclave token revoke {id}"
             )
         };
         advice(format!("the token {id} of {name}"), id, next)
@@ -283,7 +283,7 @@ impl<'a> Advisor<'a> {
     fn of_locked_out(&self, owner: PrincipalId, command: &str) -> Advice {
         let name = name_of(self.state, owner);
         let next = format!(
-            "{command}  # or another credential; disable the principal instead if it is retired"
+            "{command}  # or another credential, {BY_ADMINISTRATOR}; disable the principal instead if it is retired"
         );
         advice(
             format!("the principal {name}, which has no credential for its next start"),
@@ -371,6 +371,8 @@ impl<'a> Advisor<'a> {
 
 /// The advice for a deadline whose subject is gone.
 const UPCOMING: &str = "conclave operator upcoming";
+/// The owner of a credential sees its deadline too, but may not create another.
+const BY_ADMINISTRATOR: &str = "by an Administrator";
 const RECOVER: &str =
     "conclave operator recover start --admin --token-out recovery.token  # by the custodians";
 

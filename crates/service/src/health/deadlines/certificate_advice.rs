@@ -27,7 +27,10 @@ pub(super) fn renewal(
     if !expiring.credential.is_pin() {
         // The name in a certificate need not be that of its principal.
         let command = node_advice::client_renewal(&id)?;
-        return Some(format!("{command}  # then give the files to the client, and let it connect"));
+        let hint = node_advice::identity_hint(state);
+        return Some(format!(
+            "{command}  # {hint}then give the files to the client, and let it connect"
+        ));
     }
 
     let pins = all.iter().filter(|known| known.credential.is_pin());
@@ -95,7 +98,9 @@ fn of_pin(state: &State<'_>, owner: &PrincipalRecord, latest: &KnownCertificate)
     ]);
 
     let command = enroll(state, owner, &format!("{kind}{with}"));
-    format!("{command}  # then give the files to the client")
+    let needs_ca = matches!(pin.origin, CertificateOrigin::Ca | CertificateOrigin::Csr);
+    let hint = if needs_ca { node_advice::identity_hint(state) } else { "" };
+    format!("{command}  # {hint}then give the files to the client")
 }
 
 /// The command keeps the home ring of an existing client.

@@ -13,6 +13,26 @@ pub fn node_renewal(node: u32, hosts: &str) -> String {
     renewal(&options([("node", node.to_string()), ("host", hosts.to_owned())]))
 }
 
+/// Returns the renewal for a cluster that was made from a cluster file, or `None` for any other. The plan does not say
+/// whether the hosts have bundles, so the advice ends with `otherwise`.
+pub fn bundle_renewal(state: &State<'_>, otherwise: &str) -> Option<String> {
+    let command = "conclave setup bundle cluster.toml --renew --identity FILE";
+    has_plan(state).then(|| {
+        format!(
+            "{command}  # then follow its output; without bundles, as on Kubernetes: {otherwise}"
+        )
+    })
+}
+
+/// Returns the start of the comment on a command that needs the CA's key.
+pub(super) fn identity_hint(state: &State<'_>) -> &'static str {
+    if has_plan(state) { "add --identity FILE if pki holds ca.key.age; " } else { "" }
+}
+
+fn has_plan(state: &State<'_>) -> bool {
+    state.seal().is_some_and(|seal| seal.plan_hash().is_some())
+}
+
 /// Returns the command that renews the certificate of the operator or principal with this URI.
 pub(super) fn client_renewal(uri: &str) -> Option<String> {
     let holder = match CertName::parse(uri).ok()? {
@@ -28,7 +48,12 @@ fn renewal(holder: &str) -> String {
 }
 
 /// Returns the subject and the next step of a node's deadline. `detail` is that of its calendar entry, if known.
-pub(super) fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> (String, String) {
+pub(super) fn of_node(
+    state: &State<'_>,
+    kind: DeadlineKind,
+    id: u32,
+    detail: &str,
+) -> (String, String) {
     match kind {
         DeadlineKind::CaCertificate if detail.is_empty() => {
             (format!("a CA certificate of node {id}"), SEE_CALENDAR.to_owned())
@@ -37,7 +62,7 @@ pub(super) fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> (String, Str
         DeadlineKind::ClientCertificate => match client_renewal(detail) {
             Some(command) => (
                 format!("the certificate {detail:?}, which reads the metrics"),
-                format!("{command}  # then give the files to Prometheus"),
+                format!("{command}  # {}then give the files to Prometheus", identity_hint(state)),
             ),
             None => (
                 format!("a certificate that reads the metrics of node {id}"),
@@ -67,13 +92,14 @@ pub(super) fn of_node(kind: DeadlineKind, id: u32, detail: &str) -> (String, Str
              its oldest use records"
                 .to_owned(),
         ),
-        _ => (
-            format!("the certificate of node {id}"),
-            format!(
+        _ => {
+            let by_hand = format!(
                 "{}  # install the files on the node, then: conclave operator reload",
                 node_renewal(id, detail)
-            ),
-        ),
+            );
+            let next = bundle_renewal(state, &by_hand).unwrap_or(by_hand);
+            (format!("the certificate of node {id}"), next)
+        }
     }
 }
 
