@@ -1,7 +1,9 @@
 """The first ceremony from a cluster file: its result, its repetition, and what custodians refuse."""
 
+import hashlib
 import json
 import shutil
+import ssl
 from pathlib import Path
 
 import pytest
@@ -49,6 +51,10 @@ def test_the_first_ceremony_leaves_people_under_dual_control_and_no_secret_on_th
 
     second = cluster.run(*cluster.unseal_command("bob"), "--plan-hash", plan_hash, "--token-out", "bob.token")
     assert "1 more custodian must run: conclave operator unseal --plan" in second.stdout
+    assert "--token-out NAME/NAME.token" in second.stdout
+    repeated = cluster.unseal("bob")
+    assert "already submitted" in repeated.stderr and "2 of 3" in repeated.stderr
+    assert "this node is sealed" in repeated.stdout and "1 more custodian must run" in repeated.stdout
     assert "this node is unsealed" in cluster.unseal("mona").stdout
     for late in ("olga", "audrey", "audrey"):
         assert json.loads(cluster.unseal(late, "-o", "json").stdout)["proved"]
@@ -61,14 +67,22 @@ def test_the_first_ceremony_leaves_people_under_dual_control_and_no_secret_on_th
     people = cluster.json("principal", "list", person="ann")["principals"]
     assert {person["name"] for person in people} == {*ROLES, "rita"}
     calendar = cluster.run("operator", "upcoming", "--within", "400d", person="ann").stdout
-    assert "token create mona" in calendar and "rita" not in calendar, "neither has used a token, but mona can approve"
+    assert "token create mona" in calendar, "an approver's unused token is listed"
+    assert ("of audrey" in calendar) != ("of rita" in calendar), "so is that of the last Auditor, but of no other"
+    assert "olga-new.token  # by an Administrator" in calendar
+
+    # The calendar shows a Manager only tokens that she can also list.
+    items = cluster.json("operator", "upcoming", "--within", "400d", person="mona")["items"]
+    [of_bob] = {item["subject_id"] for item in items if item["principal"] == "bob"}
+    assert of_bob in cluster.run("token", "list", "bob", person="mona").stdout
 
     cluster.run("key", "create", "orders", person="mona")
     cluster.run("key", "delete", "orders", "--yes", person="mona", code=WAITS_FOR_APPROVAL)
     wait("a backup exists", lambda: list(directory.glob("backups/*.backup")))
 
     moved = (directory / "handover/rita").rename(directory / "rita's files")
-    cluster.execute("age", "-d", "-i", "rita.key", "-o", moved / "rita.token", moved / "token.age")
+    advice = cluster.run("whoami", "--token-file", moved / "rita.token", person="rita", code=2).stderr
+    cluster.execute("sh", "-c", advice[advice.index("(umask") :].replace("KEY", "rita.key"))
     for shell, load in [("bash", '. "$1/env"'), ("sh", 'cd "$1" && . ./env')]:
         assert "rita" in cluster.execute(shell, "-euc", f'{load}; cd /; "$2" whoami', shell, moved, CONCLAVE).stdout
 
@@ -78,6 +92,70 @@ def test_the_first_ceremony_leaves_people_under_dual_control_and_no_secret_on_th
     assert "ALREADY_INITIALIZED" in cluster.init("--yes", code=1).stderr
     assert contents(directory / "handover") == before
     assert not list(directory.glob("handover.*"))
+
+
+def test_people_see_their_signing_key_and_where_their_share_goes(cluster):
+    def fingerprint(pem: str) -> str:
+        return hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()
+
+    signing_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea"
+    ann = 'name = "ann"\n'
+    cluster.file.write_text(cluster.file.read_text().replace(ann, f'{ann}signing_key = "{signing_key}"\n'))
+    cluster.start_hosts()
+    ca = (cluster.directory / "pki/ca.pem").read_text()
+    assert fingerprint(ca) in cluster.install(1).stdout
+    initialized = cluster.init().stdout
+    assert fingerprint(ca) in initialized and "--token-out NAME/NAME.token" in initialized
+
+    _, screen = at_terminal(cluster, *cluster.unseal_command("ann"), reply="no")
+    assert fingerprint(ca) in screen and f"connects to {cluster.ip(1)}:7400" in screen
+    assert "confirmed their own fingerprint and signing key" in screen
+    for shown in screen, cluster.run("setup", "check", cluster.file, "--identity", "ann.key").stdout:
+        assert f"your signing key: {signing_key}" in shown
+
+    # Flags override the handover, and a second CA is trusted like the first.
+    cluster.run("pki", "init", "--dir", "other", "--cluster", "other")
+    other = (cluster.directory / "other/ca.pem").read_text()
+    (cluster.directory / "both.pem").write_text(ca + other)
+    addresses = [f"{cluster.ip(1)}:7400"] * 2
+    shown = cluster.unseal("bob", "--ca-cert", "both.pem", "--addr", ",".join(addresses)).stderr
+    assert fingerprint(ca) in shown and fingerprint(other) in shown
+    assert ", ".join(addresses) in shown and "no signing key for you" in shown
+
+
+def test_an_altered_env_is_refused_but_other_hosts_and_line_ends_are_not(cluster):
+    cluster.start_hosts()
+    cluster.init()
+    env = cluster.directory / "handover/ann/env"
+    generated = env.read_text()
+    check = ["setup", "check", "handover/ann/cluster.toml", "--identity", "ann.key"]
+    assert "ann/env" not in cluster.run(*check).stderr
+
+    for altered in (
+        generated + "echo hello\n",
+        generated.replace(":7400", ":7400$(echo)"),
+        generated.replace("ADDR=", "ADDR='';echo;'").replace(":7400\n", ":7400'\n"),
+        generated.replace("ca.pem", "other.pem"),
+    ):
+        env.write_text(altered)
+        for refused in cluster.run(*check, code=2), cluster.unseal("ann", code=2):
+            assert "ann/env is not the file" in refused.stderr and "next: do not load it" in refused.stderr
+    assert "accepted: 1 of 3" in cluster.unseal("bob").stderr
+
+    env.unlink()
+    env.symlink_to("ann.token")
+    cluster.run(*check, code=2)
+    env.unlink()
+    cluster.run(*check)
+
+    env.write_text(generated.replace(cluster.ip(1), "[::1]").replace("ADDR=", "ADDR='").replace(":7400\n", ":7400'\n"))
+    assert "other addresses" in cluster.run(*check).stderr
+
+    env.write_text(generated, newline="\r\n")
+    cluster.add_host()
+    shutil.copy(cluster.file, env.parent)
+    shown = cluster.unseal("ann", "--addr", f"{cluster.ip(1)}:7400").stderr
+    assert "other addresses" in shown and "Unix line ends" in shown and "accepted: 2 of 3" in shown
 
 
 def test_repeating_init_replaces_shares_only_if_they_were_never_saved_or_the_operator_agrees(cluster):

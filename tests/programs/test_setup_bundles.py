@@ -10,6 +10,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from remedies import commands
 from setup_support import PlannedCluster
 from support import CONCLAVE, FULL, wait
 
@@ -271,7 +272,9 @@ def test_the_file_serves_to_renew_and_to_add_a_host_under_dual_control(tmp_path)
 
         calendar = cluster.json("operator", "upcoming", person="olga")["items"]
         [advice] = [item["next"] for item in calendar if item["kind"] == "node_certificate"]
-        renewed = cluster.run(*shlex.split(advice, comments=True)[1:], *AS_HOLDER)
+        with_bundles, by_hand, _ = commands(advice.replace("FILE", "ann.key"))
+        assert "setup install" in cluster.run(*with_bundles).stdout
+        renewed = cluster.run(*by_hand, *AS_HOLDER)
         assert "next: conclave setup bundle" in renewed.stdout
         cluster.bundle()
         assert "setup install" in cluster.bundle().stdout, "the host still serves the old certificate"
@@ -293,6 +296,16 @@ def test_the_file_serves_to_renew_and_to_add_a_host_under_dual_control(tmp_path)
 
         cluster.file.write_text(cluster.file.read_text().replace('"audrey"', '"eve"'))
         assert "differ from the plan" in cluster.bundle().stderr
+
+        for run, earlier_keys in enumerate([0, 1, 1]):
+            if run == 2:
+                (tmp_path / "pki/old/node-1.pem").unlink()
+            replaced = bundle_of(cluster, 1)["certificate"]
+            output = cluster.bundle("--new-key", 1, *AS_HOLDER).stdout
+
+            [line] = [line for line in output.splitlines() if "the key just replaced" in line]
+            assert (tmp_path / shlex.split(line, comments=True)[-1]).read_text() == replaced
+            assert output.count("an earlier key") == earlier_keys
 
 
 @pytest.mark.skipif(not FULL, reason="starts five nodes")

@@ -20,7 +20,7 @@ submit-others() {
 # Does the same for the rotation, which follows the rekey and so needs two of the new shares.
 submit-other-new-share() {
     id=$(conclave operator rotate-wrapping-key status -o json | jq -er .seal.renewal.id)
-    share=share-2.txt
+    share="share-2.txt"
     age -d -i custodian.key -o $share share-2.age
     conclave operator rotate-wrapping-key share --id "$id" --share-file new-shares/share-1.age --identity ann.key
 }

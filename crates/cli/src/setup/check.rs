@@ -1,7 +1,7 @@
 //! `conclave setup check`.
 
 use super::file::{ClusterFile, Host};
-use super::{identity, summary};
+use super::{env_file, identity, summary};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::yes_no;
@@ -24,6 +24,10 @@ pub struct CheckArgs {
 pub(super) async fn run(args: CheckArgs, offline: OfflineRunner) -> CliResult {
     let file = ClusterFile::read_checked(&args.file, offline).await?;
     let caller = args.identity.map(|path| identity::person(&file, &path)).transpose()?;
+    if caller.is_some() {
+        env_file::check(&file)?;
+    }
+
     let holders: Vec<&str> =
         file.ca_key_holders.iter().map(|holder| holder.name.as_str()).collect();
 
@@ -35,7 +39,7 @@ pub(super) async fn run(args: CheckArgs, offline: OfflineRunner) -> CliResult {
     }
     text += &summary::text(&file.plan);
     if let Some(person) = caller {
-        text += &format!("\nyou are {}, with fingerprint {}\n", person.name, person.fingerprint());
+        text += &format!("\n{}\n", summary::introduction(person));
     }
 
     let json = json!({

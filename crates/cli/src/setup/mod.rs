@@ -1,7 +1,9 @@
 //! `conclave setup …`: from one file that describes a cluster to running nodes.
 
 pub(crate) mod bundle;
+pub(crate) mod ca_fingerprints;
 mod check;
+pub(crate) mod env_file;
 pub(crate) mod file;
 pub(crate) mod host_bundle;
 pub(crate) mod identity;
@@ -16,7 +18,7 @@ use clap::Subcommand;
 use serde_json::json;
 
 /// The example has placeholders instead of keys, so that nobody encrypts a share to a key from the manual.
-const EXAMPLE: &str = include_str!("example.toml");
+const EXAMPLE: &str = include_str!("cluster.toml");
 
 /// Subcommands of `setup`.
 #[derive(Debug, Subcommand)]

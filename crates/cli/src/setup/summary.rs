@@ -42,6 +42,20 @@ pub(crate) fn text(plan: &SetupPlan) -> String {
     format!("{text}\n{facts}")
 }
 
+/// Tells a person which keys the plan has for them. No command can check the signing key, so they must.
+pub(crate) fn introduction(person: &PlannedPerson) -> String {
+    let you = format!("You are {}, with the fingerprint {}", person.name, person.fingerprint());
+    format!("{you}.\n{}", signing_key_note(person))
+}
+
+/// Asks a person to confirm their signing key, or that they have none.
+pub(crate) fn signing_key_note(person: &PlannedPerson) -> String {
+    match &person.signing_key {
+        Some(key) => format!("Check that this is your signing key: {}", to_openssh(key)),
+        None => "The plan has no signing key for you.".to_owned(),
+    }
+}
+
 /// Describes the plan for programs.
 pub(crate) fn json(plan: &SetupPlan) -> Value {
     let SetupPlan { cluster_name, threshold, people, policy, backups, auto_unseal } = plan;

@@ -9,20 +9,20 @@ use conclave_formats::share_text::ShareText;
 use conclave_formats::text::{is_stream, read_bytes};
 use zeroize::Zeroizing;
 
-use super::handover;
+use super::destination::Destination;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::age_file::AgeIdentity;
+use crate::io::age_file::{AgeIdentity, TOKEN_FILE};
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::{output, prompt};
 use crate::operator::custodian;
 use crate::operator::share_input::ShareInputArgs;
 use crate::setup::file::ClusterFile;
-use crate::setup::summary;
+use crate::setup::{env_file, summary};
 
 /// The command with which each custodian confirms the plan.
-pub(in crate::operator) const UNSEAL_COMMAND: &str = "conclave operator unseal --plan NAME/cluster.toml --share-file NAME/share.age --identity NAME.key";
+pub(in crate::operator) const UNSEAL_COMMAND: &str = "conclave operator unseal --plan NAME/cluster.toml --share-file NAME/share.age --identity NAME.key --token-out NAME/NAME.token";
 
 const TELL_THE_OTHERS: &str = "your share was not sent; check the file names, and if they are right, tell the other \
                                custodians to stop, and have the cluster initialized again";
@@ -78,6 +78,8 @@ impl PlanConfirmation<'_> {
         let identity = AgeIdentity::read_all(&given.identity)?;
         self.check_expected_hash()?;
         self.check_listed(identity.as_ref())?;
+        env_file::check(&self.file)?;
+        let destination = Destination::of(&self.globals)?;
         let shares = given.read().await?;
 
         self.check_cluster(&custodian::seal(client).await?)?;
@@ -96,6 +98,7 @@ impl PlanConfirmation<'_> {
             output::warn(warning);
         }
         output::note(summary::text(&self.file.plan).trim_end());
+        output::note(destination.text().trim_end());
         output::note(&format!("\n{}", holders.join("\n")));
         self.ask(given).await?;
 
@@ -155,14 +158,10 @@ impl PlanConfirmation<'_> {
         let holder = self.file.plan.custodians().nth(usize::from(index).saturating_sub(1));
 
         match (holder, identity) {
-            (Some(holder), Some(identity)) if is_owner(holder, identity) => Ok(format!(
-                "You are {}, with the fingerprint {}.",
-                holder.name,
-                holder.fingerprint()
-            )),
+            (Some(holder), Some(identity)) if is_owner(holder, identity) => Ok(summary::introduction(holder)),
             (Some(holder), None) => Ok(format!(
-                "Share {index} belongs to {}. Without --identity, check yourself that your public key is {}.",
-                holder.name, holder.recipient
+                "Share {index} belongs to {}. Without --identity, check yourself that your public key is {}.\n{}",
+                holder.name, holder.recipient, summary::signing_key_note(holder)
             )),
             _ => Err(self.mismatch(
                 &format!("does not give share {index} to the key of --identity"),
@@ -183,7 +182,7 @@ impl PlanConfirmation<'_> {
             return Ok(None);
         }
 
-        let text = identity.decrypt_file(&self.file.path.with_file_name(handover::TOKEN))?;
+        let text = identity.decrypt_file(&self.file.path.with_file_name(TOKEN_FILE))?;
         if !is_stream(path) && read_bytes(path).is_ok_and(|saved| saved == text) {
             return Ok(None);
         }
@@ -205,7 +204,8 @@ impl PlanConfirmation<'_> {
         }
 
         output::note(
-            "Continue only if every person in the plan sees this hash, and has confirmed their own fingerprint.",
+            "Continue only if every person in the plan sees this hash, and has confirmed their own fingerprint and signing key.\n\
+             The addresses and the CA must be those of the hosts, and the same for every custodian.",
         );
         let question = ConfirmationPrompt { yes: false, command: "the plan" };
         question.ask_if_attended(given.reads_stdin()).await

@@ -3,23 +3,21 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use conclave_client::{Error, Reason, environment, v1};
+use conclave_client::{Error, Reason, v1};
 use conclave_core::seal::plan::PlannedPerson;
 use conclave_formats::text::InputText;
-use conclave_formats::values::shell;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
+use crate::io::age_file::TOKEN_FILE;
 use crate::io::input::read_public;
 use crate::io::output;
 use crate::io::output_file::{self, OutputFile, OverwritePolicy};
+use crate::setup::env_file::{self, CA};
 use crate::setup::file::ClusterFile;
 
-pub(super) const CA: &str = "ca.pem";
-pub(super) const TOKEN: &str = "token.age";
 pub(super) const SHARE: &str = "share.age";
 const CLUSTER_FILE: &str = "cluster.toml";
-const VARIABLES: &str = "env";
 const FOLDER: &str = "handover";
 /// No person's name has capital letters.
 const RECORD: &str = "INIT.json";
@@ -72,7 +70,10 @@ impl<'a> PartialHandover<'a> {
             fs::create_dir(&own).map_err(|error| CliError::file(&own, "created", &error))?;
             write(&own.join(CLUSTER_FILE), &description)?;
             write(&own.join(CA), &ca)?;
-            write(&own.join(VARIABLES), variables(person, addresses).as_bytes())
+            write(
+                &own.join(env_file::NAME),
+                env_file::script(person, &addresses.join(",")).as_bytes(),
+            )
         };
         file.plan.people.iter().try_for_each(prepare).inspect_err(|_| partial.discard())?;
         Ok(partial)
@@ -98,7 +99,10 @@ impl<'a> PartialHandover<'a> {
         for person in plan.principals() {
             let token = answer.tokens.iter().find(|token| token.name == person.name);
             let token = token.ok_or_else(|| unexpected("too few tokens"))?;
-            write(&self.path.join(&person.name).join(TOKEN), token.encrypted_token.as_bytes())?;
+            write(
+                &self.path.join(&person.name).join(TOKEN_FILE),
+                token.encrypted_token.as_bytes(),
+            )?;
         }
 
         let v1::InitAnswer { cluster_id, keyspace_id, epoch, log_index, .. } = answer;
@@ -154,28 +158,6 @@ fn read_certificates_only(path: &Path) -> Result<Vec<u8>, CliError> {
         format!("{} holds more than certificates, and everybody would get a copy", path.display()),
         "pass a file with only the CA's certificates to --ca-cert",
     ))
-}
-
-/// Returns a shell script that keeps working when its folder moves.
-fn variables(person: &PlannedPerson, addresses: &[String]) -> String {
-    let token = if person.roles.is_empty() {
-        format!("unset {}", environment::TOKEN_FILE)
-    } else {
-        format!(r#"export {}="$conclave_folder/{}.token""#, environment::TOKEN_FILE, person.name)
-    };
-
-    format!(
-        r#"# Load this file with `. FOLDER/env` in bash or zsh. In another shell, change to its folder first.
-conclave_folder=$(CDPATH= cd -- "$(dirname -- "${{BASH_SOURCE:-${{ZSH_VERSION:+$0}}}}")" && pwd)
-export {}={}
-export {}="$conclave_folder/{CA}"
-{token}
-unset conclave_folder
-"#,
-        environment::ADDR,
-        shell::quoted(&addresses.join(",")),
-        environment::CA_CERT,
-    )
 }
 
 fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {

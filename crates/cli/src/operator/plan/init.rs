@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::confirmation::UNSEAL_COMMAND;
+use super::destination::Destination;
 use super::handover::{self, InitRecord, PartialHandover};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -42,10 +43,15 @@ pub(in crate::operator) async fn run(
         output::warn(warning);
     }
 
-    let outcome = initialize_once(&file, identity, &super::options_for(&file, globals)).await?;
+    let globals = super::options_for(&file, globals);
+    let destination = Destination::of(&globals)?;
+    let outcome = initialize_once(&file, identity, &globals).await?;
     strip_installed_keys(&file).await;
 
-    Ok(CommandOutput::new(to_json(&file, &outcome), to_text(&file, &outcome)))
+    Ok(CommandOutput::new(
+        to_json(&file, &destination, &outcome),
+        to_text(&file, &destination, &outcome),
+    ))
 }
 
 async fn initialize_once(
@@ -184,7 +190,7 @@ async fn is_current(
     }
 }
 
-fn to_json(file: &ClusterFile, outcome: &Outcome) -> serde_json::Value {
+fn to_json(file: &ClusterFile, destination: &Destination, outcome: &Outcome) -> serde_json::Value {
     let record = match outcome {
         Outcome::Created(record) | Outcome::Kept(record) => Some(record),
         Outcome::Applied => None,
@@ -206,13 +212,15 @@ fn to_json(file: &ClusterFile, outcome: &Outcome) -> serde_json::Value {
         "admin_expires_at": null,
         "log_index": record.map(|record| record.log_index),
         "plan_hash": file.plan.hash().to_string(),
+        "addresses": destination.addresses,
+        "ca_fingerprints": destination.ca_fingerprints,
         "plan_pending": record.is_some(),
         "changed": matches!(outcome, Outcome::Created(_)),
         "handover": record.map(|_| folder.display().to_string()),
     })
 }
 
-fn to_text(file: &ClusterFile, outcome: &Outcome) -> String {
+fn to_text(file: &ClusterFile, destination: &Destination, outcome: &Outcome) -> String {
     let folder = handover::folder(file).display().to_string();
     let result = match outcome {
         Outcome::Created(_) => format!("The encrypted shares and tokens are in {folder}."),
@@ -227,8 +235,9 @@ fn to_text(file: &ClusterFile, outcome: &Outcome) -> String {
     };
 
     format!(
-        "{}\n\n{result}\n\
+        "{}{}\n{result}\n\
          next: give each person their folder, {folder}/NAME; every custodian then runs: {UNSEAL_COMMAND}\n",
-        summary::text(&file.plan).trim_end()
+        summary::text(&file.plan),
+        destination.text()
     )
 }

@@ -116,9 +116,9 @@ impl PkiDirectory {
             .max_by_key(|bundle| bundle.serial)
     }
 
-    /// Returns the files with the certificates of a node's earlier keys.
-    pub(super) fn replaced_certificates(&self, node: u32) -> Vec<PathBuf> {
-        self.old_paths(&format!("node-{node}"), "pem").take_while(|path| path.exists()).collect()
+    /// Returns the files with the certificates of a node's earlier keys, newest first.
+    pub(super) fn replaced_certificates(&self, node: u32) -> Result<Vec<PathBuf>, CliError> {
+        Ok(self.old_copies(&format!("node-{node}"), "pem")?.into_values().rev().collect())
     }
 
     /// Prepares the directory for writing. `ca` is the certificate for a new one.
@@ -133,22 +133,31 @@ impl PkiDirectory {
         make_private_dir(&self.file(BUNDLES_FOLDER))
     }
 
-    /// Stores the CA's encrypted key, and deletes the unencrypted key of a CA that replaces the present one.
+    /// Stores the CA's encrypted key, and deletes the unencrypted key of a CA that replaces the present one. Keeps the
+    /// previous file unless the new one has the same key and `is_verified` by decrypting it.
     pub(super) fn store_ca_key(
         &mut self,
         encrypted: &[u8],
+        is_verified: bool,
         file: &ClusterFile,
     ) -> Result<(), CliError> {
         let path = self.file(ENCRYPTED_KEY_FILE);
         let plain = self.file("ca.key");
-        if plain.exists() {
-            self.keep_old("ca", "key.age")?;
-        }
+        let is_new_ca = plain.exists();
+        let kept = if is_new_ca || !is_verified { self.keep_old("ca", "key.age")? } else { None };
         managed_files::write(&path, encrypted)?;
         managed_files::remove(&plain)?;
 
         let recipients = ca_key_recipients(file);
-        if !self.is_new {
+        if let Some(kept) = kept.filter(|_| !is_new_ca) {
+            warn(&format!(
+                "your identity cannot decrypt the new {path}, so the previous file was kept as {kept}. Before you delete \
+                 that or replace your offline copy, have a holder run: age -d -i KEY {path} >/dev/null. If that fails, \
+                 copy the previous file back, correct the cluster file, and run this command again",
+                path = path.display(),
+                kept = kept.display()
+            ));
+        } else if !self.is_new {
             note(&format!(
                 "encrypted the CA's key to its holders; replace your offline copy of {}",
                 path.display()
@@ -201,22 +210,34 @@ impl PkiDirectory {
         self.staging.take().map_or(Ok(()), |staging| managed_files::rename(&staging, &self.path))
     }
 
-    /// Copies a file into the folder `old`, under a name that is free there.
-    fn keep_old(&self, stem: &str, extension: &str) -> Result<(), CliError> {
+    /// Copies a file into the folder `old`, with a higher number than its earlier copies. Returns the copy's path, if the file exists.
+    fn keep_old(&self, stem: &str, extension: &str) -> Result<Option<PathBuf>, CliError> {
         let Some(content) = managed_files::read(&self.file(&format!("{stem}.{extension}")))? else {
-            return Ok(());
+            return Ok(None);
         };
-        let free = self.old_paths(stem, extension).find(|path| !path.exists()).unwrap_or_default();
+        let free = match self.old_copies(stem, extension)?.pop_last() {
+            Some((last, _)) => {
+                self.file(&format!("old/{stem}.{}.{extension}", u64::from(last) + 1))
+            }
+            None => self.file(&format!("old/{stem}.{extension}")),
+        };
 
         make_private_dir(directory(&free))?;
-        managed_files::write(&free, &content)
+        managed_files::write(&free, &content)?;
+        Ok(Some(free))
     }
 
-    fn old_paths(&self, stem: &str, extension: &str) -> impl Iterator<Item = PathBuf> {
-        (1..u32::MAX).map(move |number| match number {
-            1 => self.file(&format!("old/{stem}.{extension}")),
-            _ => self.file(&format!("old/{stem}.{number}.{extension}")),
-        })
+    /// Returns a file's copies in the folder `old` by their numbers, which have gaps if somebody has deleted a copy.
+    fn old_copies(&self, stem: &str, extension: &str) -> Result<BTreeMap<u32, PathBuf>, CliError> {
+        let numbered = |path: PathBuf| {
+            let name = path.file_name()?.to_str()?;
+            let number: u32 = match name.strip_prefix(stem)?.strip_suffix(extension)? {
+                "." => 1,
+                middle => middle.strip_prefix('.')?.strip_suffix('.')?.parse().ok()?,
+            };
+            Some((number, path))
+        };
+        Ok(entries(&self.file("old"))?.into_iter().filter_map(numbered).collect())
     }
 }
 

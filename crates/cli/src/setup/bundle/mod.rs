@@ -70,7 +70,7 @@ pub(super) async fn run(args: BundleArgs, offline: OfflineRunner) -> CliResult {
 
     directory.begin(&signer.trusted)?;
     if let Some(encrypted) = &ca_key {
-        directory.store_ca_key(encrypted, &file)?;
+        directory.store_ca_key(encrypted, signer.can_decrypt(encrypted), &file)?;
     }
     for update in &updates {
         directory.store_bundle(update.host, &update.bundle)?;

@@ -3,6 +3,7 @@
 use super::directory::PkiDirectory;
 use super::host::HostUpdate;
 use super::probe::{Observation, Observations};
+use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput, warn};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
@@ -48,7 +49,7 @@ pub(super) fn of(
             key.to_owned(),
             time_or_empty(ends),
         ]);
-        steps.extend(steps_of(file, directory, update, ends_s, observed.get(&host.id)));
+        steps.extend(steps_of(file, directory, update, ends_s, observed.get(&host.id))?);
     }
 
     let reports_no_init = |host: &Observation| {
@@ -96,7 +97,7 @@ fn steps_of(
     update: &HostUpdate<'_>,
     ends_s: i64,
     observed: Option<&Observation>,
-) -> Vec<String> {
+) -> Result<Vec<String>, CliError> {
     let HostUpdate { host, bundle, is_changed } = update;
     let path = directory.bundle_path(host);
     let has_new_key = directory.state.is_formed && bundle.key.is_some();
@@ -118,14 +119,17 @@ fn steps_of(
     };
 
     if has_new_key {
-        for old in directory.replaced_certificates(host.id) {
+        // An earlier key may be the stolen one, if `--new-key` ran twice.
+        for (position, old) in directory.replaced_certificates(host.id)?.iter().enumerate() {
+            let which = match position {
+                0 => "the key just replaced; run this once the host has its new key",
+                _ => "an earlier key; skip this if it is already revoked",
+            };
             let old = last_argument(&old.to_string_lossy());
-            steps.push(format!(
-                "conclave operator revoke-certificate {old}  # once the host has its new key"
-            ));
+            steps.push(format!("conclave operator revoke-certificate {old}  # {which}"));
         }
     }
-    steps
+    Ok(steps)
 }
 
 /// Returns the commands that make a host a voter, once its bundle has a join token.

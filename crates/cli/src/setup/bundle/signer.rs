@@ -4,6 +4,7 @@ use super::BundleArgs;
 use super::directory::{PkiDirectory, ca_key_recipients};
 use crate::access::certificate::Certificate;
 use crate::error::CliError;
+use crate::io::age_file::AgeIdentity;
 use crate::io::text_file;
 use crate::pki::renewal::kept_days;
 use crate::pki::{CertificateSubject, ClusterCa, DEFAULT_DAYS, issue};
@@ -92,6 +93,12 @@ impl Signer {
                 "choose holders whose age keys are all post-quantum, or all classic",
             )
         })
+    }
+
+    /// Whether the identity of this run decrypts a new `ca.key.age`. Otherwise, it may be that nobody can.
+    pub(super) fn can_decrypt(&self, encrypted: &[u8]) -> bool {
+        let identity = self.identity.as_deref().and_then(|path| AgeIdentity::read(path).ok());
+        identity.is_some_and(|identity| identity.decrypt(&self.dir, encrypted).is_ok())
     }
 
     async fn authority(&mut self) -> Result<&ClusterCa, CliError> {

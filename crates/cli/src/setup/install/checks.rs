@@ -15,6 +15,8 @@ use toml::{Table, Value};
 
 /// The file of a data directory that names its node.
 const IDENTITY_FILE: &str = "node.json";
+/// A new file system has this directory at its root.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// What the node's data directory holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -114,7 +116,9 @@ pub(super) fn node_data(
     }
 
     // A restored directory gets its identity at its first start.
-    let has_files = dir.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    let has_files = dir
+        .read_dir()
+        .is_ok_and(|entries| entries.flatten().any(|entry| entry.file_name() != LOST_AND_FOUND));
     Ok(if has_files { NodeData::Member } else { NodeData::Absent })
 }
 

@@ -10,7 +10,7 @@ mod target;
 mod unit;
 
 use super::host_bundle::HostBundle;
-use super::managed_files;
+use super::{ca_fingerprints, managed_files};
 use crate::error::CliError;
 use crate::io::input::{name_of, read_whole};
 use crate::io::output::{CliResult, CommandOutput, note, warn};
@@ -43,6 +43,7 @@ pub(super) async fn run(args: InstallArgs) -> CliResult {
     let source = Some(args.bundle.as_path());
     let bundle =
         HostBundle::parse(name_of(source), &InputText::decode(&read_whole(source).await?))?;
+    let cas = ca_fingerprints::of(name_of(source), &InputText::decode(bundle.ca.as_bytes()))?;
 
     let target = Target::find(args.root.as_deref())?;
     let _lock = target.lock()?;
@@ -86,11 +87,17 @@ pub(super) async fn run(args: InstallArgs) -> CliResult {
         true => "the files are up to date".to_owned(),
         false => format!("installed {}", changed.join(", ")),
     };
-    let text = format!("Node {} of {}: {summary}.\n{outcome}", bundle.node, bundle.cluster);
+    let text = format!(
+        "Node {} of {}: {summary}.\n{}{outcome}",
+        bundle.node,
+        bundle.cluster,
+        ca_fingerprints::text(&cas)
+    );
     let json = json!({
         "cluster": bundle.cluster,
         "node": bundle.node,
         "config": target.path(CONFIG_FILE).display().to_string(),
+        "ca_fingerprints": cas,
         "changed": changed,
         "action": action,
     });
