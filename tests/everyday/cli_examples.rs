@@ -162,7 +162,7 @@ fn the_program_shows_groups_examples_and_readable_choices() -> Result<()> {
     let example = "conclave operator status rekey --wait";
     shows(cli.ok(&["help", "operator", "status"])?.text(), example)?;
     let error = cli.run(&["principal", "update", "app"])?.stderr;
-    shows(error, "one of --email, --home-ring, --no-home-ring\n")?;
+    shows(error, "one of --add-group, --remove-group, --email, --home-ring, --no-home-ring\n")?;
     cli.ok(&["manual", "--man-pages", "man1"])?;
     let page = fs::read_to_string(work.path().join("man1/conclave-operator-status.1"))?;
     shows(page.replace("\\-", "-"), example)

@@ -47,6 +47,7 @@ pub(super) const KEY_SET: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 pub(super) const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
+const PLAN_TESTS: Probe = In("crates/testing/integration/tests/core/setup_plan.rs");
 const KEY_FILE_TESTS: Probe = In("crates/key-file/src/tests/mod.rs");
 const CERTIFICATE_TESTS: Probe = In("crates/api/src/keys/tests/certificates.rs");
 const JWKS_TESTS: Probe = In("crates/api/src/tests/public_jwks.rs");
@@ -310,6 +311,9 @@ pub const SECTIONS: &[Section] = &[
                 MAX_SHARES as usize,
                 Size(|node, n| node.call("Operator/Rekey", json!({"shares": n, "threshold": 1}))),
             ),
+            count("People in a cluster file", state::PLANNED_PEOPLE, PLAN_TESTS),
+            size("All age keys in a cluster file", state::PLANNED_RECIPIENT_BYTES, PLAN_TESTS),
+            count("Backups that a node keeps", *state::RETAINED_BACKUPS.end() as usize, PLAN_TESTS),
             count(
                 "Approvers that an approval policy can require",
                 ApprovalQuorum::MOST as usize,

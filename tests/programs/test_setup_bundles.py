@@ -91,6 +91,19 @@ def test_a_wrong_key_for_the_only_holder_does_not_lose_the_ca_key(cluster):
     assert "PRIVATE KEY" in cluster.execute("age", "-d", "-i", "ann.key", key).stdout
 
 
+def test_a_plain_ca_key_is_kept_until_a_new_holder_decrypts_it(cluster):
+    plain = cluster.directory / "pki/ca.key"
+    cluster.execute("age", "-d", "-i", "ann.key", "-o", plain, "pki/ca.key.age")
+    plain.chmod(0o600)
+    cluster.file.write_text(cluster.file.read_text().replace('["ann", "bob"]', '["mona"]'))
+
+    assert "add --identity" in refusal(cluster, "setup", "bundle", "cluster.toml")
+    assert plain.exists()
+
+    cluster.bundle("--identity", "mona.key")
+    assert not plain.exists()
+
+
 def test_a_new_file_system_is_not_a_members_data(cluster):
     bundle = cluster.bundle_file(1)
     bundle.write_text(json.dumps(bundle_of(cluster, 1) | {"is_cluster_formed": True}))

@@ -37,6 +37,7 @@ pub enum PrincipalSubcommand {
     /// ring, make that ring its home ring. A principal has at most one home ring in each instance. Setting a home ring
     /// grants no role.
     #[command(group = clap::ArgGroup::new("change").required(true).args(["add_group", "remove_group", "email", "home_ring", "no_home_ring"]))]
+    #[command(override_usage = "conclave principal update [OPTIONS] <NAME>")]
     Update {
         /// Name or ID
         name: String,

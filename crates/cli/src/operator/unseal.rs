@@ -104,17 +104,14 @@ async fn submit_for_plan(
     let [Some(index), Some(have), Some(needed)] = ["index", "have", "needed"].map(number) else {
         return Err(repeated.into());
     };
-    output::note(&repeated.message);
 
-    let node_unsealed = client.status(None).await?.cluster.is_some_and(|seen| !seen.sealed);
-    Ok(v1::SubmitShareAnswer {
-        accepted: true,
-        index,
-        have,
-        needed,
-        node_unsealed,
-        ..Default::default()
-    })
+    // In a later ceremony, the status would not tell whether this node is sealed.
+    if !client.status(None).await?.seal.is_some_and(|seal| seal.plan_pending) {
+        return Err(repeated.into());
+    }
+
+    output::note(&repeated.message);
+    Ok(v1::SubmitShareAnswer { accepted: true, index, have, needed, ..Default::default() })
 }
 
 async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {

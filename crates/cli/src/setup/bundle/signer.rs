@@ -81,18 +81,29 @@ impl Signer {
         directory: &PkiDirectory,
     ) -> Result<Option<Vec<u8>>, CliError> {
         let recipients = ca_key_recipients(file);
-        if recipients == directory.state.ca_key_recipients && !directory.file("ca.key").exists() {
+        let has_new_holders = recipients != directory.state.ca_key_recipients;
+        let has_plain_key = directory.file("ca.key").exists();
+        if !has_new_holders && !has_plain_key {
             return Ok(None);
         }
 
         let recipients: Vec<&str> = recipients.iter().map(String::as_str).collect();
         let key = self.authority().await?.key_pem();
-        encrypt_to_all(&recipients, key.as_bytes()).map(Some).map_err(|_| {
+        let encrypted = encrypt_to_all(&recipients, key.as_bytes()).map_err(|_| {
             CliError::usage(
                 "age cannot encrypt the CA's key to all people in ca_key_holders together",
                 "choose holders whose age keys are all post-quantum, or all classic",
             )
-        })
+        })?;
+
+        // The plain key will be deleted, so a mistyped recipient would lose it.
+        if has_plain_key && has_new_holders && !self.can_decrypt(&encrypted) {
+            return Err(CliError::usage(
+                "the CA and its key's holders have both changed, and nothing shows that a holder can decrypt the new key",
+                "add --identity with the age key of a person in ca_key_holders",
+            ));
+        }
+        Ok(Some(encrypted))
     }
 
     /// Whether the identity of this run decrypts a new `ca.key.age`. Otherwise, it may be that nobody can.

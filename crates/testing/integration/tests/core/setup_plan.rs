@@ -6,6 +6,7 @@ use conclave_core::access::onboarding::NewToken;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
 use conclave_core::feature_levels::SETUP_PLANS;
+use conclave_core::limits::{PLANNED_PEOPLE, PLANNED_RECIPIENT_BYTES, RETAINED_BACKUPS};
 use conclave_core::machine::command::{Command, FirstCustodians, InitializeSeal};
 use conclave_core::machine::entry::{Caller, CredentialRef, EntryTime};
 use conclave_core::machine::model::BackupSchedule;
@@ -222,6 +223,7 @@ fn each_mistake_in_a_plan_is_reported_once_at_its_field() {
         (ApproverRole, |plan| plan.policy.approver_role = Role::Signer),
         (BackupInterval, |plan| plan.backups.every_ms = SECOND),
         (BackupKeep, |plan| plan.backups.keep = 0),
+        (BackupKeep, |plan| plan.backups.keep = RETAINED_BACKUPS.end() + 1),
         (BackupFolder, |plan| plan.backups.folder = "backups".into()),
         (BackupFolder, |plan| plan.backups.folder = "/a\nb".into()),
         (AutoUnseal, |plan| plan.auto_unseal = Some(UnsealDevice::Tpm { pcrs: [].into() })),
@@ -234,6 +236,23 @@ fn each_mistake_in_a_plan_is_reported_once_at_its_field() {
         let problems = edited.problems();
         assert!(matches!(&problems[..], [only] if only.field == *field), "{field:?}: {problems:?}");
         assert_ne!(edited.hash(), plan().hash());
+    }
+}
+
+#[test]
+fn a_plan_is_refused_just_past_its_limits() {
+    let reports =
+        |plan: &SetupPlan, text| plan.problems().iter().any(|found| found.text.contains(text));
+
+    for excess in [0, 1] {
+        let mut crowded = plan();
+        crowded.people.resize(PLANNED_PEOPLE + excess, plan().people.remove(0));
+        assert_eq!(reports(&crowded, "a plan can have at most"), excess == 1);
+
+        let mut long = plan();
+        let others: usize = long.people[1..].iter().map(|person| person.recipient.len()).sum();
+        long.people[0].recipient = "a".repeat(PLANNED_RECIPIENT_BYTES - others + excess);
+        assert_eq!(reports(&long, "the age keys are too long"), excess == 1);
     }
 }
 
