@@ -289,7 +289,8 @@ def check_rules(prometheus):
         headings = re.findall(r"^#+ (.+)$", (ROOT / page).read_text(), re.MULTILINE)
         anchors = [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings]
         assert anchor in anchors, f"{name}: no {runbook}"
-        command = f"conclave manual {page.removeprefix('docs/').removesuffix('.md')}#{anchor}"
+        page_name = page.removeprefix("docs/").removesuffix(".md").removesuffix("/README")
+        command = f"conclave manual {page_name}#{anchor}"
         assert rule["annotations"]["description"].endswith(command), f"{name} names two different pages"
 
 
