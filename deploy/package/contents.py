@@ -31,7 +31,7 @@ SHARED = [
 # The path of a relative link in Markdown, without its anchor.
 LINK = re.compile(r"(?<=\]\()[\w./@-]+(?=[#)])")
 # The page that a comment refers to.
-MANUAL_PAGE = re.compile(r"`conclave manual ([\w/-]+)`")
+MANUAL_PAGE = re.compile(r"`conclave manual ([\w/-]+)[#`]")
 
 
 def install(release: Release, directory: Path, prefix: str) -> None:

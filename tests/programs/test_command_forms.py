@@ -207,6 +207,7 @@ def test_every_list_fits_a_terminal_and_keeps_its_identifiers_whole(shell):
     lists = set(re.findall(r"^conclave ((?:[a-z-]+ )+list)\b", EXAMPLES.read_text(), re.MULTILINE))
     assert len(lists) > 10
     arguments = {"key version list": LONG, "erasure list": f"--token-file {shell.cluster}/auditor.token"}
+    arguments["kmip list"] = "--duplicates"
     lines = [f"{command} {arguments.get(command, '')}" for command in sorted(lists)]
     lines += [f"key history {LONG}", "audit list --details", "audit tail", "token list --access-keys"]
     printed = {line.strip(): shell.text(line) for line in lines}
