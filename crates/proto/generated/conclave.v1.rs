@@ -16510,6 +16510,7 @@ pub mod crypto_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InitRequest {
     /// Number of shares, 1 to 255. Default: 5.
@@ -16578,6 +16579,7 @@ pub struct InitAnswer {
     pub tokens: ::prost::alloc::vec::Vec<PlannedToken>,
 }
 /// What the first unseal creates. The cluster gets the approval policy `dual-control`.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetupPlan {
     /// The name of the cluster, as in the nodes' configuration.
@@ -16662,7 +16664,7 @@ pub struct SubmitShareRequest {
     #[prost(string, tag = "2")]
     pub renewal: ::prost::alloc::string::String,
     /// The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless
-    /// the cluster was initialized with that plan. Release 0.2.0 ignores it, so check `SealStatus.plan_hash` first.
+    /// the cluster was initialized with that plan. A node that lacks plans ignores it, so check `SealStatus.plan_hash` first.
     #[prost(string, tag = "3")]
     pub plan_hash: ::prost::alloc::string::String,
 }
@@ -17293,7 +17295,7 @@ pub struct ConfirmRestoreAnswer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadAnswer {
     /// ID of the responding node.
     #[prost(uint32, tag = "1")]
@@ -17305,10 +17307,10 @@ pub struct ReloadAnswer {
     /// disabled.
     #[prost(bool, optional, tag = "3")]
     pub device_checked: ::core::option::Option<bool>,
-    /// The settings that differed from the node's configuration file. Unset if the node's release reloads only its
-    /// certificate, its CAs and `peer.refuse`.
-    #[prost(message, optional, tag = "4")]
-    pub settings: ::core::option::Option<SettingChanges>,
+    /// Whether any setting differed from the node's configuration file. `DiagnoseAnswer.last_reload` names them. Unset if the
+    /// node reloads only its certificate, its CAs and `peer.refuse`.
+    #[prost(bool, optional, tag = "4")]
+    pub settings_differed: ::core::option::Option<bool>,
 }
 /// The names of changed settings, such as `metrics.listen`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -17485,6 +17487,9 @@ pub struct DiagnoseAnswer {
     /// the level WARNING. Empty if the node's release does not check them.
     #[prost(message, repeated, tag = "3")]
     pub production: ::prost::alloc::vec::Vec<Finding>,
+    /// The result of the last successful `Reload` call to this node. Unset if there was none since the node started.
+    #[prost(message, optional, tag = "4")]
+    pub last_reload: ::core::option::Option<SettingChanges>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Finding {

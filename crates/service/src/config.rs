@@ -95,7 +95,12 @@ type ReloadFuture = BoxFuture<'static, Result<v1::SettingChanges, ReloadError>>;
 
 /// An optional callback that makes the node reload its settings and TLS files.
 #[derive(Clone, Default)]
-pub struct ReloadHook(pub Option<Arc<dyn Fn() -> ReloadFuture + Send + Sync>>);
+pub struct ReloadHook {
+    /// Performs the reload.
+    pub run: Option<Arc<dyn Fn() -> ReloadFuture + Send + Sync>>,
+    /// The result of the last call. `ReloadAnswer` cannot carry it, because the Rust SDK promises that it is `Copy`.
+    pub last_result: Arc<ArcSwapOption<v1::SettingChanges>>,
+}
 
 impl std::fmt::Debug for ReloadHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -3822,7 +3822,7 @@ class SubmitShareRequest:
     renewal: str = ""
     """ID of the rekey or wrapping key rotation that the share is for. Empty to unseal. A rekey without recipients accepts shares only with the credential of the principal that started it."""
     plan_hash: str = ""
-    """The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless the cluster was initialized with that plan. Release 0.2.0 ignores it, so check `SealStatus.plan_hash` first."""
+    """The hash of the setup plan that the custodian has read. Required while a plan is pending. The share is refused unless the cluster was initialized with that plan. A node that lacks plans ignores it, so check `SealStatus.plan_hash` first."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4325,8 +4325,8 @@ class ReloadAnswer:
     """When the node's certificate expires."""
     device_checked: bool | None = None
     """Whether the check of the auto-unseal device has finished, so that `Status` has its result. Unset if auto-unseal is disabled."""
-    settings: SettingChanges | None = None
-    """The settings that differed from the node's configuration file. Unset if the node's release reloads only its certificate, its CAs and `peer.refuse`."""
+    settings_differed: bool | None = None
+    """Whether any setting differed from the node's configuration file. `DiagnoseAnswer.last_reload` names them. Unset if the node reloads only its certificate, its CAs and `peer.refuse`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4473,6 +4473,8 @@ class DiagnoseAnswer:
     """The result of each check."""
     production: list[Finding] = dataclasses.field(default_factory=list)
     """What a production cluster needs, such as three voters and an approval policy. Each requirement that is not met has the level WARNING. Empty if the node's release does not check them."""
+    last_reload: SettingChanges | None = None
+    """The result of the last successful `Reload` call to this node. Unset if there was none since the node started."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -318,7 +318,7 @@ impl MembershipHandler {
     pub(crate) async fn reload(&self, call: &CallContext) -> Result<v1::ReloadAnswer, ApiError> {
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
 
-        let settings = match &self.ctx.config.reload.0 {
+        let settings = match &self.ctx.config.reload.run {
             None => v1::SettingChanges::default(),
             Some(reload) => reload().await.map_err(|error| {
                 let node = self.ctx.config.node_id;
@@ -334,12 +334,15 @@ impl MembershipHandler {
             })?,
         };
 
+        let settings_differed = settings != v1::SettingChanges::default();
+        self.ctx.config.reload.last_result.store(Some(settings.into()));
+
         let report = self.ctx.replica().report(None, REPORT_TIMEOUT).await;
         Ok(v1::ReloadAnswer {
             node: self.ctx.config.node_id,
             certificate_expires_at: report.certificate_over_ms.map(timestamp),
             device_checked: None,
-            settings: Some(settings),
+            settings_differed: Some(settings_differed),
         })
     }
 

@@ -4,7 +4,7 @@ use super::auto_unseal::describe_node;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::value_formats::{time_json, time_or_empty};
-use conclave_client::{Client, v1};
+use conclave_client::{Client, Error, v1};
 use serde_json::{Value, json};
 
 /// Reloads one node at a time and stops at the first failure, so later nodes keep their settings and certificates.
@@ -22,9 +22,10 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
         reloaded.push(format!("node {}", answer.node));
         let (device_text, device_json) = device_check(&client, &answer).await.unzip();
 
+        let settings = setting_changes(&client, &answer).await?;
         let expires = time_or_empty(answer.certificate_expires_at);
         let mut lines = vec![format!("reloaded; the certificate expires {expires}")];
-        lines.extend(describe_settings(answer.settings.as_ref()));
+        lines.extend(describe_settings(settings.as_ref()));
         lines.extend(device_text.map(|device| format!("auto-unseal: {device}")));
         text.extend(lines.iter().map(|line| format!("node {}: {line}\n", answer.node)));
 
@@ -32,7 +33,7 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
             "id": answer.node,
             "certificate_expires_at": time_json(answer.certificate_expires_at),
             "auto_unseal": device_json,
-            "settings": answer.settings.map(|settings| json!({
+            "settings": settings.map(|settings| json!({
                 "applied": settings.applied,
                 "needs_restart": settings.needs_restart,
                 "at_next_start": settings.at_next_start,
@@ -40,6 +41,24 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
         }));
     }
     Ok(CommandOutput::new(json!({"nodes": nodes}), text))
+}
+
+/// Returns `None` if the node cannot reload settings.
+async fn setting_changes(
+    client: &Client,
+    answer: &v1::ReloadAnswer,
+) -> Result<Option<v1::SettingChanges>, Error> {
+    let Some(differed) = answer.settings_differed else { return Ok(None) };
+    if !differed {
+        return Ok(Some(v1::SettingChanges::default()));
+    }
+
+    let diagnosis = client.diagnose().await.map_err(|mut error| {
+        error.message +=
+            &format!("; node {} has reloaded, but did not name the changed settings", answer.node);
+        error
+    })?;
+    Ok(Some(diagnosis.last_reload.unwrap_or_default()))
 }
 
 fn describe_settings(settings: Option<&v1::SettingChanges>) -> Vec<String> {

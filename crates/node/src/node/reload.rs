@@ -66,16 +66,19 @@ impl ReloadableConfig {
             next: "start the node, which applies all settings".to_owned(),
         };
 
-        ReloadHook(Some(Arc::new(move || {
-            let requests = requests.clone();
-            Box::pin(async move {
-                let (respond, result) = oneshot::channel();
-                requests.send(respond).await.map_err(|_| stopping())?;
-                let SettingChanges { applied, needs_restart, at_next_start } =
-                    result.await.map_err(|_| stopping())??;
-                Ok(v1::SettingChanges { applied, needs_restart, at_next_start })
-            })
-        })))
+        ReloadHook {
+            last_result: Arc::default(),
+            run: Some(Arc::new(move || {
+                let requests = requests.clone();
+                Box::pin(async move {
+                    let (respond, result) = oneshot::channel();
+                    requests.send(respond).await.map_err(|_| stopping())?;
+                    let SettingChanges { applied, needs_restart, at_next_start } =
+                        result.await.map_err(|_| stopping())??;
+                    Ok(v1::SettingChanges { applied, needs_restart, at_next_start })
+                })
+            })),
+        }
     }
 
     /// Reads the file, and returns the configuration that a reload would put into effect, with the differences.

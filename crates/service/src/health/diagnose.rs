@@ -56,6 +56,7 @@ impl ClusterHealth {
         production.extend(metrics);
 
         Ok(v1::DiagnoseAnswer {
+            last_reload: self.ctx.config.reload.last_result.load().as_deref().cloned(),
             node: self.ctx.config.node_id,
             findings: looked.into_iter().chain(device).chain(alarms).collect(),
             production,
