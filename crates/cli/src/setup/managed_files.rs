@@ -48,7 +48,7 @@ pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {
     rename(&temporary, path)
 }
 
-/// Writes a value as JSON, like [`write`].
+/// Writes a value as JSON, like [`write()`].
 pub(super) fn write_json(path: &Path, value: &serde_json::Value) -> Result<(), CliError> {
     write(path, Zeroizing::new(format!("{value:#}\n")).as_bytes())
 }
