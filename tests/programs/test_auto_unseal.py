@@ -112,7 +112,8 @@ class Hosts:
         """Restarts node 2, which must say why it is sealed, and open with shares."""
         self.restart(2)
         wait(why, lambda: any(why in (it["problem"] or "") for it in self.nodes() if it["id"] == 2))
-        assert why in self.site.alarm("auto_unseal_fails") and why in read(self.site.directory / "node-2.log")
+        assert why in self.site.alarm("auto_unseal_fails")
+        wait("the log names the cause", lambda: why in read(self.site.directory / "node-2.log"))
         assert not self.serves(2)
         self.site.unseal_all()
         assert self.serves(2)

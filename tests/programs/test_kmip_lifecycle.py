@@ -83,7 +83,7 @@ def test_a_client_that_never_retries_outlasts_the_leader(site):
         connecting = pool.submit(Client, site)
         refuses("GENERAL_FAILURE", connected.get, uid)
     assert connected.socket.recv(1) == b"" and isinstance(connecting.exception(), OSError)
-    assert "not ready: no_quorum" in read(site.directory / "node-1.log")
+    wait("the log names the cause", lambda: "not ready: no_quorum" in read(site.directory / "node-1.log"))
 
 
 def test_an_operator_can_undo_what_a_client_does(site):

@@ -279,7 +279,7 @@ def test_status_is_truthful_and_in_time(site):
     assert plugin.call("Decrypt", *stored)[1] == SEED
     site.nodes[leader % 3 + 1].send_signal(signal.SIGSTOP)
     assert is_failing(("NO_QUORUM", "UNREACHABLE"))
-    assert "the key is not usable" in read(site.directory / "plugin.log")
+    wait("the log names the cause", lambda: "the key is not usable" in read(site.directory / "plugin.log"))
 
 
 def test_an_oversized_request_is_refused(site):

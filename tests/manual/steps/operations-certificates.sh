@@ -24,7 +24,8 @@ check-served-certificates() {
 # Checks that `setup install` reports a failed reload and a setting that needs a restart, and that both can be undone.
 check-reload-results() {
     cp cluster.toml original.toml
-    _install-with $'[settings.kmip]\nlisten = "127.0.0.1:7400"' | grep 'error.*previous settings.*kmip.listen'
+    # The host does not have this address, so the node cannot listen on it.
+    _install-with $'[settings.kmip]\nlisten = "203.0.113.77:5696"' | grep 'error.*previous settings.*kmip.listen'
     _install-with $'[settings.raft]\nelection_ms = 2000' | grep 'restart needed for raft.election_ms'
     _install-with '' | grep 'changed no setting\.$'
 }
