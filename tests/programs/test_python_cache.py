@@ -5,8 +5,8 @@ import sys
 from conclave import v1
 from conclave._local.branch_keys import WrappedKey
 from conclave._local.cache import LIFETIME_S, Grant, KeyCache
-from conclave._local.clock import now
 from conclave._local.uses import ENCRYPT, UNWRAP, Confirmation, KeyRequest
+from conclave._platform import now
 
 AGE_S = 3_600
 WRITE = KeyRequest("orders", b"", b"", ENCRYPT)

@@ -169,12 +169,13 @@ class Node:
         except ConclaveError:
             return None
 
-        began = time.monotonic()
+        # On Windows, `time.monotonic` is too coarse for a round trip.
+        began = time.perf_counter()
         if check_health(connection, timeout) is not Health.READY:
             connection.close()
             return None
         self._pool.give_back(connection)
-        return time.monotonic() - began
+        return time.perf_counter() - began
 
     def close(self) -> None:
         self._pool.close()

@@ -14,7 +14,7 @@ from pathlib import Path
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 
-from . import _key_file, _native, _text, _tokens
+from . import _key_file, _native, _platform, _text, _tokens
 from ._error import ConfigurationError
 
 StrPath = str | os.PathLike[str]
@@ -157,7 +157,7 @@ def _reading(setting: str, path: StrPath, text: str | None = None) -> Iterator[s
 def _read(setting: str, path: StrPath) -> bytes:
     """The error omits the path, which may be a secret given by mistake."""
     try:
-        with Path(path).open("rb") as file:
+        with _platform.open_to_read(Path(path)) as file:
             return file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
         raise ConfigurationError(f"{setting} cannot be read: {error.strerror}", {"next": "check its path"}) from None

@@ -6,7 +6,6 @@ import io
 import os
 import re
 import struct
-import tempfile
 import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -16,6 +15,7 @@ from blake3 import blake3
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCMSIV
 
+from . import _platform
 from ._error import ConclaveError
 from ._settings import StrPath
 from .errors import CiphertextInvalidError, CiphertextWrongKeyError, NotFoundError, TooLargeError
@@ -166,14 +166,16 @@ def replacing(path: StrPath) -> Iterator[IO[bytes]]:
         with open(path, "wb") as stream:
             yield stream
         return
+
     final = Path(path).resolve()
-    descriptor, partial = tempfile.mkstemp(dir=final.parent, prefix=".conclave-", suffix=".partial")
+    partial = final.with_name(f".conclave-{uuid.uuid4().hex}.partial")
+    file = _platform.create_private(partial)
     try:
-        with os.fdopen(descriptor, "wb") as file:
+        with file:
             yield file
             file.flush()
-            os.fsync(file.fileno())
-        os.replace(partial, final)
+            _platform.sync(file.fileno())
+        _platform.replace(partial, final)
     except BaseException:
         os.unlink(partial)
         raise

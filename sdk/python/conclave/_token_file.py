@@ -1,20 +1,17 @@
 """Locks and replaces a token file. All SDKs follow the same steps, which `docs/design/authentication.md` lists."""
 
 import contextlib
-import os
 import stat
-import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
-from . import _settings, _tokens
+from . import _platform, _settings, _tokens
 from ._error import ConfigurationError
 
 # The lock is polled, because a blocking wait would stall gevent and could not time out.
 LOCK_POLL_S = 0.02
-ACL = "system.posix_acl_access"
 
 
 class LockedTokenFile:
@@ -30,7 +27,7 @@ class LockedTokenFile:
             # Replacing the target keeps symbolic links.
             self.path = Path(path).resolve(strict=True)
             try:
-                self._content = self._locks.enter_context(_locked(self.path))
+                self._content = self._locks.enter_context(_platform.locked(self.path))
                 return
             except BlockingIOError:
                 if time.monotonic() >= deadline:
@@ -55,8 +52,8 @@ class LockedTokenFile:
 
     def save_successor(self, token: str) -> None:
         with self._temporary(f"{token}\n".encode()) as written:
-            written.replace(_successor_path(self.path))
-        self._sync_directory()
+            _platform.replace(written, _successor_path(self.path))
+        _platform.sync_directory(self.path.parent)
 
     def install_successor(self) -> None:
         self._replace_with(_successor_path(self.path))
@@ -67,44 +64,34 @@ class LockedTokenFile:
             _successor_path(self.path).unlink()
 
     def _replace_with(self, new: Path) -> None:
-        # A lock belongs to the file and not to its name, so the new file is locked before it gets the name.
-        content = self._locks.enter_context(_locked(new))
+        content = self._locks.enter_context(_platform.locked_replacement(new))
         if self.path.read_bytes() != self._content:
             raise OSError("another program has changed it during the renewal")
 
-        new.replace(self.path)
+        _platform.replace(new, self.path)
         self._content = content
-        self._sync_directory()
+        _platform.sync_directory(self.path.parent)
 
     @contextlib.contextmanager
     def _temporary(self, content: bytes) -> Iterator[Path]:
         path = self.path.with_name(f".{self.path.name}.tmp")
         path.unlink(missing_ok=True)
         try:
-            with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-                _copy_access(self.path, file.fileno())
+            with _platform.create_like(path, self.path) as file:
                 file.write(content)
                 file.flush()
-                os.fsync(file)
+                _platform.sync(file.fileno())
             yield path
         finally:
             path.unlink(missing_ok=True)
-
-    def _sync_directory(self) -> None:
-        directory = os.open(self.path.parent, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
 
 
 def successor(token_file: _settings.StrPath) -> str | None:
     """Returns the token that an unfinished renewal of this file has saved."""
     with contextlib.suppress(OSError, ConfigurationError):
         path = Path(token_file).resolve()
-        found = _successor_path(path).lstat()
         # In a shared directory, another user could plant a secret of their own choice.
-        if stat.S_ISREG(found.st_mode) and found.st_uid == path.stat().st_uid:
+        if _platform.is_file_of_same_owner(_successor_path(path), path):
             token = _settings.token_in(_successor_path(path))
             if (token_id := _tokens.api_token_id(token)) and token_id == _tokens.api_token_id(_settings.token_in(path)):
                 return token
@@ -113,46 +100,3 @@ def successor(token_file: _settings.StrPath) -> str | None:
 
 def _successor_path(path: Path) -> Path:
     return path.with_name(f".{path.name}.next")
-
-
-@contextlib.contextmanager
-def _locked(path: Path) -> Iterator[bytes]:
-    """Holds an exclusive `flock` and yields the file's content, or raises `BlockingIOError`."""
-    if sys.platform == "win32":
-        raise OSError("Windows has no flock")
-    import fcntl
-
-    # NFS locks only a file that is open for writing.
-    with path.open("r+b" if os.access(path, os.W_OK) else "rb") as file:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        try:
-            if not os.path.samestat(os.fstat(file.fileno()), path.stat()):
-                raise BlockingIOError("the previous holder of the lock has replaced the file")
-            yield file.read()
-        finally:
-            # Closing is not enough if a forked child has inherited the descriptor.
-            fcntl.flock(file, fcntl.LOCK_UN)
-
-
-def _copy_access(old: Path, new: int) -> None:
-    """Makes `new` readable by the same users as `old`."""
-    found = old.stat()
-    os.fchown(new, found.st_uid, -1)
-    try:
-        os.fchown(new, -1, found.st_gid)
-    except OSError:
-        # An owner cannot assign a group that it is not in. That matters only if the group has access.
-        if found.st_mode & stat.S_IRWXG:
-            raise
-
-    if sys.platform == "linux":
-        # The new file may have inherited the directory's default ACL.
-        with contextlib.suppress(OSError):
-            os.removexattr(new, ACL)
-        acl = None
-        with contextlib.suppress(OSError):
-            acl = os.getxattr(old, ACL)
-        if acl:
-            os.setxattr(new, ACL, acl)
-
-    os.fchmod(new, stat.S_IMODE(found.st_mode))

@@ -10,7 +10,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 
-from . import _native, _settings, _tokens, errors, services, v1
+from . import _native, _platform, _settings, _tokens, errors, services, v1
 from ._calls import CREDENTIAL_ERRORS, Caller, Cluster
 from ._error import ConfigurationError
 from ._token_file import LockedTokenFile, successor
@@ -203,5 +203,4 @@ def _restart_threads() -> None:
 
 
 _running: set[TokenRenewer] = set()
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_wait_for_checks, after_in_child=_restart_threads)
+_platform.on_fork(before=_wait_for_checks, in_child=_restart_threads)

@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDFExpand
 
 from .. import v1
+from .._platform import now
 from .ciphertext import (
     COMMITMENT_BYTES,
     ENVELOPE_KEY_AT,
@@ -25,7 +26,6 @@ from .ciphertext import (
     WRAPPED_BYTES,
     invalid,
 )
-from .clock import now
 
 KEY_BYTES = 32
 NONCE_BYTES = 12

@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from .. import _codec, v1
 from .._native import new_lock
+from .._platform import now
 from .backoff import Backoff
 from .branch_keys import BranchKey, WrappedKey
-from .clock import now
 from .recent import Recent
 from .uses import UNWRAP, Confirmation, KeyRequest, WatchedUse, WatchGroup
 

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from .. import errors, services, v1
 from .._calls import EARLY_ERRORS, NODE_ERRORS, Caller
 from .._error import ConclaveError
+from .._platform import now
 from . import batches
 from .branch_keys import BranchKey, DerivedKeys, WrappedKey
 from .cache import Grant, KeyCache
-from .clock import now
 from .uses import DERIVE, ENCRYPT, UNWRAP, KeyRequest
 
 Fetched = BranchKey | ConclaveError | None

@@ -3,9 +3,9 @@
 import math
 
 from .. import v1
+from .._platform import now
 from ..errors import VersionStateError
 from .branch_keys import DerivedKeys, WrappedKey
-from .clock import now
 from .fetch import Fetched
 from .key_source import KeySource, granted
 from .limits import check_column, checked_indexed_value, checked_plaintext

@@ -3,8 +3,8 @@
 import contextlib
 import time
 
+from .._platform import now
 from .cache import KeyCache, Ticket
-from .clock import now
 from .fetch import fetch
 from .link import INCONCLUSIVE_ERRORS, Link
 from .uses import DERIVE, ENCRYPT, KeyRequest

@@ -4,8 +4,8 @@ import contextlib
 import time
 
 from .. import errors
+from .._platform import now
 from .cache import KeyCache
-from .clock import now
 from .link import INCONCLUSIVE_ERRORS, SILENCE_S, Link
 from .uses import Confirmation, WatchedUse, WatchGroup
 
