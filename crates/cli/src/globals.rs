@@ -1,4 +1,4 @@
-//! Global options shared by all commands. A flag takes precedence over its environment variable.
+//! Global options shared by all commands. A flag takes precedence over its environment variable, and both over a profile.
 
 use crate::error::CliError;
 use crate::io::age_file;
@@ -6,10 +6,12 @@ use crate::io::key_file::KeyFile;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
 use crate::io::{choice, confirm};
+use crate::profiles::{self, CredentialFiles, Profile};
 use conclave_client::{Client, Error, Reason, RequestId, environment};
-use conclave_formats::text::{InputText, is_dash, is_open_to_others};
+use conclave_formats::text::{InputText, is_dash};
 use conclave_formats::values::shell;
 use conclave_key_file::KeyPair;
+use conclave_platform::access::{is_open_to_others, restrict_command};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -26,6 +28,10 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 #[command(next_help_heading = "Global options")]
 #[command(mut_args(|arg| arg.global(true).hide_env_values(true)))]
 pub struct GlobalArgs {
+    /// Profile from `conclave login` that supplies the addresses, the CA and the credential
+    #[arg(long, env = profiles::VARIABLE, value_name = "NAME", value_parser = profiles::parse_name)]
+    pub profile: Option<String>,
+
     /// Addresses of the nodes, or of a load balancer [default: 127.0.0.1:7400]
     #[arg(long, env = environment::ADDR, value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     pub addr: Vec<String>,
@@ -87,13 +93,25 @@ pub struct GlobalArgs {
     #[arg(skip)]
     pub(crate) is_instance_inherited: bool,
 
-    /// Whether `addr` comes from the option `--addr`, rather than from its variable.
+    /// Whether `addr` comes from the option `--addr` or `--profile`, rather than from a variable.
     #[arg(skip)]
     pub(crate) is_addr_typed: bool,
 
-    /// Whether `ca_cert` comes from the option `--ca-cert`, rather than from its variable.
+    /// Whether `ca_cert` comes from the option `--ca-cert` or `--profile`, rather than from a variable.
     #[arg(skip)]
     pub(crate) is_ca_cert_typed: bool,
+
+    /// The credential that options name, rather than variables.
+    #[arg(skip)]
+    pub(crate) typed_credential: CredentialFiles,
+
+    /// The profile whose cluster these options reach.
+    #[arg(skip)]
+    pub(crate) profile_use: Option<Box<ProfileUse>>,
+
+    /// Why `profile` cannot be used.
+    #[arg(skip)]
+    pub(crate) profile_error: Option<Box<Error>>,
 
     /// The instance that applies without `--instance`, even if this run overrides it.
     #[arg(skip)]
@@ -114,6 +132,14 @@ pub struct GlobalArgs {
     /// The client key, once it has been decrypted or converted.
     #[arg(skip)]
     converted_key: OnceLock<ConvertedKey>,
+}
+
+/// A profile, and the options that were left to it.
+#[derive(Debug, Clone)]
+pub(crate) struct ProfileUse {
+    pub(crate) profile: Profile,
+    pub(crate) gives_addresses: bool,
+    pub(crate) gives_credential: bool,
 }
 
 /// An instance that is selected outside the command line.
@@ -171,20 +197,79 @@ impl GlobalArgs {
 
     /// Returns the configured node addresses, or the default address if there are none.
     pub fn addrs(&self) -> Vec<String> {
-        let given = self.addr.iter().map(|addr| addr.trim().to_owned());
-        let given: Vec<_> = given.filter(|addr| !addr.is_empty()).collect();
+        let given = self.given_addrs();
         if given.is_empty() { vec![DEFAULT_ADDR.to_owned()] } else { given }
     }
 
+    pub(crate) fn given_addrs(&self) -> Vec<String> {
+        let given = self.addr.iter().map(|addr| addr.trim().to_owned());
+        given.filter(|addr| !addr.is_empty()).collect()
+    }
+
+    /// Names the cluster that these options reach.
+    pub(crate) fn cluster_text(&self) -> String {
+        let addrs = self.addrs().join(",");
+        match self.profile_use.as_deref() {
+            Some(ProfileUse { profile, .. }) => {
+                format!("{} at {addrs} (profile {})", profile.record.cluster, profile.name)
+            }
+            None => addrs,
+        }
+    }
+
+    /// Whether these options can only reach the cluster of `profile`.
+    pub(crate) fn stays_within(&self, profile: &Profile) -> bool {
+        given(&self.ca_cert).is_some_and(|ca| profile.covers(&self.addrs(), ca))
+    }
+
+    /// Fails if `--profile` names a missing or damaged profile.
+    pub(crate) fn check_profile(&self) -> Result<(), CliError> {
+        self.profile_error.clone().map_or(Ok(()), |error| Err(CliError::Usage(error)))
+    }
+
+    pub(crate) fn credential_files(&self) -> CredentialFiles {
+        let owned = |path| given(path).map(Path::to_owned);
+        CredentialFiles {
+            token_file: owned(&self.token_file),
+            client_cert: owned(&self.client_cert),
+            client_key: owned(&self.client_key),
+        }
+    }
+
+    pub(crate) fn set_credential_files(&mut self, files: CredentialFiles) {
+        if files.client_key != self.client_key {
+            self.converted_key = OnceLock::new();
+        }
+        self.token_file = files.token_file;
+        self.client_cert = files.client_cert;
+        self.client_key = files.client_key;
+    }
+
     /// Returns these options with the addresses and the CA of a cluster file, which override variables but not flags.
+    /// Later questions name that cluster.
     pub(crate) fn for_cluster(&self, addrs: Vec<String>, ca_cert: Option<PathBuf>) -> Self {
         let mut options = Self { made: OnceLock::new(), ..self.clone() };
-        if !self.is_addr_typed && !addrs.is_empty() {
+        let has_hosts = !addrs.is_empty();
+        if !self.is_addr_typed && has_hosts {
             options.addr = addrs;
         }
         if !self.is_ca_cert_typed && ca_cert.is_some() {
             options.ca_cert = ca_cert;
         }
+
+        if let Some(used) = &self.profile_use
+            && !options.stays_within(&used.profile)
+        {
+            options.profile_use = None;
+            if used.gives_credential {
+                options.set_credential_files(CredentialFiles::default());
+            }
+            if used.gives_addresses && !has_hosts {
+                options.addr.clear();
+            }
+        }
+
+        confirm::name_cluster(options.cluster_text());
         options
     }
 
@@ -199,7 +284,7 @@ impl GlobalArgs {
     /// # Errors
     /// An option is invalid, or a file that it names cannot be used.
     pub fn connect(&self) -> Result<Client, Error> {
-        self.client().map_err(|failure| failure.error().clone())
+        self.check_profile().and_then(|()| self.client()).map_err(|failure| failure.error().clone())
     }
 
     /// Returns a client that lists keys and resolves names in `instance`. An empty name selects no instance.
@@ -265,7 +350,14 @@ impl GlobalArgs {
     }
 
     fn client_to(&self, addrs: Vec<String>) -> Result<Client, CliError> {
-        let mut builder = self.builder(addrs);
+        self.authenticated(self.builder(addrs))
+    }
+
+    /// Adds the credential and the instance to `builder`, and returns its client.
+    pub(crate) fn authenticated(
+        &self,
+        mut builder: conclave_client::ClientBuilder,
+    ) -> Result<Client, CliError> {
         if let Some(path) = given(&self.client_cert) {
             builder = builder.client_cert(path);
         }
@@ -303,6 +395,7 @@ impl GlobalArgs {
         };
         let file = self.client_key_file(path);
         if file.passphrase_file.is_none()
+            && self.converted_key.get().is_none()
             && output::can_prompt()
             && let Ok(KeyPair::Encrypted(key)) = file.find_key_pair()
         {
@@ -378,8 +471,9 @@ fn warn_if_others_may_read(path: &Path) {
     let is_open = |found: std::fs::Metadata| found.is_file() && is_open_to_others(path, &found);
     if std::fs::metadata(path).is_ok_and(is_open) && !HAS_WARNED.swap(true, Ordering::Relaxed) {
         output::warn(&format!(
-            "the token file {} is readable by other users; run: chmod 600 {0}",
-            path.display()
+            "the token file {} is readable by other users; run: {}",
+            path.display(),
+            restrict_command(path)
         ));
     }
 }

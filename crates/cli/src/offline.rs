@@ -1,11 +1,10 @@
-//! Tasks that run without a cluster: on backups, on a node's files or copies of them, and with shares. The binary
-//! implements them, because this crate has no access to the storage layer or to the cluster's secrets.
+//! Tasks on backups and on a node's files, and migrations. `conclave-server` implements them, because they need the storage
+//! layer or the node's protocols. The client program refuses their commands, which `program/full_only.rs` lists.
 
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::rc::Rc;
 
 use conclave_client::{Client, Error};
 use conclave_formats::share_text::ShareText;
@@ -14,7 +13,6 @@ use uuid::Uuid;
 
 pub use crate::io::confirm::Confirmation;
 pub use crate::io::output::warn;
-pub use crate::io::unnamed_file::UnnamedFile;
 
 /// A task that the binary performs for the CLI without contacting a cluster.
 #[derive(Debug)]
@@ -52,35 +50,12 @@ pub enum OfflineTask {
         /// Path of the configuration file.
         file: PathBuf,
     },
-    /// Check a configuration for another host, without reading the files that it names. Returns a list of problems.
-    CheckConfig {
-        /// The configuration in TOML.
-        text: String,
-    },
     /// Restore a backup into a data directory from which a new cluster starts.
     Restore(BackupRestore),
     /// Bar a member from its cluster, and return its retirement record.
     Retire(Retirement),
     /// Restore the current off-site backup of each uploader into unnamed files.
     Drill(BackupDrill),
-    /// Verify an audit export or a copy of a node's data-plane audit log.
-    VerifyAudit {
-        /// The folder that holds the audit log or the export.
-        folder: PathBuf,
-        /// A file of audit records saved elsewhere, used to detect truncation of the log.
-        anchors: Option<PathBuf>,
-        /// An auditor's report whose history must follow from the export.
-        report: Option<PathBuf>,
-    },
-    /// Sign a message with a share of the root key. Returns the signature as Base64.
-    Sign {
-        /// The custodian's share of the root key.
-        share: Rc<ShareText>,
-        /// The keyspace that the share belongs to.
-        keyspace: Uuid,
-        /// The message to sign.
-        message: Vec<u8>,
-    },
     /// Force a new cluster from this data directory after the quorum is permanently lost.
     RecoverQuorum(QuorumRecovery),
     /// Check a rejoin without changing anything. The text is what the operator has to confirm, if anything.

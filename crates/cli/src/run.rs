@@ -3,7 +3,7 @@
 use crate::access::{access_key, issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command::CliCommand;
-use crate::command_line::own_input::names_stream;
+use crate::command_line::own_input::may_block;
 use crate::command_line::{completions, man_pages};
 use crate::extension::ExtensionCommand;
 use crate::globals::GlobalArgs;
@@ -14,6 +14,8 @@ use crate::{audit, crypto, error_advice, events, keys, migrate, operator, option
 use conclave_client::{Error, Reason, RequestId};
 use conclave_conventions::exit;
 use conclave_formats::text::redact;
+use conclave_platform::process::{forbid_core_dumps, interrupted};
+use conclave_platform::terminal::restore_echo;
 use std::borrow::Cow;
 use std::pin::Pin;
 
@@ -37,6 +39,7 @@ impl Invocation {
         arguments: &clap::ArgMatches,
         define: &dyn Fn() -> clap::Command,
     ) -> CliResult {
+        globals.check_profile()?;
         if options::uses_client_key(arguments) {
             globals.ask_for_client_key_passphrase().await?;
         }
@@ -73,6 +76,9 @@ async fn run_verb(
     define: Box<dyn Fn() -> clap::Command>,
     arguments: clap::ArgMatches,
 ) -> u8 {
+    // A crash must not write a share or a key to disk. Lowering a limit fails only in a sandbox that forbids the call.
+    forbid_core_dumps().ok();
+
     options::suggestions::repeat_options(&globals, &arguments);
 
     if globals.request_id.is_some() {
@@ -90,13 +96,13 @@ async fn run_verb(
         Some(CliCommand::Operator(verb)) => operator::interruption(verb),
         Some(CliCommand::Migrate(verb)) => Some(migrate::interruption(verb)),
         Some(CliCommand::Key(verb)) => keys::interruption(verb),
-        Some(CliCommand::Setup(_)) => {
+        Some(CliCommand::Setup(_) | CliCommand::Login(_)) => {
             Some(Error::new(Reason::Interrupted, "interrupted", "run the same command again"))
         }
         _ => None,
     };
     let goes_on = matches!(verb, Some(CliCommand::Audit(verb)) if verb.runs_until_interrupted());
-    if names_stream(&arguments) {
+    if may_block(&arguments) {
         exit_if_blocked();
     }
 
@@ -105,6 +111,7 @@ async fn run_verb(
         () = interrupted(), if goes_on => Ok(CommandOutput::written()),
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
+    restore_echo();
 
     let outcome = match outcome {
         Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
@@ -116,7 +123,10 @@ async fn run_verb(
     }
 
     let outcome = outcome
-        .map_err(|failure| failure.with_next(|error| error_advice::filled_in(error, &arguments)));
+        .map_err(|failure| failure.with_next(|error| error_advice::filled_in(error, &arguments)))
+        .map_err(|failure| {
+            failure.with_next(|error| crate::login::advice(error, &globals, &arguments))
+        });
     finish(outcome, globals.output)
 }
 
@@ -124,8 +134,7 @@ async fn run_verb(
 /// `CONCLAVE_OUTPUT=json`) the error is printed as JSON.
 pub fn usage_error(error: &clap::Error) -> u8 {
     let wanted = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-    let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
-    if !wanted && wants_json(args, std::env::var("CONCLAVE_OUTPUT").ok().as_deref()) {
+    if !wanted && requested_format() == OutputFormat::Json {
         let text = match error.kind() {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command given".to_owned(),
             _ => error.render().to_string(),
@@ -149,6 +158,7 @@ pub(crate) async fn dispatch(
 ) -> CliResult {
     match verb {
         CliCommand::Status(args) => status::run(&args, globals).await,
+        CliCommand::Login(args) => crate::login::run(args, globals).await,
         CliCommand::Whoami => crate::access::whoami::run(globals).await,
         CliCommand::Operator(verb) => operator::run(verb, globals, offline).await,
         CliCommand::Instance(verb) => instances::run(verb, globals).await,
@@ -156,7 +166,7 @@ pub(crate) async fn dispatch(
         CliCommand::Key(verb) => keys::run(verb, globals).await,
         CliCommand::Crypto(verb) => crypto::run(verb, globals).await,
         CliCommand::Principal(verb) => principal::run(verb, globals).await,
-        CliCommand::Audit(verb) => audit::run(verb, globals, offline).await,
+        CliCommand::Audit(verb) => audit::run(verb, globals).await,
         CliCommand::Erasure(verb) => crate::erasure::run(verb, globals).await,
         CliCommand::Notify(verb) => events::run(verb, globals).await,
         CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
@@ -166,7 +176,7 @@ pub(crate) async fn dispatch(
         CliCommand::Kmip(verb) => crate::kmip::run(verb, globals).await,
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
-        CliCommand::Setup(command) => crate::setup::run(command, offline).await,
+        CliCommand::Setup(command) => crate::setup::run(command).await,
         CliCommand::Pki(verb) => pki::run(verb).await,
         CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
         CliCommand::Completions(args) => Ok(completions::run(&args, define())),
@@ -197,20 +207,6 @@ pub(crate) fn finish(outcome: CliResult, format: OutputFormat) -> u8 {
     failure.exit_code()
 }
 
-/// Completes on Ctrl-C or SIGTERM. Never completes if the signal handlers cannot be installed.
-async fn interrupted() {
-    use tokio::signal::unix::{SignalKind, signal};
-    match (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) {
-        (Ok(mut interrupt), Ok(mut terminate)) => {
-            tokio::select! {
-                _ = interrupt.recv() => (),
-                _ = terminate.recv() => (),
-            }
-        }
-        _ => std::future::pending().await,
-    }
-}
-
 /// Ends the process shortly after Ctrl-C or SIGTERM, even if the command is blocked on a pipe and cannot notice.
 fn exit_if_blocked() {
     std::thread::spawn(|| {
@@ -221,6 +217,7 @@ fn exit_if_blocked() {
             interrupted().await;
             tokio::time::sleep(CLEANUP_TIME).await;
         });
+        restore_echo();
         std::process::exit(exit::INTERRUPTED.into());
     });
 }
@@ -242,6 +239,15 @@ fn usage_json_error(text: &str) -> Error {
     let lines = text.lines().take_while(|line| !line.trim().is_empty()).map(str::trim);
     let message = lines.collect::<Vec<_>>().join(" ");
     Error::new(Reason::InvalidArgument, message, "run the command with --help")
+}
+
+/// Returns the output format that the raw arguments and the environment of the process request.
+pub(crate) fn requested_format() -> OutputFormat {
+    let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
+    match wants_json(args, std::env::var("CONCLAVE_OUTPUT").ok().as_deref()) {
+        true => OutputFormat::Json,
+        false => OutputFormat::Table,
+    }
 }
 
 /// Whether JSON output was requested, determined from the raw arguments when clap could not parse them.

@@ -10,6 +10,9 @@ use clap::Args;
 use conclave_client::v1;
 use conclave_core::audit::model::REMOVED;
 use conclave_formats::text::is_stream;
+use conclave_platform::files::sync;
+use conclave_platform::streams::is_windows_device;
+use conclave_platform::temporary::TemporaryDir;
 use prost_types::Timestamp;
 use serde_json::json;
 
@@ -17,9 +20,7 @@ use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::output_file::{
-    OutputFile, OverwritePolicy, directory, exists, follow_links, is_stdout,
-};
+use crate::io::output_file::{OutputFile, OverwritePolicy, exists, follow_links, is_stdout};
 use crate::io::value_formats::{counted, parse_time, time_json};
 
 /// Arguments of `audit export`.
@@ -46,7 +47,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
         anchors: true,
         ..Default::default()
     };
-    if is_stream(&out) || is_stdout(&out) {
+    if is_windows_device(&out) || is_stream(&out) || is_stdout(&out) {
         return to_stream(&out, filter, globals).await;
     }
     if !fs::metadata(&out).is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound) {
@@ -55,10 +56,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let path = follow_links(&out);
     let failed = |error: std::io::Error| CliError::file(&out, "written", &error);
     // Write to a temporary directory, which is removed if the export does not complete.
-    let folder = tempfile::Builder::new()
-        .prefix(".conclave-")
-        .tempdir_in(directory(&path))
-        .map_err(failed)?;
+    let folder = TemporaryDir::ordinary_beside(&path).map_err(failed)?;
     let made_at = SinceArg::Ago(0).time();
     let mut files = BTreeMap::new();
     // The file of the control-plane audit log is created even if it will be empty.
@@ -83,7 +81,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     for AuditExportFile { name, file, count } in files.into_values() {
         counts.insert(name, count);
         let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
-        file.sync_all().map_err(failed)?;
+        sync(&file).map_err(failed)?;
     }
     // Member ids are too large for many JSON parsers. A node of an earlier release names none.
     let members: Vec<String> = members.iter().map(u64::to_string).collect();
@@ -98,10 +96,10 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     });
     let file = File::create_new(folder.path().join("export.json")).map_err(failed)?;
     (&file).write_all(format!("{about}\n").as_bytes()).map_err(failed)?;
-    file.sync_all().map_err(failed)?;
-    fs::rename(folder.path(), &path).map_err(failed)?;
-    // The temporary directory was renamed to `out`, so disable its cleanup.
-    let _ = folder.keep();
+    sync(&file).map_err(failed)?;
+    drop(file);
+    folder.keep_as(&path).map_err(failed)?;
+
     let json = json!({
         "folder": out.display().to_string(),
         "files": counts.len(),

@@ -1,15 +1,15 @@
 //! Checks a command's path arguments together: no output may destroy an input, and only one input may be stdin.
 
 use std::fs::File;
-use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::MetadataExt;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
 
-use conclave_formats::text::is_stream;
+use conclave_formats::text::{is_stdin, is_stream};
+use conclave_platform::files::FileId;
+use conclave_platform::streams;
 
-use crate::io::input::is_stdin;
 use crate::io::output_file::is_same_file;
 
 /// The options whose file a command replaces. Token and share files are never overwritten, so they need no check.
@@ -38,15 +38,15 @@ fn paths<'a>(
     (command, files.collect())
 }
 
-/// Whether any path argument is a pipe or a device.
-pub(crate) fn names_stream(mut matches: &ArgMatches) -> bool {
+/// Whether any path argument is a pipe, a device, or an age identity, which may wait for a passphrase or a token.
+pub(crate) fn may_block(mut matches: &ArgMatches) -> bool {
     // The innermost subcommand also has the values of the global options.
     while let Some((_, inner)) = matches.subcommand() {
         matches = inner;
     }
 
     let paths = matches.ids().filter_map(|id| matches.try_get_many::<PathBuf>(id.as_str()).ok()?);
-    paths.flatten().any(|path| is_stream(path))
+    paths.flatten().any(|path| is_stream(path)) || matches.ids().any(|id| id == "identity")
 }
 
 /// Returns a message if an output option or stdout is a file that the command also reads, or if two inputs are stdin.
@@ -107,13 +107,11 @@ fn check_stdin(command: &Command, files: &[(&Arg, &Path)], has_digest: bool) -> 
 
 /// In `conclave encrypt KEY f > f`, the shell empties `f` first. Encrypting nothing must not look like success.
 fn check_stdout<'a>(mut inputs: impl Iterator<Item = &'a Path>) -> Result<(), String> {
-    let id = |found: std::fs::Metadata| found.is_file().then(|| (found.dev(), found.ino()));
-    let id_of =
-        |fd: BorrowedFd<'_>| id(File::from(fd.try_clone_to_owned().ok()?).metadata().ok()?);
-    let Some(stdout) = id_of(std::io::stdout().as_fd()) else { return Ok(()) };
-    let name = match inputs.find(|path| path.metadata().ok().and_then(id) == Some(stdout)) {
+    let id_of = |stream: io::Result<File>| FileId::of_regular(&stream.ok()?);
+    let Some(stdout) = id_of(streams::stdout()) else { return Ok(()) };
+    let name = match inputs.find(|path| FileId::at(path).ok() == Some(stdout)) {
         Some(path) => path.display().to_string(),
-        None if id_of(std::io::stdin().as_fd()) == Some(stdout) => "the file on stdin".to_owned(),
+        None if id_of(streams::stdin()) == Some(stdout) => "the file on stdin".to_owned(),
         None => return Ok(()),
     };
     Err(format!(
@@ -141,7 +139,7 @@ mod tests {
             ("conclave encrypt orders Cargo.toml --aad /dev/null", false),
         ] {
             let matches = command.clone().try_get_matches_from(line.split(' ')).unwrap();
-            assert_eq!(names_stream(&matches), expected, "{line}");
+            assert_eq!(may_block(&matches), expected, "{line}");
         }
     }
 }

@@ -15,15 +15,14 @@ mod verify;
 
 pub(crate) use decrypt::envelopes_of;
 
-use std::fs::File;
 use std::io::Write;
-use std::os::fd::AsFd;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use conclave_client::{Error, Reason};
+use conclave_platform::streams;
 
 /// The verbs of the data plane.
 #[derive(Debug, clap::Subcommand)]
@@ -106,10 +105,7 @@ impl OutputTarget {
     fn writer(&self) -> Result<Box<dyn Write + Send>, CliError> {
         Ok(match self {
             Self::File(file) => Box::new(file.handle()?),
-            // `Stdout` would search each chunk for line ends, and split it there.
-            Self::Stdout => Box::new(File::from(
-                std::io::stdout().as_fd().try_clone_to_owned().map_err(stdout_error)?,
-            )),
+            Self::Stdout => streams::bulk_stdout().map_err(stdout_error)?,
         })
     }
 

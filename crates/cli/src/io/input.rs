@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use conclave_client::{Client, Error, Reason};
 use conclave_formats::limits::MAX_ASSOCIATED_DATA;
 use conclave_formats::public_value;
-use conclave_formats::text::{InputText, is_dash, is_stream};
+use conclave_formats::text::{InputText, is_stdin};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use zeroize::Zeroizing;
 
@@ -167,11 +167,6 @@ impl AadArgs {
         }
         Ok(bytes)
     }
-}
-
-/// Whether `path` is `-`, or the path of stdin if that is not a regular file.
-pub(crate) fn is_stdin(path: &Path) -> bool {
-    is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path)
 }
 
 /// Reads a small document from a file or, without one, from stdin.

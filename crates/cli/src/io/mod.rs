@@ -1,6 +1,9 @@
 //! Reading arguments, files and prompts, and writing results.
 
+pub(crate) mod age_armor;
 pub(crate) mod age_file;
+pub(crate) mod age_identity_file;
+mod age_prompts;
 pub(crate) mod blocking;
 pub(crate) mod choice;
 pub(crate) mod confirm;
@@ -16,5 +19,4 @@ pub(crate) mod prompt;
 pub(crate) mod table;
 pub(crate) mod text_file;
 pub(crate) mod typed_options;
-pub(crate) mod unnamed_file;
 pub(crate) mod value_formats;

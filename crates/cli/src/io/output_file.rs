@@ -3,12 +3,13 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use conclave_formats::text::is_dash;
-use tempfile::NamedTempFile;
+pub(crate) use conclave_platform::files::directory;
+use conclave_platform::files::{self, FileId};
+use conclave_platform::streams::{self, is_descriptor};
+use conclave_platform::temporary::TemporaryFile;
 
 use super::output;
 use crate::error::CliError;
@@ -24,8 +25,8 @@ pub struct OutputFile {
 }
 
 enum Destination {
-    /// A temporary file with mode 0600, and the regular file that it becomes. It is removed if it is not finished.
-    Atomic(NamedTempFile, PathBuf),
+    /// A private temporary file, and the regular file that it becomes. It is removed if it is not finished.
+    Atomic(TemporaryFile, PathBuf),
     Stream(File),
 }
 
@@ -46,8 +47,12 @@ impl OutputFile {
             |file| Ok(Self { destination: Destination::Stream(file), target: target.to_owned() });
         if is_stdout(target) {
             output::reserve_stdout();
-            return stream(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?.into());
+            return stream(streams::stdout().map_err(failed)?);
         }
+        if streams::is_windows_device(target) {
+            return stream(File::options().write(true).open(target).map_err(failed)?);
+        }
+
         // This also lets the kernel refuse another user's link in a shared directory.
         let found = match std::fs::metadata(target) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -76,9 +81,7 @@ impl OutputFile {
         existing: OverwritePolicy,
     ) -> Result<Self, CliError> {
         let output = Self::create(target, existing)?;
-        let is_device =
-            output.file().metadata().is_ok_and(|found| found.file_type().is_char_device());
-        if is_device && !output.is_terminal() {
+        if streams::is_character_device(output.file()) && !output.is_terminal() {
             let problem = format!("{} is a device that would discard the result", target.display());
             return Err(CliError::usage(problem, "specify a file or a pipe"));
         }
@@ -94,10 +97,7 @@ impl OutputFile {
     }
 
     fn atomic(target: &Path, path: PathBuf) -> Result<Self, CliError> {
-        let temporary = tempfile::Builder::new()
-            .prefix(".conclave-")
-            .suffix(".tmp")
-            .tempfile_in(directory(&path))
+        let temporary = TemporaryFile::beside(&path)
             .map_err(|error| CliError::file(target, "written", &error))?;
         Ok(Self { destination: Destination::Atomic(temporary, path), target: target.to_owned() })
     }
@@ -117,7 +117,7 @@ impl OutputFile {
 
     fn file(&self) -> &File {
         match &self.destination {
-            Destination::Atomic(temporary, _) => temporary.as_file(),
+            Destination::Atomic(temporary, _) => temporary.file(),
             Destination::Stream(file) => file,
         }
     }
@@ -150,19 +150,16 @@ impl OutputFile {
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
         let Self { destination, target } = self;
         let Destination::Atomic(temporary, path) = destination else { return Ok(target) };
-        let failed = |error: &dyn std::fmt::Display| CliError::file(&target, "written", error);
-        temporary.as_file().sync_all().map_err(|error| failed(&error))?;
-        match existing {
-            OverwritePolicy::Replace => temporary.persist(&path).map_err(|error| failed(&error))?,
-            OverwritePolicy::Keep => temporary.persist_noclobber(&path).map_err(|error| {
-                let taken = error.error.kind() == std::io::ErrorKind::AlreadyExists;
-                if taken { exists(&target) } else { failed(&error) }
-            })?,
+        let moved = match existing {
+            OverwritePolicy::Replace => temporary.replace(&path),
+            OverwritePolicy::Keep => temporary.keep_as_new(&path),
         };
-        File::open(directory(&path))
-            .and_then(|directory| directory.sync_all())
-            .map_err(|error| failed(&error))?;
-        Ok(target)
+
+        match moved {
+            Ok(()) => Ok(target),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(exists(&target)),
+            Err(error) => Err(CliError::file(&target, "written", &error)),
+        }
     }
 }
 
@@ -170,13 +167,6 @@ impl OutputFile {
 pub(crate) fn is_stdout(path: &Path) -> bool {
     let link = follow_links(path);
     is_dash(path) || is_descriptor(&link) && link.ends_with("1")
-}
-
-/// Whether `path` stands for an open file of this process, as `/dev/fd/3` does.
-fn is_descriptor(path: &Path) -> bool {
-    directory(path)
-        .canonicalize()
-        .is_ok_and(|found| found.starts_with("/proc") && found.ends_with("fd"))
 }
 
 /// Returns the path that a chain of symbolic links leads to, which need not exist. Stops at a descriptor.
@@ -191,30 +181,17 @@ pub(crate) fn follow_links(path: &Path) -> PathBuf {
     path
 }
 
-/// Creates a directory for secrets with mode 0700, unless it already exists.
+/// Creates a directory that only its owner can access, unless it already exists.
 pub(crate) fn make_private_dir(path: &Path) -> Result<(), CliError> {
-    use std::os::unix::fs::DirBuilderExt;
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
-        .map_err(|error| CliError::file(path, "created", &error))
+    files::create_private_dir(path).map_err(|error| CliError::file(path, "created", &error))
 }
 
 /// Whether two paths name the same file, which need not exist yet.
 pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
     let (a, b) = (&*follow_links(a), &*follow_links(b));
-    let id = |path: &Path| std::fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let id = |path: &Path| FileId::at(path).ok();
     let is_same = |a, b| id(a).is_some() && id(a) == id(b);
     is_same(a, b) || a.file_name() == b.file_name() && is_same(directory(a), directory(b))
-}
-
-/// Returns the directory that contains `target`.
-pub(crate) fn directory(target: &Path) -> &Path {
-    match target.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    }
 }
 
 /// Creates the error for an output path that is taken.

@@ -2,12 +2,10 @@
 
 use conclave_formats::text::InputText;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead};
 
 use conclave_client::{Error, Reason};
-use rustix::termios::{
-    LocalModes, OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr,
-};
+use conclave_platform::terminal::{self, NoEcho};
 use zeroize::Zeroizing;
 
 use super::blocking::blocking;
@@ -16,12 +14,15 @@ use crate::error::CliError;
 
 /// Prints the prompt `question` and reads one line; `None` at the end of input.
 pub(crate) async fn line(question: &str) -> Result<Option<InputText>, CliError> {
-    ask(question, || read_line(io::stdin().lock(), "stdin")).await
+    ask(question, || {
+        read_line("stdin", |line| io::stdin().lock().read_until(b'\n', line).map(drop))
+    })
+    .await
 }
 
 /// Opens the controlling terminal, if there is one and the user would see a prompt.
 pub(crate) fn controlling_terminal() -> Option<File> {
-    output::stderr_is_terminal().then(|| File::open("/dev/tty").ok()).flatten()
+    output::stderr_is_terminal().then(|| terminal::open().ok()).flatten()
 }
 
 /// Like [`line()`], but reads from `terminal`.
@@ -29,7 +30,8 @@ pub(crate) async fn line_from(
     terminal: File,
     question: &str,
 ) -> Result<Option<InputText>, CliError> {
-    ask(question, move || read_line(BufReader::new(terminal), "the terminal")).await
+    ask(question, move || read_line("the terminal", |line| terminal::read_line(&terminal, line)))
+        .await
 }
 
 async fn ask(
@@ -55,13 +57,13 @@ impl Drop for PromptLineGuard {
 
 /// A guard that keeps terminal echo off until it is dropped, which also happens on Ctrl-C.
 pub(crate) struct NoEchoGuard {
-    before: Termios,
+    _hidden: NoEcho,
 }
 
 impl NoEchoGuard {
     /// Turns off echo on stdin, which must be a terminal.
     pub(crate) fn start() -> Result<Self, CliError> {
-        let failed = |error: rustix::io::Errno| {
+        let failed = |error: io::Error| {
             let text = format!("cannot turn off terminal echo: {error}");
             CliError::from(Error::new(
                 Reason::LocalFile,
@@ -69,34 +71,26 @@ impl NoEchoGuard {
                 "use another terminal, or pass the secret in a file",
             ))
         };
-        let before = tcgetattr(io::stdin()).map_err(failed)?;
-        let mut hidden = before.clone();
-        hidden.local_modes.remove(LocalModes::ECHO);
-        hidden.local_modes.insert(LocalModes::ECHONL);
-        tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
-        Ok(Self { before })
-    }
-}
-
-impl Drop for NoEchoGuard {
-    fn drop(&mut self) {
-        // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,
-        // nothing more can be done.
-        tcsetattr(io::stdin(), OptionalActions::Flush, &self.before).ok();
+        Ok(Self { _hidden: NoEcho::on_stdin().map_err(failed)? })
     }
 }
 
 /// Discards what has been typed or pasted but not read yet.
 pub(crate) fn discard_pending_input() {
     // If this fails, the pending lines are rejected one by one.
-    tcflush(io::stdin(), QueueSelector::IFlush).ok();
+    terminal::discard_pending_input().ok();
 }
 
-fn read_line(mut input: impl BufRead, name: &str) -> Result<Option<InputText>, Error> {
+fn read_line(
+    name: &str,
+    read: impl FnOnce(&mut Vec<u8>) -> io::Result<()>,
+) -> Result<Option<InputText>, Error> {
     let mut line = Zeroizing::new(Vec::with_capacity(4096));
-    match input.read_until(b'\n', &mut line) {
-        Ok(0) => Ok(None),
-        Ok(_) => Ok(Some(InputText::decode(&line))),
+    let result = read(&mut line);
+    terminal::end_line();
+
+    match result {
+        Ok(()) => Ok((!line.is_empty()).then(|| InputText::decode(&line))),
         Err(error) => {
             Err(Error::new(Reason::LocalFile, format!("cannot read {name}: {error}"), ""))
         }

@@ -5,7 +5,7 @@ use crate::approvals;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
-use crate::io::output_file::{OutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy, make_private_dir};
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::lost_secret::{PENDING_WITHOUT_SECRET, replace_if_lost};
 use crate::setup::bundle;
@@ -16,7 +16,6 @@ use conclave_formats::text::InputText;
 use conclave_formats::token::join::JoinToken;
 use serde_json::json;
 use std::fs;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -151,8 +150,7 @@ pub(super) async fn invite_all(
 ) -> CliResult {
     member_batch::check(nodes, globals)?;
     let status = client.status(None).await?;
-    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    created.map_err(|error| CliError::file(directory, "created", &error))?;
+    make_private_dir(directory)?;
 
     // All files are checked before the first token is issued.
     let mut plan = Vec::new();

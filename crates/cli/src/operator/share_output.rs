@@ -90,6 +90,8 @@ async fn show(shares: &[DealtShare], names: &[String], with_qr: bool) -> Result<
             page.push_str(&qr::render(&share.text)?);
             page.push('\n');
         }
+        // Only a terminal that is no Windows console refuses this, and it needs no such request.
+        conclave_platform::terminal::enable_escape_sequences().ok();
         let _shown = ClearScreenGuard;
         print(&page)?;
         prompt::line("Write the share down and check it, then press Enter to clear the screen. ")

@@ -8,11 +8,13 @@ use crate::io::table;
 use clap::Args;
 use conclave_client::{Error, Reason};
 use conclave_formats::limits::MAX_INITIAL_MEMBERS;
+use conclave_platform::accounts::set_access;
+use conclave_platform::files::local_name;
+use conclave_platform::temporary::TemporaryDir;
 use serde_json::json;
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io;
 use std::net::Ipv6Addr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const API_PORT: u16 = 7400;
@@ -60,13 +62,11 @@ pub(super) fn run(args: &ClusterArgs) -> CliResult {
     // Everything is written beside the directory first, so that an error leaves nothing half done.
     let parent = dir.parent().unwrap_or(&dir);
     let staging = fs::create_dir_all(parent)
-        .and_then(|()| {
-            tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
-        })
+        .and_then(|()| TemporaryDir::new_in(parent, ".tmp"))
         .map_err(|error| unwritable(parent, &error))?;
     issue_all(staging.path(), args, &hosts).map_err(CliError::of_local_work)?;
     write_files(staging.path(), &dir, args, &hosts)
-        .and_then(|()| fs::rename(staging.path(), &dir))
+        .and_then(|()| staging.keep_as(&dir))
         .map_err(|error| unwritable(&dir, &error))?;
     Ok(report(args, &hosts))
 }
@@ -127,7 +127,7 @@ fn issue_all(dir: &Path, args: &ClusterArgs, hosts: &[String]) -> Result<(), Err
 /// Writes each host's `/etc/conclave`, and the clients' variables. `staging` will be renamed to `dir`.
 fn write_files(staging: &Path, dir: &Path, args: &ClusterArgs, hosts: &[String]) -> io::Result<()> {
     for (id, host) in (1..).zip(hosts) {
-        let etc = staging.join("hosts").join(host);
+        let etc = staging.join("hosts").join(local_name(host));
         fs::create_dir_all(&etc)?;
         fs::write(etc.join("conclave.toml"), configuration(args, hosts, id))?;
         fs::copy(staging.join("ca.pem"), etc.join("ca.pem"))?;
@@ -135,7 +135,7 @@ fn write_files(staging: &Path, dir: &Path, args: &ClusterArgs, hosts: &[String])
         fs::copy(staging.join(format!("node-{id}.key")), etc.join("node.key"))?;
         // scp keeps these modes, and the node's user must be able to read the files.
         for public in ["conclave.toml", "ca.pem", "node.pem"] {
-            fs::set_permissions(etc.join(public), Permissions::from_mode(0o644))?;
+            set_access(&etc.join(public), 0o644, None)?;
         }
     }
     let addresses: Vec<String> = hosts
@@ -203,7 +203,7 @@ fn report(args: &ClusterArgs, hosts: &[String]) -> CommandOutput {
     let path = |name: &str| args.dir.join(name).display().to_string();
     let (cert, key) =
         (path(&format!("{}.pem", args.operator)), path(&format!("{}.key", args.operator)));
-    let node = |(id, host): (u32, &String)| json!({"id": id, "host": host, "dir": path(&format!("hosts/{host}"))});
+    let node = |(id, host): (u32, &String)| json!({"id": id, "host": host, "dir": path(&format!("hosts/{}", local_name(host)))});
     let json = json!({
         "cluster": args.cluster,
         "ca_cert": path("ca.pem"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use conclave_client::{Error, Reason};
 use conclave_formats::names::{self, CertName};
+use conclave_platform::files;
 use rcgen::{
     CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType, SubjectPublicKeyInfo,
 };
@@ -145,7 +146,7 @@ fn move_aside(dir: &Path, stem: &str) -> Result<(), CliError> {
             (dir.join(format!("{stem}.{extension}")), old.join(format!("{name}.{extension}")));
         if from.exists() {
             make_private_dir(&old)?;
-            std::fs::rename(&from, &to).map_err(|error| CliError::file(&from, "moved", &error))?;
+            files::rename(&from, &to).map_err(|error| CliError::file(&from, "moved", &error))?;
             note(&format!("moved {} to {}", from.display(), to.display()));
         }
     }

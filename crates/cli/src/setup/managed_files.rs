@@ -1,27 +1,25 @@
 //! File operations that can be repeated after the process was killed.
 
 use crate::error::CliError;
-use crate::io::output_file::directory;
 use conclave_client::{Error, Reason};
-use rustix::fs::{FlockOperation, flock};
-use std::fs::{self, File};
+use conclave_platform::{Lock, files};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use zeroize::Zeroizing;
 
 /// Keeps other `setup` commands out of a directory until the result is dropped.
-pub(super) fn lock(dir: &Path) -> Result<File, CliError> {
-    let handle = File::open(dir).map_err(|error| CliError::file(dir, "read", &error))?;
-
-    // Any other error means that the file system cannot lock a directory, as with NFS.
-    if flock(&handle, FlockOperation::NonBlockingLockExclusive)
-        == Err(rustix::io::Errno::WOULDBLOCK)
-    {
-        let problem = format!("another command is working in {}", dir.display());
-        return Err(Error::new(Reason::LocalFile, problem, "wait for it, and try again").into());
+pub(super) fn lock(dir: &Path) -> Result<Option<Lock>, CliError> {
+    match Lock::try_take(dir) {
+        Ok(None) => {
+            let problem = format!("another command is working in {}", dir.display());
+            Err(Error::new(Reason::LocalFile, problem, "wait for it, and try again").into())
+        }
+        Ok(lock) => Ok(lock),
+        // The file system cannot lock a directory, as with NFS.
+        Err(_) if dir.read_dir().is_ok() => Ok(None),
+        Err(error) => Err(CliError::file(dir, "read", &error)),
     }
-    Ok(handle)
 }
 
 /// Returns a file's content, or `None` if it does not exist.
@@ -33,7 +31,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, CliError> 
     }
 }
 
-/// Writes a file atomically, with mode 0600.
+/// Writes a file atomically, for its owner only.
 ///
 /// The temporary file has a fixed name, so the next write removes a key that a killed command has left in it.
 pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {
@@ -41,9 +39,8 @@ pub(super) fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {
     let temporary = path.with_file_name(format!(".{name}.new"));
     remove(&temporary)?;
 
-    let created = File::options().write(true).create_new(true).mode(0o600).open(&temporary);
-    created
-        .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()))
+    files::create_private(&temporary)
+        .and_then(|mut file| file.write_all(content).and_then(|()| files::sync(&file)))
         .map_err(|error| CliError::file(path, "written", &error))?;
     rename(&temporary, path)
 }
@@ -55,9 +52,7 @@ pub(super) fn write_json(path: &Path, value: &serde_json::Value) -> Result<(), C
 
 /// Renames a file or a directory durably.
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CliError> {
-    fs::rename(from, to)
-        .and_then(|()| File::open(directory(to))?.sync_all())
-        .map_err(|error| CliError::file(to, "written", &error))
+    files::rename(from, to).map_err(|error| CliError::file(to, "written", &error))
 }
 
 /// Removes a file, if it exists.

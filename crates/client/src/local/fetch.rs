@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use conclave_formats::ciphertext::inspect::CiphertextInfo;
+use conclave_platform::clock::now_ms;
 use conclave_proto::v1;
 use conclave_proto::v1::branch_key_result::Result as ItemResult;
 use tokio::time::{Instant, timeout};
@@ -11,7 +12,6 @@ use tonic::Code;
 
 use super::cache::slot::{Purpose, Slot};
 use super::cache::{BranchKeyCache, FetchStart, Permit};
-use super::clock::now_ms;
 use super::errors::{invalid_response, needs_upgrade};
 use super::keys::derived::DerivedKeys;
 use super::keys::wrapped::WrappedKey;

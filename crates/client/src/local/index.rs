@@ -1,11 +1,11 @@
 //! The keyed index, by which a database finds an encrypted value.
 
 use conclave_formats::ciphertext::index::{Column, MAX_INDEXED_LEN};
+use conclave_platform::clock::now_ms;
 use conclave_proto::v1;
 
 use super::LocalCipher;
 use super::cache::slot::{Purpose, Slot};
-use super::clock::now_ms;
 use super::fetch::deduplicate;
 use super::keys::BranchKeys;
 use crate::error::Error;

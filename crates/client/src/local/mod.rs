@@ -2,7 +2,6 @@
 
 pub(crate) mod cache;
 mod calls;
-mod clock;
 mod decrypt;
 mod encrypt;
 mod envelopes;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use conclave_platform::clock::now_ms;
 use tokio::time::{Instant, sleep};
 
 use super::LocalCipher;
 use super::cache::slot::{Purpose, Slot};
-use super::clock::now_ms;
 use super::encrypt::check_length;
 use super::errors::at_record;
 use super::fetch::Fetched;

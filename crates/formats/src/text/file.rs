@@ -46,10 +46,15 @@ pub fn is_stream(path: &Path) -> bool {
     is_dash(path) || path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir())
 }
 
+/// Whether `path` is `-`, or the path of stdin if that is not a regular file.
+pub fn is_stdin(path: &Path) -> bool {
+    is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path)
+}
+
 /// Opens a file for reading; `-` is stdin.
 pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
     // The path of stdin cannot be opened if stdin is a socket.
-    if is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path) {
+    if is_stdin(path) {
         return Ok(Box::new(io::stdin()));
     }
     let file = File::open(path).map_err(|error| {

@@ -14,8 +14,6 @@ mod file;
 mod foreign_key_format;
 mod pasted;
 mod pem;
-#[cfg(feature = "permissions")]
-mod permissions;
 mod pkcs7;
 mod redact;
 mod structured;
@@ -29,12 +27,12 @@ use zeroize::Zeroizing;
 pub use alteration::{ALTERATION_SAMPLE, LINE_END_HINT, alteration, may_have_line_ends, packaging};
 pub(crate) use encoded::decode_leading;
 pub use error::InputError;
-pub use file::{FileError, is_dash, is_stream, open, read_bytes, read_large, remember_pipes};
+pub use file::{
+    FileError, is_dash, is_stdin, is_stream, open, read_bytes, read_large, remember_pipes,
+};
 pub use foreign_key_format::ForeignKeyFormat;
 pub use pasted::typed;
 pub use pem::Section as PemSection;
-#[cfg(feature = "permissions")]
-pub use permissions::is_open_to_others;
 pub use pkcs7::is_pkcs7_bundle;
 pub use redact::redact;
 pub use structured::{LINE_BREAK, Syntax};

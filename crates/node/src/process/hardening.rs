@@ -2,10 +2,11 @@
 
 use std::panic::PanicHookInfo;
 
+use conclave_platform::process::{forbid_core_dumps, forbid_tracing};
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{
-    DumpableBehavior, Pid, Resource, Rlimit, Signal, geteuid, getppid, getrlimit,
-    set_dumpable_behavior, set_parent_process_death_signal, setrlimit,
+    Pid, Resource, Rlimit, Signal, geteuid, getppid, getrlimit, set_parent_process_death_signal,
+    setrlimit,
 };
 
 /// Disables core dumps and ptrace by the same user's processes, locks memory against swapping, and raises the open file
@@ -21,11 +22,10 @@ pub fn harden() {
 
 /// Disables core dumps, and ptrace by the same user's processes. Failures are logged.
 pub fn forbid_memory_dumps() {
-    let none = Rlimit { current: Some(0), maximum: Some(0) };
-    if let Err(error) = setrlimit(Resource::Core, none) {
+    if let Err(error) = forbid_core_dumps() {
         tracing::warn!(%error, "core dumps cannot be disabled; set LimitCORE=0");
     }
-    if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
+    if let Err(error) = forbid_tracing() {
         tracing::warn!(%error, "cannot block ptrace by this user's other processes");
     }
 }
@@ -46,17 +46,7 @@ fn lock_memory() {
     }
 }
 
-/// Makes a panic on any thread abort the process after its usual message, so that no command goes on with half-finished
-/// work. The build profile cannot do this, because the PKCS #11 module needs unwinding.
-pub fn abort_on_panic() {
-    let print_message = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        print_message(panic);
-        std::process::abort()
-    }));
-}
-
-/// Like [`abort_on_panic`], with the message in the node's log.
+/// Like [`conclave_platform::panic::abort_on_panic`], with the message in the node's log.
 pub fn log_and_abort_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
@@ -86,6 +76,7 @@ fn message<'a>(panic: &'a PanicHookInfo<'_>) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use conclave_platform::panic::abort_on_panic;
     use std::os::unix::process::ExitStatusExt;
 
     /// A hook applies to the whole process, so the test runs itself as a child process.
@@ -93,7 +84,7 @@ mod tests {
     fn a_panic_on_any_thread_aborts_the_process() {
         const HOOK: &str = "CONCLAVE_TEST_PANIC_HOOK";
         if let Ok(hook) = std::env::var(HOOK) {
-            set_dumpable_behavior(DumpableBehavior::NotDumpable).unwrap();
+            forbid_tracing().unwrap();
             if hook == "node" {
                 log_and_abort_on_panic()
             } else {

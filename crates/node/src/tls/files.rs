@@ -3,9 +3,10 @@
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
-use conclave_formats::text::{InputError, InputText, is_open_to_others, read_bytes};
+use conclave_formats::text::{InputError, InputText, read_bytes};
 use conclave_formats::values::shell::quoted;
 use conclave_key_file::{KeyFileError, KeyPair};
+use conclave_platform::access::is_open_to_others;
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 

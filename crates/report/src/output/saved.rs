@@ -24,7 +24,7 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 pub fn read_saved(mut file: File) -> Result<Report, ReportError> {
     // A page is read twice, which a pipe does not allow.
     if !file.metadata()?.is_file() {
-        let mut copy = tempfile::tempfile()?;
+        let mut copy = conclave_platform::temporary::unnamed()?;
         io::copy(&mut file, &mut copy)?;
         file = copy;
     }

@@ -3,9 +3,9 @@
 use super::entry::Entry;
 use super::error::ReportError;
 use super::section::Section;
+use conclave_platform::{files, temporary};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -96,7 +96,7 @@ impl Spool {
         rows.count += 1;
 
         if self.budget.is_none() && rows.buffer.len() >= BUFFER_BYTES {
-            let file = rows.file.take().map_or_else(tempfile::tempfile, Ok)?;
+            let file = rows.file.take().map_or_else(temporary::unnamed, Ok)?;
             rows.file.insert(file).write_all(&rows.buffer)?;
             rows.file_bytes += rows.buffer.len() as u64;
             rows.buffer.clear();
@@ -127,7 +127,9 @@ impl Read for Reader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let rows = &self.spool.sections[self.section as usize];
         let length = match &rows.file {
-            Some(file) if self.position < rows.file_bytes => file.read_at(into, self.position)?,
+            Some(file) if self.position < rows.file_bytes => {
+                files::read_at(file, into, self.position)?
+            }
             _ => (&rows.buffer[(self.position - rows.file_bytes) as usize..]).read(into)?,
         };
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use conclave_formats::text::is_open_to_others;
+use conclave_platform::access::is_open_to_others;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 

@@ -1,11 +1,12 @@
 //! The folder `handover` beside a cluster file, with a subfolder for each person. It appears whole or not at all.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use conclave_client::{Error, Reason, v1};
 use conclave_core::seal::plan::PlannedPerson;
 use conclave_formats::text::InputText;
+use conclave_platform::files;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CliError;
@@ -67,7 +68,9 @@ impl<'a> PartialHandover<'a> {
 
         let prepare = |person: &PlannedPerson| {
             let own = partial.path.join(&person.name);
-            fs::create_dir(&own).map_err(|error| CliError::file(&own, "created", &error))?;
+            files::check_name(&own)
+                .and_then(|()| fs::create_dir(&own))
+                .map_err(|error| CliError::file(&own, "created", &error))?;
             write(&own.join(CLUSTER_FILE), &description)?;
             write(&own.join(CA), &ca)?;
             write(
@@ -167,9 +170,7 @@ fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), CliError> {
-    fs::rename(from, to)
-        .and_then(|()| File::open(output_file::directory(to))?.sync_all())
-        .map_err(|error| CliError::file(to, "written", &error))
+    files::rename(from, to).map_err(|error| CliError::file(to, "written", &error))
 }
 
 fn unexpected(what: &str) -> CliError {

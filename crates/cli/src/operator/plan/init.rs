@@ -1,11 +1,11 @@
 //! `conclave operator init --plan`.
 
-use std::fs::{File, TryLockError};
 use std::path::Path;
 use std::time::Duration;
 
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::share_text::ShareHeader;
+use conclave_platform::Lock;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -97,15 +97,16 @@ async fn initialize_once(
 }
 
 /// Of two runs at once, the one with the invalidated shares could finish last.
-fn lock(path: &Path) -> Result<File, CliError> {
-    let file = File::open(path).map_err(|error| CliError::file(path, "read", &error))?;
-    match file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err(CliError::usage(
+fn lock(path: &Path) -> Result<Option<Lock>, CliError> {
+    match Lock::try_take(path) {
+        Ok(None) => Err(CliError::usage(
             format!("another command is using {}", path.display()),
             "wait for that command to finish",
         )),
+        Ok(lock) => Ok(lock),
         // Some network file systems have no locks.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+        Err(_) if path.exists() => Ok(None),
+        Err(error) => Err(CliError::file(path, "read", &error)),
     }
 }
 
@@ -129,9 +130,10 @@ fn operator_client(
     };
 
     let identity = AgeIdentity::read(path)?;
-    let own = identity.recipients();
-    let Some(holder) = file.ca_key_holders.iter().find(|holder| own.contains(&holder.recipient))
-    else {
+    let mut own = file.ca_key_holders.iter().filter_map(|holder| {
+        identity.holds(&holder.recipient).map(|is_own| is_own.then_some(holder)).transpose()
+    });
+    let Some(holder) = own.next().transpose()? else {
         let problem = format!("{} does not belong to a holder of the CA key", path.display());
         return Err(CliError::usage(problem, next));
     };

@@ -1,7 +1,6 @@
 //! `conclave operator snapshot copy`. It copies only backups and ledgers, so that it cannot print a node's private keys.
 
 use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::newest::backup_at;
@@ -16,6 +15,7 @@ use conclave_client::{Error, Reason};
 use conclave_core::backup::MAGIC;
 use conclave_core::restore::ledger::HEADING_START;
 use conclave_formats::text::{InputError, InputText, alteration};
+use conclave_platform::files::read_at;
 use serde_json::json;
 
 /// Arguments of `operator snapshot copy`.
@@ -66,8 +66,9 @@ const START_BYTES: u64 = 512;
 /// In UTF-16 and UTF-32, up to three zero bytes follow the line end.
 fn ends_a_line(file: &Path, length: u64) -> bool {
     let mut last = [0; 4];
-    let read = std::fs::File::open(file).and_then(|it| it.read_exact_at(&mut last, length - 4));
-    read.is_ok() && matches!(last.iter().rfind(|byte| **byte != 0), Some(b'\n' | b'\r'))
+    let read = std::fs::File::open(file).and_then(|file| read_at(&file, &mut last, length - 4));
+    read.is_ok_and(|count| count == last.len())
+        && matches!(last.iter().rfind(|byte| **byte != 0), Some(b'\n' | b'\r'))
 }
 
 /// The kind of a copied file and its length, or else what has happened to a file of neither kind, if that is known.

@@ -1,6 +1,6 @@
 //! `conclave operator snapshot save`.
 
-use std::io::Write;
+use std::io::{Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::io::value_formats::{time_json, time_or_empty};
 use crate::offline::{OfflineRunner, OfflineTask};
 use clap::Args;
 use conclave_client::{Client, Error, v1};
+use conclave_platform::temporary::TemporaryFile;
 use serde_json::json;
 
 /// How long a node has to respond before the next one is asked whether it does.
@@ -50,10 +51,12 @@ pub(super) async fn run(args: SaveArgs, globals: &GlobalArgs, offline: OfflineRu
         // A pipe gets the backup only once it is complete and verified.
         None => {
             let failed = |error| CliError::file(&std::env::temp_dir(), "written", &error);
-            let mut copy = tempfile::NamedTempFile::new().map_err(failed)?;
-            let last = fetch(&client, first, |part| copy.write_all(part).map_err(failed)).await?;
+            let copy = TemporaryFile::new_in(&std::env::temp_dir()).map_err(failed)?;
+            let last =
+                fetch(&client, first, |part| copy.file().write_all(part).map_err(failed)).await?;
             check(copy.path()).await?;
-            let piped = std::io::copy(&mut copy.reopen().map_err(failed)?, &mut file.handle()?);
+            copy.file().rewind().map_err(failed)?;
+            let piped = std::io::copy(&mut copy.file(), &mut file.handle()?);
             piped.map(|_| last).map_err(|error| CliError::file(&args.out, "written", &error))?
         }
     };

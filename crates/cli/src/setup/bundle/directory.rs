@@ -10,10 +10,12 @@ use crate::setup::file::node_config::initial_member;
 use crate::setup::file::{ClusterFile, Host};
 use crate::setup::host_bundle::HostBundle;
 use crate::setup::managed_files;
+use conclave_platform::Lock;
+use conclave_platform::files::local_name;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 pub(super) const STATE_FILE: &str = "setup.json";
@@ -28,7 +30,7 @@ pub(super) struct PkiDirectory {
     pub(super) bundles: BTreeMap<PathBuf, HostBundle>,
     /// Where a new directory is written, so that it appears complete or not at all.
     staging: Option<PathBuf>,
-    _lock: File,
+    _lock: Option<Lock>,
 }
 
 /// What later runs need to know, and the cluster file does not say.
@@ -101,7 +103,7 @@ impl PkiDirectory {
     }
 
     pub(super) fn bundle_path(&self, host: &Host) -> PathBuf {
-        self.file(BUNDLES_FOLDER).join(format!("{}.bundle", host.label))
+        self.file(BUNDLES_FOLDER).join(local_name(&format!("{}.bundle", host.label)))
     }
 
     pub(super) fn certificate_path(&self, node: u32) -> PathBuf {

@@ -3,7 +3,6 @@
 use super::target::{self, CA_FILE, CERTIFICATE_FILE, CONFIG_FILE, HostFile, KEY_FILE, Target};
 use crate::error::CliError;
 use crate::setup::managed_files;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -58,7 +57,7 @@ impl Staging {
             command.env(variable, self.0.join(name));
         }
         if let Some(user) = target.user {
-            command.uid(user.uid).gid(user.gid).current_dir("/");
+            user.apply_to(command.current_dir("/"));
         }
 
         let output = command.output().map_err(failed)?;

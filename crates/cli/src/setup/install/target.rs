@@ -3,10 +3,10 @@
 use crate::error::CliError;
 use crate::setup::host_bundle::HostBundle;
 use crate::setup::managed_files;
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::{PermissionsExt, chown};
+use conclave_platform::Lock;
+use conclave_platform::accounts::{self, Account};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
@@ -27,12 +27,6 @@ pub(super) struct Target {
     /// The node's account, unless the node runs as the current user.
     pub(super) user: Option<Account>,
     pub(super) uses_systemd: bool,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct Account {
-    pub(super) uid: u32,
-    pub(super) gid: u32,
 }
 
 /// A file of `/etc/conclave`.
@@ -61,8 +55,9 @@ impl Target {
         let root =
             std::path::absolute(root).map_err(|error| CliError::file(root, "read", &error))?;
 
-        let is_superuser = rustix::process::geteuid().is_root();
-        let user = (is_superuser && root == Path::new("/")).then(node_account).flatten();
+        let is_superuser = accounts::is_root();
+        let user =
+            (is_superuser && root == Path::new("/")).then(|| Account::named("conclave")).flatten();
         if uses_systemd && !is_superuser {
             return Err(CliError::usage(
                 "only root can install a node",
@@ -87,7 +82,7 @@ impl Target {
     }
 
     /// Creates the configuration directory if necessary, and locks it.
-    pub(super) fn lock(&self) -> Result<File, CliError> {
+    pub(super) fn lock(&self) -> Result<Option<Lock>, CliError> {
         create_directory(&self.directory(), 0o755, None)?;
         managed_files::lock(&self.directory())
     }
@@ -163,15 +158,5 @@ pub(super) fn create_directory(
 
 /// Sets the mode, whatever the umask is, and the owner.
 pub(super) fn set_access(path: &Path, mode: u32, owner: Option<Account>) -> Result<(), CliError> {
-    fs::set_permissions(path, Permissions::from_mode(mode))
-        .and_then(|()| owner.map_or(Ok(()), |owner| chown(path, Some(owner.uid), Some(owner.gid))))
-        .map_err(|error| CliError::file(path, "written", &error))
-}
-
-/// Asks `getent`, because the account may come from a directory service.
-fn node_account() -> Option<Account> {
-    let output = Command::new("getent").args(["passwd", "conclave"]).output().ok()?;
-    let entry = String::from_utf8_lossy(&output.stdout);
-    let mut ids = entry.split(':').skip(2);
-    Some(Account { uid: ids.next()?.parse().ok()?, gid: ids.next()?.parse().ok()? })
+    accounts::set_access(path, mode, owner).map_err(|error| CliError::file(path, "written", &error))
 }

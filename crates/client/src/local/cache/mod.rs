@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
 use conclave_formats::ciphertext::inspect::inspect;
+use conclave_platform::clock::now_ms;
 use conclave_proto::v1;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-use super::clock::now_ms;
 use super::keys::BranchKeys;
 use crate::transport::credentials::{CredentialStore, Credentials};
 use bounded_map::BoundedMap;

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use conclave_platform::clock::now_ms;
 use tokio::sync::watch::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -11,7 +12,6 @@ use super::backoff::Backoff;
 use super::stream::{Failure, SILENCE, WatchStream, end_all, fill};
 use crate::client::{Client, ClientState};
 use crate::local::cache::watched_use::{Ending, WatchedUse};
-use crate::local::clock::now_ms;
 
 /// After a round over all nodes has failed, a stream gets this many times [`SILENCE`] to open.
 const MAX_PATIENCE: u32 = 2;

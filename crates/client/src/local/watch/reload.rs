@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::mem::take;
 use std::sync::Arc;
 
+use conclave_platform::clock::now_ms;
 use tokio::task::JoinSet;
 
 use super::backoff::Backoff;
@@ -13,7 +14,6 @@ use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::local::cache::BranchKeyCache;
 use crate::local::cache::slot::{Purpose, Slot};
-use crate::local::clock::now_ms;
 use crate::local::fetch::Fetcher;
 use crate::local::request_size::batches;
 use crate::transport::retry::is_node_specific;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_platform::clock::now_ms;
 use conclave_proto::codec::{self, UntypedCodec};
 use conclave_proto::{rpc, v1};
 use http::uri::PathAndQuery;
@@ -16,7 +17,6 @@ use tonic::{Request, Status, Streaming};
 use crate::client::Client;
 use crate::error_reason::Reason;
 use crate::local::cache::watched_use::{Ending, WatchedUse};
-use crate::local::clock::now_ms;
 use crate::transport::attempt::{AttemptOutcome, classify};
 use crate::transport::connection::TLS_FAILURE;
 use crate::transport::node::NodeEndpoint;

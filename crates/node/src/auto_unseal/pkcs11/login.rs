@@ -2,7 +2,8 @@
 
 use super::errors::{describe, failed};
 use crate::auto_unseal::messages::{HelperResponse, PinFileVersion};
-use conclave_formats::text::{InputText, is_open_to_others};
+use conclave_formats::text::InputText;
+use conclave_platform::access::is_open_to_others;
 use conclave_service::seal::auto_unseal::DeviceError;
 use cryptoki::error::{Error, RvError};
 use cryptoki::session::{Session, UserType};

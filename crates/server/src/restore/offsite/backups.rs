@@ -2,8 +2,8 @@
 
 use super::objects::{ObjectReader, ReadError};
 use super::progress;
+use super::unnamed_file::UnnamedFile;
 use crate::restore::backup_file::{BackupReadError, OpenedBackup};
-use conclave_cli::offline::UnnamedFile;
 use conclave_client::{Error, Reason};
 use conclave_core::backup::{BackupHeader, BackupIncrement, BackupSignature};
 use conclave_node::offsite::catalog::{BackupId, BackupObject, ListedBackup, ObjectKind};

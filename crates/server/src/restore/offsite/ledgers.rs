@@ -1,9 +1,9 @@
 //! Finds the newest ledger of a cluster. A backup may be damaged, but its ledger still knows what was revoked.
 
 use super::objects::{Contents, ObjectReader, ReadError};
+use super::unnamed_file::UnnamedFile;
 use super::{bucket_error, progress};
 use crate::restore::time;
-use conclave_cli::offline::UnnamedFile;
 use conclave_client::{Error, Reason};
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_node::offsite::catalog::{BackupId, BackupObject, Catalog, ListedBackup, ObjectKind};

@@ -6,6 +6,7 @@ mod inventory;
 mod ledgers;
 mod objects;
 mod progress;
+mod unnamed_file;
 
 pub(crate) use backups::ReadBackup;
 pub(crate) use ledgers::ReadLedger;
@@ -13,7 +14,7 @@ pub(crate) use ledgers::ReadLedger;
 use conclave_cli::offline::BucketAccess;
 use conclave_client::{Error, Reason};
 use conclave_config::UrlStyle;
-use conclave_crypto::seal::backup_encryption::AgeIdentities;
+use conclave_crypto::seal::age_identities::AgeIdentities;
 use conclave_formats::values::counted;
 use conclave_node::offsite::bucket::{Bucket, BucketSettings};
 use conclave_node::offsite::catalog::{BackupId, CLUSTERS, Catalog, ListedBackup};

@@ -8,7 +8,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("core", &["formats"]),
     ("crypto", &["core", "formats"]),
     ("key-file", &["crypto", "formats"]),
-    ("storage", &["core", "formats"]),
+    ("audit-files", &["core"]),
+    ("storage", &["audit-files", "core", "platform"]),
     ("raft", &["core", "formats", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
     // The test fixture of api sends requests through front.
@@ -23,20 +24,41 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("aws-kms", &["core", "crypto", "formats", "front", "proto"]),
     ("kmip", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto", "report"]),
-    ("report", &["core", "formats", "proto"]),
-    ("client", &["proto", "formats"]),
+    ("report", &["core", "formats", "proto", "platform"]),
+    ("client", &["proto", "formats", "platform"]),
     ("kms-plugin", &["client", "formats", "proto"]),
     ("pkcs11", &["client", "formats"]),
     // The Python SDK has an exception for each error reason.
     ("protogen", &["formats"]),
+    ("outbound", &["formats", "platform"]),
     ("conventions", &["client", "formats"]),
     ("bench", &["client", "conventions", "formats", "git-commit", "proto", "version"]),
     // Signed approvals are verified without a cluster. `conclave kmip` reads certificate requests.
-    ("cli", &["client", "conventions", "proto", "formats", "key-file", "core", "crypto", "report"]),
-    ("config", &["formats", "storage", "service"]),
+    (
+        "cli",
+        &[
+            "outbound",
+            "audit-files",
+            "config",
+            "git-commit",
+            "manual-pages",
+            "version",
+            "client",
+            "conventions",
+            "proto",
+            "formats",
+            "key-file",
+            "core",
+            "crypto",
+            "report",
+            "platform",
+        ],
+    ),
+    ("config", &["formats", "core", "crypto"]),
     (
         "node",
         &[
+            "outbound",
             "config",
             "core",
             "crypto",
@@ -56,11 +78,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "conventions",
             "version",
             "proto",
+            "platform",
         ],
     ),
     (
         "server",
         &[
+            "outbound",
             "config",
             "node",
             "core",
@@ -78,7 +102,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "git-commit",
             "manual-pages",
             "recovery",
-            "report",
             "version",
             "proto",
         ],
@@ -132,7 +155,10 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 11] = [
     // decrypt key files, and hash messages.
     (
         "aws-lc-rs",
-        &["core", "crypto", "client", "cli", "key-file", "pkcs11", "bench", "fuzz", "testkit"],
+        &[
+            "core", "crypto", "client", "cli", "key-file", "outbound", "pkcs11", "bench", "fuzz",
+            "testkit",
+        ],
     ),
     ("aes-siv", &["crypto"]),
     ("sha3", &["crypto"]),
@@ -309,7 +335,14 @@ fn the_node_and_the_command_line_are_independent_even_through_other_crates() {
     }
 
     assert!(reaches("server", "kmip"), "through node");
-    for (from, to) in [("node", "cli"), ("cli", "node"), ("cli", "bench"), ("cli", "kmip")] {
+    for (from, to) in [
+        ("node", "cli"),
+        ("cli", "node"),
+        ("cli", "bench"),
+        ("cli", "kmip"),
+        ("cli", "storage"),
+        ("cli", "service"),
+    ] {
         let path = format!("crates/{from}/Cargo.toml");
         let manifest = format!("[dependencies]\nconclave-{to}.workspace = true\n");
 

@@ -27,7 +27,7 @@ struct TidyRule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [TidyRule; 15] = [
+const RULES: [TidyRule; 16] = [
     finding_tests::TEST_COMMAND,
     finding_tests::ONE_SCALE_READER,
     imports::OUR_CRATES_IN_MANIFESTS,
@@ -40,6 +40,7 @@ const RULES: [TidyRule; 15] = [
     sources::CLOCK,
     sources::ENTROPY,
     sources::SYNCING,
+    sources::OPERATING_SYSTEM,
     sources::PEM_PARSERS,
     sources::MANUAL_PATHS,
     wrapped_secrets::SECRETS,

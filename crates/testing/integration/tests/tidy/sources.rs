@@ -126,8 +126,7 @@ pub const SYNCING: TidyRule = TidyRule {
         // the test kit's simulated disk does not really sync.
         let elsewhere = [
             "crates/storage/",
-            "crates/cli/",
-            "crates/client/src/transport/token_file.rs",
+            "crates/platform/src/files/",
             "crates/protocols/kms-plugin/src/key_ids.rs",
             "crates/bench/src/baseline/fsync.rs",
             "crates/testing/testkit/",
@@ -143,10 +142,54 @@ pub const SYNCING: TidyRule = TidyRule {
     clean: ("crates/storage/src/x.rs", "fn f() {\n    file.sync_all()?;\n}"),
 };
 
+pub const OPERATING_SYSTEM: TidyRule = TidyRule {
+    name: "platform",
+    why: "the client also runs on macOS and Windows; use conclave_platform",
+    applies: |path| {
+        let in_client = [
+            "audit-files",
+            "cli",
+            "client",
+            "config",
+            "conventions",
+            "core",
+            "crypto",
+            "formats",
+            "key-file",
+            "outbound",
+            "report",
+        ];
+        is_source(path) && in_client.contains(&crate_of(path))
+    },
+    broken_lines: |path, text| {
+        let interfaces = [
+            "std::os::",
+            "::unix::",
+            "rustix::",
+            "libc::",
+            "windows_sys::",
+            "tokio::signal",
+            "tempfile::",
+            "fs::rename(",
+            "\"/proc",
+            "\"/dev/tty",
+        ];
+        let conditions = ["unix", "windows", "target_os"];
+
+        lines_with(path, text, |line| {
+            interfaces.iter().any(|word| line.contains(word))
+                || line.contains("cfg") && conditions.iter().any(|word| line.contains(word))
+        })
+    },
+    planted: ("crates/cli/src/x.rs", "use std::os::unix::fs::MetadataExt;"),
+    clean: ("crates/platform/src/x.rs", "use std::os::unix::fs::MetadataExt;"),
+};
+
 /// Whether the file's code runs in a node, except for the one file that calls the operating system. Client-side code
 /// (`client`, `cli`) has its own clock.
 fn is_node_code(path: &str) -> bool {
-    const NODE: [&str; 16] = [
+    const NODE: [&str; 17] = [
+        "audit-files",
         "core",
         "crypto",
         "formats",

@@ -1,22 +1,19 @@
-//! Decides whether other users can access a file.
+//! Groups and ACLs on Linux.
 //!
 //! Platforms grant access through a group: Kubernetes gives every volume to the pod's `fsGroup`. Group permissions are
 //! therefore accepted if the group belongs to this process, and no other local account is in it.
 
-use std::fs::{self, Metadata};
+use std::fs::{self, File, Metadata};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::fs::getxattr;
+use rustix::fs::{XattrFlags, fgetxattr, fremovexattr, fsetxattr, getxattr};
 use rustix::process::{getegid, geteuid, getgroups};
 
-/// The read and write permissions of a file's group.
-const GROUP: u32 = 0o060;
-/// The read and write permissions of all other users.
-const WORLD: u32 = 0o006;
-/// The write permissions of group and others.
-const WRITE: u32 = 0o022;
+use super::system::{GROUP, WRITE};
 
+const ACL: &str = "system.posix_acl_access";
 /// Linux stores an ACL as a version and entries of a tag, permissions and an ID, all little-endian.
 const ACL_HEADER_BYTES: usize = 4;
 const ACL_USER: u8 = 2;
@@ -25,21 +22,29 @@ const ACL_GROUP: u8 = 8;
 /// The largest extended attribute.
 const MAX_ACL_BYTES: usize = 64 << 10;
 
-/// Returns whether other users can read or change a file, or can add and remove files in a directory. Listing a directory
-/// reveals only names, and `mkfs` and systemd allow it by default.
-pub fn is_open_to_others(path: &Path, found: &Metadata) -> bool {
-    let mode = if found.is_dir() { found.mode() & WRITE } else { found.mode() };
-    if mode & WORLD != 0 || mode & GROUP == 0 {
-        return mode & WORLD != 0;
+/// Gives `new` the ACL of `old`.
+pub(super) fn copy_acl(old: &File, new: &File) -> io::Result<()> {
+    // The new file may have inherited the directory's default ACL.
+    fremovexattr(new, ACL).ok();
+
+    let mut acl = vec![0_u8; MAX_ACL_BYTES];
+    if let Ok(length) = fgetxattr(old, ACL, &mut acl[..]) {
+        fsetxattr(new, ACL, &acl[..length], XattrFlags::empty())?;
     }
+    Ok(())
+}
+
+/// Returns whether the group permissions in `mode` apply to another user.
+pub(super) fn group_admits_others(path: &Path, found: &Metadata, mode: u32) -> bool {
     // systemd decides who may read a credential.
     let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
     if mode & WRITE == 0 && credentials.is_some_and(|directory| path.starts_with(directory)) {
         return false;
     }
+
     // With an ACL, the group permissions are only the upper limit of its entries.
     let mut acl = vec![0; MAX_ACL_BYTES];
-    let entries = match getxattr(path, "system.posix_acl_access", &mut acl[..]) {
+    let entries = match getxattr(path, ACL, &mut acl[..]) {
         Ok(length) => acl.get(ACL_HEADER_BYTES..length).unwrap_or_default(),
         Err(_) => return !is_private_group(found.gid()),
     };
@@ -83,6 +88,7 @@ fn has_other_member(gid: u32, own: u32, passwd: &str, group: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::access::is_open_to_others;
 
     #[test]
     fn an_acl_may_name_only_this_user() {
@@ -99,13 +105,7 @@ mod tests {
                 [[tag, 0, permissions, 0], id.to_le_bytes()].concat()
             });
             let acl = [vec![2, 0, 0, 0], entries.concat()].concat();
-            rustix::fs::setxattr(
-                file.path(),
-                "system.posix_acl_access",
-                &acl,
-                rustix::fs::XattrFlags::empty(),
-            )
-            .unwrap();
+            rustix::fs::setxattr(file.path(), ACL, &acl, XattrFlags::empty()).unwrap();
             assert_eq!(is_open_to_others(file.path(), &file.path().metadata().unwrap()), is_open);
         }
     }
