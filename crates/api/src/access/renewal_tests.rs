@@ -32,6 +32,7 @@ async fn a_renewal_takes_the_holders_secret_and_is_due_after_half_the_lifetime()
     };
     for invalid in [
         v1::RenewTokenRequest { keep_secret: true, ..request() },
+        v1::RenewTokenRequest { propose_secret: true, ..request() },
         v1::RenewTokenRequest { new_secret_sha256: vec![1; 31], ..request() },
     ] {
         assert_eq!(reason(&first.renew_token(invalid).await.unwrap_err()), "INVALID_ARGUMENT");
@@ -49,4 +50,23 @@ async fn a_renewal_takes_the_holders_secret_and_is_due_after_half_the_lifetime()
         v1::RenewTokenRequest { ttl_s: 365 * DAY_S, keep_secret: true, ..Default::default() };
     second.renew_token(longest).await.unwrap();
     assert_eq!(days_until_due(&second).await, None);
+}
+
+#[tokio::test]
+async fn a_proposed_secret_works_only_after_a_renewal_with_its_hash() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let holder = admin.showing(&admin.token("admin", 10 * DAY_S).await.unwrap().secret);
+    cluster.clock.advance_ms(6 * DAY_MS);
+
+    let propose = || v1::RenewTokenRequest { propose_secret: true, ..Default::default() };
+    let proposed = holder.renew_token(propose()).await.unwrap().secret;
+    let successor = admin.showing(&proposed);
+    assert_ne!(holder.renew_token(propose()).await.unwrap().secret, proposed);
+    assert_eq!(reason(&successor.renew_token(propose()).await.unwrap_err()), "UNAUTHENTICATED");
+    assert_eq!(days_until_due(&holder).await, Some(0));
+
+    let new_secret_sha256 = token::hash(&Token::parse(&proposed).unwrap()).to_vec();
+    let renewal = v1::RenewTokenRequest { new_secret_sha256, ..Default::default() };
+    holder.renew_token(renewal).await.unwrap();
+    assert_eq!(days_until_due(&successor).await, Some(5));
 }

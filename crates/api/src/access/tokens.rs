@@ -114,6 +114,11 @@ impl AccessService {
         if chosen.is_some() && request.keep_secret {
             return Err(ApiError::field("keep_secret", "cannot be set with new_secret_sha256"));
         }
+        if request.propose_secret && (chosen.is_some() || request.keep_secret) {
+            let problem = "cannot be set with keep_secret or new_secret_sha256";
+            return Err(ApiError::field("propose_secret", problem));
+        }
+
         let mut ttl_s =
             validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
         let PresentedCredential::Token(shown) = call.credential()? else {
@@ -123,6 +128,13 @@ impl AccessService {
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
         };
 
+        let issued = token::renew(shown.token_id, &*self.entropy);
+        if request.propose_secret {
+            self.ctx.fresh(call).await?.authenticate(call)?;
+            let secret = issued.encode().to_string();
+            return Ok(v1::CreateTokenAnswer { secret, ..Default::default() });
+        }
+
         if (request.keep_secret || chosen.is_some()) && request.ttl_s == 0 {
             self.ctx.fresh(call).await?;
             let record = State(&*self.ctx.replica().state()).token(TokenId(shown.token_id));
@@ -130,7 +142,6 @@ impl AccessService {
         }
 
         let keeps_secret = request.keep_secret.then_some(true);
-        let issued = token::renew(shown.token_id, &*self.entropy);
         let shown = shown.hash;
         let hash = chosen.unwrap_or_else(|| token::hash(&issued));
         let command =
