@@ -1,4 +1,4 @@
-//! `cargo protogen` generates `crates/proto/generated` and most of the Python SDK from `proto/`;
+//! `cargo protogen` generates `crates/proto/generated` and most of the Python and Go SDKs from `proto/`;
 //! `cargo protogen --check` fails if they are out of date.
 //!
 //! The output is committed, so that users of the SDK build no generator and the crate can be packaged. The protos are
@@ -7,6 +7,7 @@
 #![allow(clippy::print_stderr)]
 
 mod comments;
+mod go;
 mod openapi;
 mod python;
 mod redacted_debug;
@@ -34,6 +35,7 @@ const PROTOS: [&str; 11] = [
     "peer/v1/peer.proto",
 ];
 const PYTHON: &str = "sdk/python/conclave";
+const GO: &str = "sdk/go";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map
 /// or a list of messages.
@@ -108,6 +110,9 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
         (format!("{PYTHON}/services.py"), python::services(&unary).into_bytes()),
         (format!("{PYTHON}/async_services.py"), python::async_services(&unary).into_bytes()),
         (format!("{PYTHON}/errors.py"), python::errors().into_bytes()),
+        (format!("{GO}/conclavev1/messages.go"), go::messages(&public).into_bytes()),
+        (format!("{GO}/conclave/services.go"), go::services(&unary).into_bytes()),
+        (format!("{GO}/conclaveerr/reasons.go"), go::reasons().into_bytes()),
         (format!("{GENERATED}/public.fds"), FileDescriptorSet { file: public }.encode_to_vec()),
     ];
 

@@ -1,7 +1,7 @@
 //! Generates the messages, service classes and error classes of the Python SDK.
 
 use crate::comments::{ENUMS, MESSAGES, PARTS, ProtoComments, SERVICES};
-use crate::rpc_types::{effect, message, snake};
+use crate::rpc_types::{effect, message, of_api, snake};
 use crate::secrets::is_secret;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
@@ -135,10 +135,6 @@ pub fn errors() -> String {
     }
     conclave_formats::reasons!(classes);
     lines.join("\n") + "\n"
-}
-
-fn of_api(files: &[FileDescriptorProto]) -> impl Iterator<Item = &FileDescriptorProto> {
-    files.iter().filter(|file| file.package() == "conclave.v1")
 }
 
 impl PythonField {

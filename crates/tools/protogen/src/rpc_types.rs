@@ -99,6 +99,11 @@ fn write_list<'a>(
     writeln!(code, "}} }}; }}")
 }
 
+/// Leaves out the imported files and those of the peer protocol.
+pub fn of_api(files: &[FileDescriptorProto]) -> impl Iterator<Item = &FileDescriptorProto> {
+    files.iter().filter(|file| file.package() == "conclave.v1")
+}
+
 /// `.conclave.v1.KeyAnswer` -> `KeyAnswer`.
 pub fn message(full: &str) -> &str {
     full.rsplit('.').next().unwrap_or(full)

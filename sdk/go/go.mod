@@ -1,0 +1,3 @@
+module example.org/conclave/sdk/go
+
+go 1.24
