@@ -29,6 +29,7 @@ CAPABILITIES = {
     "fork": "works in a forked child",
     "pem_in_memory": "takes certificates and keys from memory",
     "checked_instance": "checks the name of the instance itself, instead of leaving that to the node",
+    "checked_token": "verifies an API token's checksum itself, instead of leaving that to the node",
     "certificate_alerts": "reports a TLS alert about its certificate as UNAUTHENTICATED instead of UNREACHABLE",
     "log_indexes": "reports the log indexes that it has seen, and sends the highest with each read",
 }
@@ -117,7 +118,7 @@ class Sdks(list):
 PYTHON = Sdk(
     name="python",
     command=[sys.executable, Path(__file__).parent / "drivers/python.py"],
-    capabilities={"format_1", "streams", "fork"},
+    capabilities={"format_1", "streams", "fork", "checked_token"},
     user_agent="conclave-python",
     reasons={
         "timeout": "UNREACHABLE",
@@ -138,10 +139,18 @@ SDKS = [
             "fork",
             "pem_in_memory",
             "checked_instance",
+            "checked_token",
             "certificate_alerts",
             "log_indexes",
         },
         user_agent="conclave-client",
+    ),
+    Sdk(
+        name="go",
+        command=[COMPILED_DRIVERS / "conformance-driver-go"],
+        capabilities={"pem_in_memory", "checked_instance", "certificate_alerts", "log_indexes"},
+        user_agent="conclave-go",
+        environment={"GORACE": "halt_on_error=1"},
     ),
 ]
 

@@ -28,7 +28,7 @@ def check_altered(decrypt, kind, original, plaintext):
             assert decrypt(saved) == plaintext
 
 
-def test_tokens_are_found_in_every_form_and_file(scripted, sdk, tmp_path):
+def test_tokens_are_found_in_every_form_and_file(scripted, kms, sdk, tmp_path):
     node = scripted(then=Respond())
     file = tmp_path / "token"
 
@@ -49,6 +49,10 @@ def test_tokens_are_found_in_every_form_and_file(scripted, sdk, tmp_path):
         text = re.sub("<([A-Z]+)>", lambda found: CASES["tokens"][found[1]], case["text"])
         if "token" in case:
             assert find(text.encode()) == sent_token(token=text) == CASES["tokens"][case["token"]], case
+            continue
+        if "cnclv_" in case["text"] and not sdk.has("checked_token"):
+            with refused("UNAUTHENTICATED", match=case["error"]):
+                sdk.connect(kms, token=text).call("Access/GetCaller")
             continue
         with refused(sdk.reasons["bad_token"], match=case["error"]) as caught:
             find(text.encode())

@@ -197,6 +197,7 @@ def test_the_chart_passes_helm_lint_and_refuses_a_misspelled_value(site):
         ("deploy/helm/conclave/Chart.yaml", r"^version: (.*)"),
         ("deploy/helm/conclave/Chart.yaml", r"^appVersion: (.*)"),
         ("deploy/kubernetes/kms-plugin.yaml", r"image: localhost/conclave:(.*)"),
+        ("sdk/go/internal/transport/caller.go", r'^const version = "(.*)"'),
         ("sdk/python/conclave/_version.py", r'^__version__ = "(.*)"'),
     ],
 )
