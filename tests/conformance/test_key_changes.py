@@ -134,7 +134,7 @@ def test_rewrap_does_not_reuse_a_result_after_a_rotation_or_for_another_tenant(k
 def test_rewrap_refers_format_2_to_reencrypt(kms, sdk):
     local = sdk.connect(kms).local(kms.key(message_format=2))
 
-    with refused("INVALID_ARGUMENT", match="reencrypt"):
+    with refused("INVALID_ARGUMENT", match="[Rr]eencrypt"):
         local.rewrap([local.encrypt(b"row")])
 
 
@@ -150,7 +150,7 @@ def test_rows_follow_a_moved_alias_through_previous_keys(kms, sdk, cached_format
     rows.append(local.encrypt(b"new"))
     assert client.inspect(rows[2]).key_id == successor
     for row in rows[:2]:
-        with refused("CIPHERTEXT_WRONG_KEY", match="previous_keys"):
+        with refused("CIPHERTEXT_WRONG_KEY", match="previous_keys|WithPreviousKeys"):
             local.decrypt(row)
 
     plaintexts = [b"local", b"remote", b"new"]
@@ -197,7 +197,7 @@ def test_with_both_ids_a_loaded_lookup_is_the_same_before_and_after_an_alias_mov
 
 
 def test_an_empty_name_among_the_previous_keys_is_refused(scripted, sdk):
-    with refused("INVALID_ARGUMENT", match="previous_keys"):
+    with refused("INVALID_ARGUMENT", match="previous_keys|WithPreviousKeys"):
         scripted.connect(sdk, scripted()).local("orders", previous_keys=[""]).encrypt(b"row")
 
 
