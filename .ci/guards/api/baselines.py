@@ -16,6 +16,8 @@ DIRECTORY = ROOT / "tests/api"
 AREAS = tuple(sorted(("protos", *surface.AREAS)))
 # The releases before 0.2.0 all have the version 0.1.0, and are named by their commits.
 COMMIT = re.compile(r"[0-9a-f]{7,40}")
+# The section of an area that no release has yet. The first release with that area replaces it.
+UNRELEASED = "unreleased"
 
 
 class Baseline:
@@ -25,7 +27,8 @@ class Baseline:
         self.directory = directory
         self.histories = {path.stem: History.parse(path.read_text()) for path in sorted(directory.glob("*.txt"))}
         """By area."""
-        self.releases = list(dict.fromkeys(name for it in self.histories.values() for name in it.sections))
+        names = dict.fromkeys(name for history in self.histories.values() for name in history.sections)
+        self.releases = [name for name in names if name != UNRELEASED]
         """Oldest first."""
         self.accepted = exceptions.parse((directory / "exceptions.toml").read_text())
 
@@ -38,6 +41,8 @@ class Baseline:
         added = 0
         for area, found in facts.items():
             history = self.histories.setdefault(area, History())
+            if UNRELEASED in history.sections and not found.items:
+                continue
             history.sections = {name: history.sections.get(name, []) for name in self.releases}
             added += history.add(release, found)
             (self.directory / f"{area}.txt").write_text(history.dump())

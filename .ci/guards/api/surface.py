@@ -6,12 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from guards.api import commands, python_sdk, reasons, scenario, sdk
+from guards.api import commands, go_sdk, python_sdk, reasons, scenario, sdk
 from guards.api.build import Build
 from guards.api.facts import Facts
 from guards.api.settings import Settings
 
-AREAS = ("commands", "python", "reasons", "sdk", "settings", *scenario.AREAS)
+AREAS = ("commands", "go", "python", "reasons", "sdk", "settings", *scenario.AREAS)
 
 
 @dataclass
@@ -43,6 +43,8 @@ def observe(build: Build, areas: Collection[str], setting_samples: Collection[st
                 pool.submit(settings.observe, setting_samples) if setting_samples else pool.submit(settings.discover)
             )
         surface.facts["reasons"] = reasons.observe(build.source)
+        if "go" in areas:
+            surface.facts["go"] = go_sdk.observe(build.source)
         if "python" in areas:
             surface.facts["python"] = python_sdk.observe(build.source)
         if any(area in areas for area in ("commands", *scenario.AREAS)):

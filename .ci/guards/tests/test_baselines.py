@@ -84,6 +84,15 @@ class BaselineTest(unittest.TestCase):
             self.record("0.2.0", PROTO, json=facts("b"))
         self.assertEqual(self.files(), before)
 
+    def test_an_unreleased_area_is_checked_until_its_first_release_replaces_it(self):
+        (self.directory / "go.txt").write_text("[unreleased]\na\n")
+        self.record("0.1.0", PROTO, json=facts("a"), go=facts())
+        (failure,) = Baseline(self.directory).failures(self.source, {"go": facts("b")}, ["go"])
+        self.assertIn("a: is missing", failure)
+
+        self.record("0.2.0", PROTO, json=facts("a"), go=facts("a", "b"))
+        self.assertEqual(self.files()["go.txt"], "[0.1.0]\n[0.2.0]\na\nb\n")
+
     def test_an_area_without_facts_does_not_pass(self):
         self.record("0.1.0", PROTO, json=facts())
         for area in ("json", "http"):
