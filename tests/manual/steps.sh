@@ -138,6 +138,15 @@ start-api-server() {
     export KUBECONFIG=/tmp/kubernetes/kubeconfig
 }
 
+# serve-repository: makes git fetch the project's address from a local repository that has the SDKs of this checkout.
+serve-repository() {
+    git init --quiet --initial-branch main /tmp/repository
+    cp -rL /run/manual/clone/sdk /tmp/repository
+    git -C /tmp/repository add sdk
+    git -C /tmp/repository -c user.name=test -c user.email=test@example.org commit --quiet --message SDK
+    git config --global url.file:///tmp/repository.insteadOf https://example.org/conclave
+}
+
 # The remaining functions serve the environments and stand_ins.py.
 
 # Creates a checkout in which deploy/ and proto/ are writable.

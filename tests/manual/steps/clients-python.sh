@@ -1,15 +1,6 @@
 # shellcheck shell=bash
 # Hidden steps of docs/clients/python.md.
 
-# Makes git fetch the project's address from a local repository that has the SDK of this checkout.
-serve-repository() {
-    git init --quiet /tmp/repository
-    cp -rL /run/manual/clone/sdk /tmp/repository
-    git -C /tmp/repository add sdk
-    git -C /tmp/repository -c user.name=test -c user.email=test@example.org commit --quiet --message SDK
-    git config --global url.file:///tmp/repository.insteadOf https://example.org/conclave
-}
-
 # Continues with the roles that docs/clients/README.md grants.
 use-narrow-token() {
     conclave principal create shop
