@@ -46,8 +46,8 @@ async function checkFailover(fault) {
 }
 
 async function checkNewToken() {
-  const { token } = JSON.parse(readFileSync("shop-token.json"));
-  execFileSync("conclave", ["--token-file", process.env.ADMIN_TOKEN_FILE, "token", "revoke", token.id]);
+  const caller = JSON.parse(execFileSync("conclave", ["whoami", "-o", "json"]));
+  execFileSync("conclave", ["--token-file", process.env.ADMIN_TOKEN_FILE, "token", "revoke", caller.token_id]);
   await assert.rejects(encrypt, /unauthenticated/);
 
   renameSync("next.token", process.env.CONCLAVE_TOKEN_FILE);

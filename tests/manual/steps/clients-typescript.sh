@@ -11,7 +11,7 @@ survives() {
 prepare-tokens() {
     conclave principal create shop
     conclave role bind Encrypter --principal shop --scope key:demo
+    conclave token create shop --token-out shop.token
     conclave token create shop --token-out next.token
-    conclave token create shop --token-out shop.token -o json >shop-token.json
     export ADMIN_TOKEN_FILE=$CONCLAVE_TOKEN_FILE CONCLAVE_TOKEN_FILE=$PWD/shop.token
 }
