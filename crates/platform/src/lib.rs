@@ -1,6 +1,8 @@
 //! The operating-system code of Conclave's command line and Rust SDK, for Linux, macOS and Windows.
 //!
 //! This crate is published because the SDK depends on it. Its interface may change in any release.
+//!
+//! Tests: `.ci/test platform`.
 
 pub mod access;
 #[cfg(feature = "program")]
