@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::windows::ffi::OsStrExt;
 use std::os::windows::io::{AsRawHandle, FromRawHandle, OwnedHandle};
-use std::path::Path;
+use std::path::{Component, Path, Prefix};
 use std::ptr::null_mut;
 
 use windows_sys::Win32::Foundation::{
@@ -214,12 +214,17 @@ impl Drop for LocalMemory {
 
 fn wide_path(path: &Path) -> io::Result<Vec<u16>> {
     let path = std::path::absolute(path)?;
-    match (path.parent(), path.file_name()) {
-        (Some(parent), Some(name)) if path.as_os_str().len() >= LONG_PATH => {
-            wide(parent.canonicalize()?.join(name).as_os_str())
-        }
-        _ => wide(path.as_os_str()),
-    }
+    let units = wide(path.as_os_str())?;
+
+    let (verbatim, rest) = match path.components().next() {
+        Some(Component::Prefix(prefix)) if units.len() >= LONG_PATH => match prefix.kind() {
+            Prefix::Disk(_) => (r"\\?\", &units[..]),
+            Prefix::UNC(..) => (r"\\?\UNC\", &units[r"\\".len()..]),
+            _ => return Ok(units),
+        },
+        _ => return Ok(units),
+    };
+    Ok(verbatim.encode_utf16().chain(rest.iter().copied()).collect())
 }
 
 fn wide(text: &OsStr) -> io::Result<Vec<u16>> {
