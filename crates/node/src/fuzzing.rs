@@ -23,5 +23,5 @@ pub fn unseal_response(body: &[u8]) -> bool {
 /// Reads the values of `HTTPS_PROXY` and `NO_PROXY`.
 pub fn proxy_variables(proxy: &str, exceptions: &str) -> bool {
     let url = http::Uri::from_static("https://example.org");
-    crate::outbound::forward_proxy::matcher(proxy, exceptions).intercept(&url).is_some()
+    conclave_outbound::forward_proxy::matcher(proxy, exceptions).intercept(&url).is_some()
 }

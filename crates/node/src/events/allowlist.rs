@@ -6,9 +6,9 @@ use std::sync::Arc;
 use http::Uri;
 use tokio::net::lookup_host;
 
-use crate::outbound::addresses::unwrap_embedded_ipv4;
-use crate::outbound::forward_proxy::proxy_for;
 use conclave_config::AllowedDestination;
+use conclave_formats::urls::unwrap_embedded_ipv4;
+use conclave_outbound::forward_proxy::proxy_for;
 
 /// A deliberately vague error, so that subscribers cannot probe the network. The node's log has the details.
 pub(super) const UNREACHABLE: &str = "the connection failed";

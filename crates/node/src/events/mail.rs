@@ -22,9 +22,10 @@ use tokio::time::{Instant, timeout};
 use zeroize::Zeroizing;
 
 use super::allowlist::UNREACHABLE;
-use crate::outbound::{OutboundStream, connect, host_name, system_tls, with_causes};
+use crate::outbound::{OutboundStream, connect, host_name};
 use crate::tls::sha256;
 use conclave_config::{Config, SmtpConfig, SmtpTls};
+use conclave_outbound::{system_tls, with_causes};
 
 /// The timeout for connecting to the mail server, including its greeting, TLS and authentication.
 const SMTP_SETUP_TIMEOUT: Duration = Duration::from_secs(60);

@@ -15,8 +15,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::allowlist::{UNREACHABLE, WebhookAllowlist};
-use crate::outbound::http_client::{self, Connecting, Dialer};
-use crate::outbound::{OutboundError, system_tls};
+use conclave_outbound::http_client::{self, Connecting, Dialer};
+use conclave_outbound::{OutboundError, system_tls};
 
 /// The timeout for connecting, divided among the host's addresses.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -8,7 +8,6 @@ use crate::audit::log_files::NodeAuditLogs;
 use crate::exit_error::ExitError;
 use crate::health::diagnose;
 use crate::listen::DrainSignal;
-use crate::outbound;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::idle_memory::{ReleasingSpawner, releasing_when_idle};
 use crate::process::logging;
@@ -166,7 +165,7 @@ fn api_config(
         version: build.node_version(),
         syncs: conclave_storage::syncs,
         dropped_log_lines: logging::dropped_lines,
-        fetch_keys: outbound::openid_provider::fetch_keys,
+        fetch_keys: conclave_outbound::openid::fetch_keys,
         readmissions_per_day: match config.seal.readmission {
             true => config.seal.readmissions_per_day,
             false => 0,

@@ -4,17 +4,16 @@ use super::error::{BucketError, ExchangeError, SettingsError};
 use super::listing::{ListingKind, ListingPage, ObjectVersion, PageMarker};
 use super::refusal::{Refusal, RefusalKind};
 use super::retry::{Retries, RetryObserver};
-use crate::outbound::{OutboundError, http_client, with_system_roots};
-use conclave_config::UrlStyle;
+use conclave_config::{BucketLocation, UrlStyle};
 use conclave_formats::text::InputText;
+use conclave_outbound::{OutboundError, http_client, with_system_roots};
 use conclave_service::offsite::bucket::{Deletion, ListedObject, ObjectStore, StoreFuture};
-use http::{Request, Response, StatusCode, Uri};
+use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use md5::{Digest, Md5};
 use rustls::{ClientConfig, RootCertStore};
 use rusty_s3::{Credentials, S3Action};
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,47 +54,14 @@ pub struct Bucket {
 impl Bucket {
     /// Checks the settings and reads their files. Sends nothing.
     pub fn open(settings: &BucketSettings) -> Result<Self, SettingsError> {
-        let (s3, prefix) = Self::locate(settings)?;
+        let BucketSettings { url, endpoint, region, url_style, .. } = settings;
+        let BucketLocation { s3, prefix } =
+            BucketLocation::parse(url, endpoint, region.as_deref(), *url_style)?;
 
         let file = &settings.credentials_file;
         let credentials = super::credentials::read(file)
             .map_err(|cause| SettingsError::Credentials { path: file.clone(), cause })?;
         Ok(Self { s3, prefix, credentials, tls: tls(settings.ca.as_deref())?, retries: None })
-    }
-
-    /// Returns the bucket and the prefix that the settings name. Reads no file.
-    pub(super) fn locate(
-        settings: &BucketSettings,
-    ) -> Result<(rusty_s3::Bucket, String), SettingsError> {
-        let path = settings.url.strip_prefix("s3://").unwrap_or_default().trim_end_matches('/');
-        let is_plain = |part: &str| {
-            !matches!(part, "" | "." | "..")
-                && part.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
-        };
-        if !path.split('/').all(is_plain) {
-            return Err(SettingsError::InvalidUrl);
-        }
-        let (name, prefix) = path
-            .split_once('/')
-            .map_or((path, String::new()), |(name, prefix)| (name, format!("{prefix}/")));
-
-        let endpoint = format!("{}/", settings.endpoint.trim_end_matches('/'));
-        let region = settings.region.as_deref().unwrap_or("us-east-1");
-        let url = endpoint.parse().ok().filter(|_| is_secure(&endpoint));
-        let url = url.ok_or(SettingsError::InvalidEndpoint)?;
-        let (style, invalid) = match settings.url_style {
-            UrlStyle::Path => (rusty_s3::UrlStyle::Path, SettingsError::InvalidEndpoint),
-            UrlStyle::VirtualHosted => {
-                (rusty_s3::UrlStyle::VirtualHost, SettingsError::InvalidVirtualHost)
-            }
-        };
-        let s3 = rusty_s3::Bucket::new(url, style, name.to_owned(), region.to_owned())
-            .map_err(|_| invalid)?;
-        // A resolver need not keep a name below `localhost` on this machine.
-        if !is_secure(s3.base_url().as_str()) {
-            return Err(SettingsError::InvalidVirtualHost);
-        }
-        Ok((s3, prefix))
     }
 
     /// Makes the client repeat requests after transient failures. A node needs none of that, because it repeats its whole job.
@@ -327,16 +293,6 @@ impl ObjectStore for Bucket {
             Ok(if is_marked { Deletion::Marked } else { Deletion::Removed })
         })
     }
-}
-
-fn is_secure(endpoint: &str) -> bool {
-    let Ok(url) = endpoint.parse::<Uri>() else { return false };
-    let is_loopback = |host: &str| {
-        host == "localhost"
-            || host.trim_matches(['[', ']']).parse().is_ok_and(|it: IpAddr| it.is_loopback())
-    };
-    !endpoint.contains('@')
-        && (url.scheme_str() == Some("https") || url.host().is_some_and(is_loopback))
 }
 
 fn tls(ca: Option<&Path>) -> Result<ClientConfig, SettingsError> {

@@ -1,8 +1,9 @@
 //! The errors of a bucket. They never contain a signed URL or a credential.
 
 use super::refusal::{Refusal, RefusalKind};
-use crate::outbound::OutboundError;
+use conclave_config::BucketLocationError;
 use conclave_formats::text::{FileError, InputError};
+use conclave_outbound::OutboundError;
 use conclave_service::offsite::bucket::StoreError;
 use std::path::PathBuf;
 use tokio::task::JoinError;
@@ -12,18 +13,8 @@ use tower::BoxError;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages describe them")]
 pub enum SettingsError {
-    #[error(
-        "the bucket must be s3://BUCKET or s3://BUCKET/PREFIX, with letters, digits, `.`, `_` and `-`"
-    )]
-    InvalidUrl,
-    #[error(
-        "the endpoint must be an https:// URL without a password, or an http:// URL on loopback"
-    )]
-    InvalidEndpoint,
-    #[error(
-        "the virtual-hosted URL style needs an https:// endpoint with a host name, and a bucket name in lower case"
-    )]
-    InvalidVirtualHost,
+    #[error(transparent)]
+    Location(#[from] BucketLocationError),
     #[error("the credentials file {}: {cause}", path.display())]
     Credentials { path: PathBuf, cause: CredentialsError },
     #[error("the CA file {}: {cause}", path.display())]

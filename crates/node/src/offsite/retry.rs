@@ -52,7 +52,7 @@ impl Retries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbound::OutboundError;
+    use conclave_outbound::OutboundError;
     use tokio::time::Instant;
 
     async fn delays_ms(retries: &Retries, cause: fn() -> ExchangeError) -> Vec<u128> {

@@ -1,24 +1,14 @@
 //! Connections that a node opens to other services: identity providers, key services, audit sinks, webhooks and mail servers.
 
-pub(crate) mod addresses;
-mod error;
-pub(crate) mod forward_proxy;
-pub mod http_client;
-mod openid_error;
-pub(crate) mod openid_provider;
 pub(crate) mod openid_sign_in;
-
-pub use error::{OutboundError, with_causes};
 
 use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 
 use conclave_formats::values::address::Address;
-use hyper_rustls::ConfigBuilderExt;
-use rustls::client::WantsClientCert;
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ConfigBuilder};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -27,19 +17,6 @@ use tokio_rustls::TlsConnector;
 pub trait OutboundStream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> OutboundStream for T {}
-
-/// Starts a TLS configuration that trusts the system's CAs. Reads files, and so may block.
-pub fn with_system_roots() -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, OutboundError> {
-    ClientConfig::builder().with_native_roots().map_err(OutboundError::SystemRoots)
-}
-
-/// Returns a TLS configuration that trusts the system's CAs as of this call.
-pub async fn system_tls() -> Result<ClientConfig, OutboundError> {
-    let load = || with_system_roots().map(|builder| builder.with_no_client_auth());
-    tokio::task::spawn_blocking(load)
-        .await
-        .map_err(|error| OutboundError::SystemRoots(error.into()))?
-}
 
 /// Connects to `host:port`, with TLS if a configuration is given.
 pub async fn connect(

@@ -3,6 +3,7 @@
 //! No node stores anything. The browser keeps one random secret, which is the code verifier. State and nonce are hashes
 //! of it, so any node can finish a sign-in that another has started.
 
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,24 +13,19 @@ use conclave_console::{SingleSignOn, SsoError, SsoResponse, SsoStart};
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_formats::text::InputText;
+use conclave_outbound::openid::{CodeFlow, DiscoveryDocument, OpenIdClient, OpenIdError};
 use conclave_service::access::client_identity::{PeerIdentity, network_of};
 use conclave_service::node::Services;
 use conclave_service::request::fair_slots::{FairSlots, Slot, SlotLimits};
 use conclave_service::request::token_bucket::RateLimiter;
-use data_encoding::{BASE64, BASE64URL_NOPAD};
+use data_encoding::BASE64URL_NOPAD;
 use futures::future::BoxFuture;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{Request, StatusCode};
-use http_body_util::Full;
-use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
+use tower::BoxError;
 use zeroize::Zeroizing;
 
-use super::openid_error::OpenIdError;
-use super::openid_provider::{DiscoveryDocument, send};
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
-use crate::tls::sha256;
 use conclave_config::ConsoleConfig;
 
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,7 +77,9 @@ impl OpenIdSignIn {
         let result = match known {
             Some(known) => known.result.clone(),
             None => {
-                let fetched = in_time(DiscoveryDocument::fetch(&issuer.url)).await;
+                let fetched =
+                    timeout(PROVIDER_TIMEOUT, DiscoveryDocument::fetch(&issuer.url)).await;
+                let fetched = fetched.unwrap_or(Err(OpenIdError::Timeout));
                 let result = fetched.map(Arc::new).map_err(|error| self.logged(&error));
                 let life = if result.is_ok() { DISCOVERY_LIFE } else { FAILED_DISCOVERY_LIFE };
                 let (url, expires) = (issuer.url.clone(), Instant::now() + life);
@@ -91,54 +89,31 @@ impl OpenIdSignIn {
         Ok((issuer, result?))
     }
 
-    async fn client_secret(&self) -> Result<Option<Zeroizing<String>>, OpenIdError> {
+    async fn client_secret(&self) -> Result<Option<Zeroizing<String>>, SsoError> {
         let Some(file) = self.config.sso_client_secret_file.clone() else { return Ok(None) };
         let read = tokio::task::spawn_blocking(move || Ok(InputText::read(&file)?.password()?));
-        let secret = read.await.unwrap_or_else(|error| Err(error.into()));
-        secret.map(Some).map_err(OpenIdError::ClientSecret)
+        let secret: Result<_, BoxError> = match timeout(PROVIDER_TIMEOUT, read).await {
+            Ok(read) => read.unwrap_or_else(|error| Err(error.into())),
+            Err(elapsed) => Err(elapsed.into()),
+        };
+        secret
+            .map(Some)
+            .map_err(|error| self.logged(&format!("console.sso_client_secret_file: {error}")))
     }
 
-    /// Exchanges the authorization code for an ID token.
-    async fn redeem(
-        &self,
-        client_id: &str,
-        provider: &DiscoveryDocument,
-        response: &SsoResponse<'_>,
-    ) -> Result<Zeroizing<String>, OpenIdError> {
-        let url = provider.checked("token_endpoint", provider.token_endpoint.as_deref())?;
-        let mut request =
-            Request::post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        let mut fields = vec![
-            ("grant_type", "authorization_code"),
-            ("code", response.code),
-            ("redirect_uri", response.redirect_uri),
-            ("code_verifier", response.secret),
-        ];
-        let methods = provider.token_endpoint_auth_methods_supported.as_ref();
-        let secret = self.client_secret().await?;
-        match &secret {
-            None => fields.push(("client_id", client_id)),
-            Some(secret)
-                if methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")) =>
-            {
-                request =
-                    request.header(AUTHORIZATION, basic_credentials(client_id, secret).as_str());
-            }
-            Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret)]),
-        }
-
-        let request =
-            request.body(Full::from(form(&fields))).map_err(OpenIdError::InvalidTokenRequest)?;
-        let (status, body) = send(request)
-            .await
-            .map_err(|cause| OpenIdError::Unreachable { url: url.to_owned(), cause })?;
-        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        match body["id_token"].as_str().filter(|_| status == StatusCode::OK) {
-            Some(token) => Ok(Zeroizing::new(token.to_owned())),
-            None => {
-                let code = body["error"].as_str().unwrap_or_default().to_owned();
-                Err(OpenIdError::NoIdToken { url: url.to_owned(), status, code })
-            }
+    /// Returns the console's client, without its secret.
+    fn client<'a>(
+        &'a self,
+        issuer: &'a IssuerRecord,
+        provider: &'a DiscoveryDocument,
+    ) -> OpenIdClient<'a> {
+        let scopes = self.config.sso_scopes.as_deref().unwrap_or_default();
+        OpenIdClient {
+            provider,
+            id: &issuer.audience,
+            secret: None,
+            scopes,
+            timeout: PROVIDER_TIMEOUT,
         }
     }
 
@@ -153,7 +128,7 @@ impl OpenIdSignIn {
     }
 
     /// Only the log gets the cause, because the user is not authenticated.
-    fn logged(&self, error: &OpenIdError) -> SsoError {
+    fn logged(&self, error: &dyn Display) -> SsoError {
         if self.warnings.count((), SystemClock.elapsed_ms()).is_ok() {
             let unlogged = self.unlogged.swap(0, Ordering::Relaxed);
             tracing::warn!(error = error.to_string(), unlogged, "a single sign-on failed");
@@ -172,80 +147,39 @@ impl SingleSignOn for OpenIdSignIn {
     fn start<'a>(&'a self, redirect_uri: &'a str) -> BoxFuture<'a, Result<SsoStart, SsoError>> {
         Box::pin(async move {
             let (issuer, provider) = self.provider().await?;
-            let endpoint = provider.authorization_endpoint.as_deref();
-            let endpoint = provider.checked("authorization_endpoint", endpoint);
-            let endpoint = endpoint.map_err(|error| self.logged(&error))?;
             let mut random = [0; 32];
             SystemEntropy.fill(&mut random);
             let secret = BASE64URL_NOPAD.encode(&random);
-            let scope = format!("openid {}", self.config.sso_scopes.as_deref().unwrap_or_default());
-            let query = form(&[
-                ("response_type", "code"),
-                ("client_id", &issuer.audience),
-                ("redirect_uri", redirect_uri),
-                ("scope", scope.trim()),
-                ("state", &hash("state ", &secret)),
-                ("nonce", &hash("nonce ", &secret)),
-                ("code_challenge", &hash("", &secret)),
-                ("code_challenge_method", "S256"),
-            ]);
-            let separator = if endpoint.contains('?') { '&' } else { '?' };
-            Ok(SsoStart { url: format!("{endpoint}{separator}{query}"), secret })
+
+            let url =
+                CodeFlow { secret: &secret, redirect_uri }.url(&self.client(&issuer, &provider));
+            Ok(SsoStart { url: url.map_err(|error| self.logged(&error))?, secret })
         })
     }
 
     fn finish<'a>(&'a self, response: SsoResponse<'a>) -> BoxFuture<'a, Result<String, SsoError>> {
         Box::pin(async move {
-            if response.state != hash("state ", response.secret) {
+            let flow = CodeFlow { secret: response.secret, redirect_uri: response.redirect_uri };
+            if response.state != flow.state() {
                 return Err(SsoError::NotStartedHere);
             }
             let (issuer, provider) = self.provider().await?;
-            // RFC 9207: the code of another provider must not be sent to this one.
-            let is_named = provider.authorization_response_iss_parameter_supported == Some(true)
-                || !response.issuer.is_empty();
-            if is_named && response.issuer != issuer.url {
+            if !provider.has_sent_redirect(response.issuer) {
                 return Err(SsoError::NotStartedHere);
             }
             if response.code.is_empty() {
                 return Err(SsoError::Denied);
             }
+
             let _slot = self.token_request_slot(&response).await?;
-            let token = in_time(self.redeem(&issuer.audience, &provider, &response)).await;
-            let token = token.map_err(|error| self.logged(&error))?;
-            // Signing in verifies the signature, the audience and the times, for whichever issuer the token names.
-            let claims = claims_of(&token).unwrap_or_default();
-            let has_other_audiences = claims["aud"].as_array().is_some_and(|all| all.len() > 1);
-            let needs_party = has_other_audiences || !claims["azp"].is_null();
-            let is_for_this_sign_in = claims["iss"] == issuer.url.as_str()
-                && claims["nonce"] == hash("nonce ", response.secret).as_str()
-                && (!needs_party || claims["azp"] == issuer.audience.as_str());
-            is_for_this_sign_in.then(|| token.to_string()).ok_or(SsoError::NotStartedHere)
+            let secret = self.client_secret().await?;
+            let secret = secret.as_deref().map(String::as_str);
+            let client = OpenIdClient { secret, ..self.client(&issuer, &provider) };
+            match flow.redeem(&client, response.code).await {
+                Ok(token) => Ok(token.expose().to_owned()),
+                Err(OpenIdError::OtherSignIn) => Err(SsoError::NotStartedHere),
+                Err(error) => Err(self.logged(&error)),
+            }
         })
     }
-}
-
-fn hash(purpose: &str, secret: &str) -> String {
-    BASE64URL_NOPAD.encode(&sha256(format!("{purpose}{secret}").as_bytes()))
-}
-
-fn form(fields: &[(&str, &str)]) -> String {
-    form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
-}
-
-/// RFC 6749 form-encodes both parts before it applies HTTP's Basic scheme.
-fn basic_credentials(client_id: &str, secret: &str) -> Zeroizing<String> {
-    let encoded = |part: &str| form_urlencoded::byte_serialize(part.as_bytes()).collect::<String>();
-    let pair = Zeroizing::new(format!("{}:{}", encoded(client_id), encoded(secret)));
-    Zeroizing::new(format!("Basic {}", BASE64.encode(pair.as_bytes())))
-}
-
-fn claims_of(token: &str) -> Option<Value> {
-    let encoded = token.split('.').nth(1)?.trim_end_matches('=');
-    serde_json::from_slice(&BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?).ok()
-}
-
-async fn in_time<T>(
-    request: impl Future<Output = Result<T, OpenIdError>>,
-) -> Result<T, OpenIdError> {
-    timeout(PROVIDER_TIMEOUT, request).await.unwrap_or(Err(OpenIdError::Timeout))
 }

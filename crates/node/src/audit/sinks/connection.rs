@@ -12,9 +12,9 @@ use tokio::time::timeout;
 
 use super::file::FileSink;
 use super::syslog::{self, SyslogStream};
-use crate::outbound::{OutboundError, http_client, with_system_roots};
 use crate::tls::files;
 use conclave_config::{AuditSinkAddress, AuditSinkConfig, ConfigErrors};
+use conclave_outbound::{OutboundError, http_client, with_system_roots};
 
 /// The timeout for connecting to a server and sending one batch.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);

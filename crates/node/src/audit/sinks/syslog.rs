@@ -15,8 +15,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixDatagram;
 use tokio::time::timeout;
 
-use crate::outbound::{OutboundStream, connect, host_name, with_causes};
+use crate::outbound::{OutboundStream, connect, host_name};
 use crate::process::clock_and_entropy::SystemClock;
+use conclave_outbound::with_causes;
 
 /// Facility "log audit", severity "informational" (RFC 5424).
 const PRIORITY: u32 = 13 * 8 + 6;

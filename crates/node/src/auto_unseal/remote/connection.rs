@@ -2,12 +2,12 @@
 
 use super::credentials::TlsSettings;
 use super::error::{Cause, RemoteError};
-use crate::outbound::addresses::{is_metadata_address, is_metadata_host};
-use crate::outbound::forward_proxy::proxy_for;
-use crate::outbound::{OutboundError, http_client};
 use crate::process::clock_and_entropy::SystemClock;
 use conclave_config::AutoUnsealConfig;
 use conclave_core::ports::platform::Clock;
+use conclave_formats::urls::{is_metadata_address, is_metadata_host};
+use conclave_outbound::forward_proxy::proxy_for;
+use conclave_outbound::{OutboundError, http_client};
 use data_encoding::BASE64;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
@@ -141,7 +141,7 @@ pub(super) fn header(text: &str) -> Result<HeaderValue, RemoteError> {
 }
 
 /// Parses a URL, and refuses that of a metadata service.
-pub(super) fn parse_url(url: &str) -> Result<Uri, RemoteError> {
+fn parse_url(url: &str) -> Result<Uri, RemoteError> {
     let parsed: Uri = url.parse().map_err(|_| Cause::Settings.with(format!("{url} is no URL")))?;
     match parsed.host().filter(|host| is_metadata_host(host)) {
         Some(host) => Err(metadata_refusal(host)),

@@ -2,11 +2,11 @@
 
 use super::error::{Cause, RemoteError};
 use crate::offsite::credentials as access_key_file;
-use crate::outbound::with_system_roots;
 use crate::tls::expiry::{self, CertificateExpiry};
 use crate::tls::files;
 use conclave_config::{AutoUnsealConfig, ConfigErrors, CredentialSource};
 use conclave_formats::text::InputText;
+use conclave_outbound::with_system_roots;
 use rustls::{ClientConfig, RootCertStore};
 use rusty_s3::Credentials;
 use std::fmt::Display;

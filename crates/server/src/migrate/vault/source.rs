@@ -3,8 +3,8 @@
 use conclave_cli::offline::VaultSource;
 use conclave_client::{Error, Reason};
 use conclave_formats::text::InputText;
-use conclave_node::outbound::http_client::dial;
-use conclave_node::outbound::{OutboundError, with_system_roots};
+use conclave_outbound::http_client::dial;
+use conclave_outbound::{OutboundError, with_system_roots};
 use http::{HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
@@ -27,8 +27,7 @@ const PAUSES_MS: [u64; 4] = [100, 500, 2_000, 5_000];
 /// Vault sends all key names in one response.
 const MAX_RESPONSE: usize = 256 << 20;
 
-type Connector =
-    HttpsConnector<ServiceFn<fn(Uri) -> conclave_node::outbound::http_client::Connecting>>;
+type Connector = HttpsConnector<ServiceFn<fn(Uri) -> conclave_outbound::http_client::Connecting>>;
 
 pub(super) struct Source {
     http: Client<Connector, Full<Bytes>>,

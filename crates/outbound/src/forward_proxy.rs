@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use conclave_service::request::validate::is_loopback_host;
+use conclave_formats::urls::is_loopback_host;
 use http::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 
@@ -31,7 +31,8 @@ fn variable(name: &str) -> String {
     values.into_iter().find(|value| !value.is_empty()).unwrap_or_default()
 }
 
-pub(crate) fn matcher(proxy: &str, exceptions: &str) -> Matcher {
+/// Parses the values of the two variables.
+pub fn matcher(proxy: &str, exceptions: &str) -> Matcher {
     let exceptions: Vec<_> = exceptions.split(',').map(exception).collect();
     Matcher::builder().https(with_escaped_login(proxy)).no(exceptions.join(",")).build()
 }

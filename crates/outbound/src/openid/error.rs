@@ -1,12 +1,13 @@
 //! The errors of requests to an OpenID provider.
 
-use super::OutboundError;
+use crate::error::OutboundError;
 use http::StatusCode;
 use tower::BoxError;
 
-/// Why discovery, fetching keys or redeeming an authorization code failed.
+/// Why discovery, fetching keys or signing in failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum OpenIdError {
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum OpenIdError {
     #[error("{url}: {cause}")]
     Unreachable { url: String, cause: OutboundError },
     #[error("the provider did not respond in time")]
@@ -19,10 +20,14 @@ pub(super) enum OpenIdError {
     OtherIssuer { url: String, issuer: String },
     #[error("{issuer} has {field} {url:?}, which is not an https URL")]
     InsecureUrl { issuer: String, field: &'static str, url: String },
-    #[error("console.sso_client_secret_file: {0}")]
-    ClientSecret(BoxError),
     #[error("{0}")]
-    InvalidTokenRequest(http::Error),
+    InvalidRequest(http::Error),
     #[error("{url} returned HTTP {status} and no ID token: {code:.100}")]
     NoIdToken { url: String, status: StatusCode, code: String },
+    #[error("{url} returned HTTP {status} and no device code: {code:.100}")]
+    NoDeviceCode { url: String, status: StatusCode, code: String },
+    #[error("the provider's ID token belongs to another sign-in")]
+    OtherSignIn,
+    #[error("the sign-in was not completed in time")]
+    Expired,
 }

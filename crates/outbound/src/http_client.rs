@@ -1,11 +1,11 @@
 //! Sends HTTP requests, directly or through a proxy.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
-use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
-use http::{HeaderMap, HeaderValue, Request, Response, Uri};
-use http_body_util::Full;
+use http::header::{ACCEPT, PROXY_AUTHORIZATION, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
@@ -16,14 +16,18 @@ use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tower::{ServiceExt, service_fn};
 
-use super::OutboundError;
-use super::forward_proxy::proxy_for;
+use crate::error::OutboundError;
+use crate::forward_proxy::proxy_for;
+
+/// The maximum size of a JSON response. Key sets are typically a few kilobytes.
+const MAX_JSON_BYTES: usize = 1 << 20;
 
 const AGENT: HeaderValue =
     HeaderValue::from_static(concat!("conclave/", env!("CARGO_PKG_VERSION")));
 
 /// The future of a TCP connection over which to send a request.
-pub type Connecting = BoxFuture<'static, Result<TokioIo<TcpStream>, OutboundError>>;
+pub type Connecting =
+    Pin<Box<dyn Future<Output = Result<TokioIo<TcpStream>, OutboundError>> + Send>>;
 
 /// Opens the connection for a URL; usually [`dial`].
 pub type Dialer = Arc<dyn Fn(Uri) -> Connecting + Send + Sync>;
@@ -31,14 +35,7 @@ pub type Dialer = Arc<dyn Fn(Uri) -> Connecting + Send + Sync>;
 /// Connects to the host of `url`, or opens a tunnel to it.
 pub fn dial(url: Uri) -> Connecting {
     Box::pin(async move {
-        let mut direct = HttpConnector::new();
-        direct.enforce_http(false);
-        let Some(proxy) = proxy_for(&url) else {
-            return direct
-                .oneshot(url)
-                .await
-                .map_err(|error| OutboundError::Transport(error.into()));
-        };
+        let Some(proxy) = proxy_for(&url) else { return dial_directly(url).await };
 
         // The URI no longer has the user name and password.
         let address = Box::new(proxy.uri().clone());
@@ -48,12 +45,39 @@ pub fn dial(url: Uri) -> Connecting {
 
         let mut headers = HeaderMap::from_iter([(USER_AGENT, AGENT)]);
         headers.extend(proxy.basic_auth().map(|value| (PROXY_AUTHORIZATION, value.clone())));
-        let tunnel = Tunnel::new(proxy.uri().clone(), direct).with_headers(headers);
+        let tunnel = Tunnel::new(proxy.uri().clone(), tcp_connector()).with_headers(headers);
         tunnel
             .oneshot(url)
             .await
             .map_err(|error| OutboundError::Proxy { proxy: address, cause: error.into() })
     })
+}
+
+/// Connects to the host of `url`, even if a proxy is configured.
+pub fn dial_directly(url: Uri) -> Connecting {
+    Box::pin(async move {
+        tcp_connector().oneshot(url).await.map_err(|error| OutboundError::Transport(error.into()))
+    })
+}
+
+fn tcp_connector() -> HttpConnector {
+    let mut connector = HttpConnector::new();
+    connector.enforce_http(false);
+    connector
+}
+
+/// Like [`send`], for a request that JSON is expected for. Returns the status and the body.
+pub async fn send_for_json(
+    mut request: Request<Full<Bytes>>,
+    tls: ClientConfig,
+    dial: Dialer,
+) -> Result<(StatusCode, Bytes), OutboundError> {
+    request.headers_mut().insert(ACCEPT, HeaderValue::from_static("application/json, */*"));
+    let response = send(request, tls, dial).await?;
+
+    let status = response.status();
+    let body = Limited::new(response.into_body(), MAX_JSON_BYTES).collect().await;
+    Ok((status, body.map_err(OutboundError::Transport)?.to_bytes()))
 }
 
 /// Sends one request on a new connection, which `dial` opens. Redirects are not followed, as they could lead anywhere.

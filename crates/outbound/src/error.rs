@@ -82,7 +82,7 @@ fn tls_cause<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbound::http_client::{self, Dialer};
+    use crate::http_client::{self, Dialer};
     use rustls::pki_types::PrivateKeyDer;
     use rustls::{ClientConfig, RootCertStore, ServerConfig};
     use std::net::SocketAddr;

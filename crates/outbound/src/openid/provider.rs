@@ -4,37 +4,37 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use conclave_service::request::validate::is_safe_url;
-use http::header::ACCEPT;
-use http::{HeaderValue, Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use conclave_formats::urls::is_safe_url;
+use http::{Request, StatusCode};
+use http_body_util::Full;
 use hyper::body::Bytes;
 use serde::Deserialize;
 
-use super::openid_error::OpenIdError;
-use super::{OutboundError, http_client, system_tls};
-
-/// The maximum size of an HTTP response, in bytes. Key sets are typically a few kilobytes.
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
+use super::error::OpenIdError;
+use crate::error::OutboundError;
+use crate::http_client;
+use crate::system_roots::system_tls;
 
 /// The fields that Conclave reads from a discovery document. An issuer of workload tokens has only the first two.
 #[derive(Deserialize)]
-pub(super) struct DiscoveryDocument {
+pub struct DiscoveryDocument {
     pub(super) issuer: String,
     jwks_uri: String,
     #[serde(default)]
     pub(super) authorization_endpoint: Option<String>,
     #[serde(default)]
+    pub(super) device_authorization_endpoint: Option<String>,
+    #[serde(default)]
     pub(super) token_endpoint: Option<String>,
     #[serde(default)]
     pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
     #[serde(default)]
-    pub(super) authorization_response_iss_parameter_supported: Option<bool>,
+    authorization_response_iss_parameter_supported: Option<bool>,
 }
 
 impl DiscoveryDocument {
     /// Fetches the document of the issuer with this URL. The caller must apply a timeout.
-    pub(super) async fn fetch(issuer: &str) -> Result<Self, OpenIdError> {
+    pub async fn fetch(issuer: &str) -> Result<Self, OpenIdError> {
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let found: Self = serde_json::from_str(&get(&url).await?)
             .map_err(|error| OpenIdError::Malformed { url: url.clone(), cause: error.into() })?;
@@ -42,6 +42,18 @@ impl DiscoveryDocument {
             return Err(OpenIdError::OtherIssuer { url, issuer: found.issuer });
         }
         Ok(found)
+    }
+
+    /// Whether the provider has the device flow. It may still refuse it to a client.
+    pub fn has_device_flow(&self) -> bool {
+        self.device_authorization_endpoint.is_some()
+    }
+
+    /// Whether a redirect with this `iss` parameter, which may be empty, can come from this provider. The code of another
+    /// provider must not be sent to this one (RFC 9207).
+    pub fn has_sent_redirect(&self, issuer: &str) -> bool {
+        let names_itself = self.authorization_response_iss_parameter_supported == Some(true);
+        issuer == self.issuer || issuer.is_empty() && !names_itself
     }
 
     /// Returns the URL that the document has in `field`, if it is safe to use.
@@ -53,7 +65,7 @@ impl DiscoveryDocument {
         let issuer = &self.issuer;
         let url = url.unwrap_or_default();
 
-        // Plain HTTP is only allowed on loopback, and a remote issuer must not direct the node to a local service.
+        // Plain HTTP is only allowed on loopback, and a remote issuer must not direct a request to a local service.
         if !is_safe_url(url) || url.starts_with("http://") && !issuer.starts_with("http://") {
             return Err(OpenIdError::InsecureUrl {
                 issuer: issuer.clone(),
@@ -92,12 +104,7 @@ async fn get(url: &str) -> Result<String, OpenIdError> {
 
 /// Sends a request that JSON is expected for, and returns the status and the body.
 pub(super) async fn send(
-    mut request: Request<Full<Bytes>>,
+    request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), OutboundError> {
-    request.headers_mut().insert(ACCEPT, HeaderValue::from_static("application/json, */*"));
-    let tls = system_tls().await?;
-    let answer = http_client::send(request, tls, Arc::new(http_client::dial)).await?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES).collect().await;
-    Ok((status, body.map_err(OutboundError::Transport)?.to_bytes()))
+    http_client::send_for_json(request, system_tls().await?, Arc::new(http_client::dial)).await
 }
