@@ -91,6 +91,8 @@ impl BinaryUnderTest {
                 command.env_remove(name);
             }
         }
+        // The profiles of the user who runs the tests must not apply either.
+        command.env("XDG_CONFIG_HOME", "/dev/null");
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         command
     }

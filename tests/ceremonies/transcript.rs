@@ -147,7 +147,7 @@ impl Transcript {
     }
 }
 
-/// Replaces ids and timestamps, which differ between runs, with placeholders.
+/// Replaces ids, addresses and timestamps, which differ between runs, with placeholders.
 fn without_what_varies(text: &str) -> String {
     let word = |word: &str| match word.trim_matches([':', ',', ';', '(', ')']) {
         id if Uuid::try_parse(id).is_ok() => word.replace(id, "ID"),
@@ -155,6 +155,7 @@ fn without_what_varies(text: &str) -> String {
         _ => word.to_owned(),
     };
     text.lines()
+        .map(|line| if line.starts_with("Cluster: 127.") { "Cluster: ADDRESSES" } else { line })
         .map(|line| line.trim_end().split(' ').map(word).collect::<Vec<_>>().join(" ") + "\n")
         .collect()
 }

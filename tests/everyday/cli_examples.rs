@@ -65,6 +65,7 @@ const NOT_RUN: &[&str] = &[
     // They name an ID, a host or a file that only the reader has.
     "0198c0de-",
     "https://",
+    " --profile prod",
     "conclave token revoke CNCL",
     "conclave key import ",
     "conclave setup check ",

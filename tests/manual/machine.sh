@@ -38,6 +38,9 @@ if [ -n "$address" ]; then
     nsenter --target 1 --net ip link set dev "$name" master bridge0 up
 else
     overlay /root
+    # Hide the profiles of the user who runs the tests.
+    mkdir -p /root/.config/conclave
+    empty /root/.config/conclave 700
     overlay /usr/local
     mkdir /tmp/manual
 fi

@@ -32,7 +32,7 @@ def workstation(is_online: bool) -> dict[str, Machine]:
     """Creates a single machine that has the real machine's tools and `conclave` in its PATH."""
     if not is_online:
         ip("link set dev lo up")
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE")}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("CONCLAVE", "XDG_"))}
     path = f"{STAGE}/bin:{TOOLS}/bin:{os.environ['PATH']}"
     variables = inherited | COMMON_VARIABLES | NODE_VARIABLES | INSTALLER_VARIABLES | {"PATH": path}
     return {WORKSTATION: Machine(entrance(boot([], WORKSTATION), "/tmp/manual"), variables)}

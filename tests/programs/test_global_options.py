@@ -136,6 +136,7 @@ class Session:
 @pytest.mark.slow
 def test_every_command_does_with_the_global_options_what_the_table_declares(site):
     site.cluster(extra=f'[notice]\nallow = ["{site.host}/32"]')
+    site.environment["XDG_CONFIG_HOME"] = str(site.directory / "config")
     (site.directory / "claims.json").write_text('{"sub": "ann"}')
     (site.directory / "hook.secret").write_bytes(b"whsec_" + base64.b64encode(bytes(range(32))))
     (site.directory / "planned").mkdir()

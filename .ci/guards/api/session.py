@@ -67,7 +67,8 @@ class Session:
 
     def execute(self, line: str) -> tuple[int, Any, str]:
         """Runs a command line, and returns its exit code, its JSON output if any, and all of its output."""
-        result = run([self.program, *shlex.split(line), "-o", "json"], self.work, PATIENT | self.variables)
+        variables = PATIENT | {"XDG_CONFIG_HOME": str(self.work.resolve() / "config")} | self.variables
+        result = run([self.program, *shlex.split(line), "-o", "json"], self.work, variables)
         try:
             documents = [json.loads(line) for line in result.stdout.splitlines()]
         except json.JSONDecodeError:

@@ -17,6 +17,14 @@ pub enum CliCommand {
     Status(status::StatusArgs),
     /// Show your name, your roles and when your credential expires
     Whoami,
+    /// Sign in to a cluster, and save its addresses and CA as a profile
+    ///
+    /// Later commands use the profile unless a flag or a variable names a CA or another address. Without ADDRESS, the command
+    /// renews the login of --profile or of the default profile.
+    ///
+    /// If the cluster has single sign-on, you sign in with a browser. To use a token or a certificate instead, pass
+    /// --token-file, or --client-cert and --client-key. The profile then remembers their paths.
+    Login(crate::login::LoginArgs),
     /// Initialize and unseal the cluster, and manage its shares, nodes and backups
     ///
     /// Backups are under `conclave operator snapshot`. A ceremony is a procedure for which several custodians each use

@@ -1,4 +1,5 @@
-//! The commands of the `conclave` CLI, one module per command group. The binary adds `server`, `dev` and `bench`.
+//! The commands of the `conclave` CLI, one module per command group. [`program::client`] makes the client
+//! program of them. The full program, in `conclave-server`, adds `server`, `dev`, `kms-plugin` and `bench`.
 //!
 //! Only the result goes to stdout; progress, warnings and errors go to stderr. With `-o json`, exactly one JSON value
 //! is printed on stdout, even if the command fails.
@@ -24,9 +25,12 @@ mod instances;
 mod io;
 mod keys;
 pub mod kmip;
+mod login;
 mod lost_secret;
 pub mod manual;
 pub mod pki;
+mod profiles;
+pub mod program;
 
 mod audit;
 mod crypto;
@@ -40,12 +44,11 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use access::ed25519_key_file::generate_signing_key;
+pub use access::signing_key_file::generate_signing_key;
 pub use approvals::policy::approval_presets;
 pub use approvals::reason::warn_if_reason_unrecorded;
 pub use command::CliCommand;
-pub use command_line::parse;
 pub use globals::GlobalArgs;
-pub use io::age_file::read_age_identities;
+pub use io::age_identity_file::{age_advice, read_age_identities};
 pub use io::output::OutputFormat;
-pub use run::{Invocation, run, usage_error};
+pub use run::Invocation;

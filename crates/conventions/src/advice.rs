@@ -59,7 +59,10 @@ const CLI_EQUIVALENTS: &[(&str, &str)] = &[
     ("addrs", "--addr or CONCLAVE_ADDR"),
     ("algorithm", "--algorithm"),
     ("approval_reason", "--reason"),
-    ("ca_cert", "--ca-cert or CONCLAVE_CA_CERT; after `conclave dev` run: . conclave-dev/env"),
+    (
+        "ca_cert",
+        "--ca-cert or CONCLAVE_CA_CERT, or save a profile with `conclave login`; after `conclave dev` run: . conclave-dev/env",
+    ),
     ("client_cert", "--client-cert"),
     ("client_key", "--client-key"),
     ("exportable", "--exportable"),

@@ -11,3 +11,4 @@ pub mod audit_json;
 pub mod environment;
 pub mod exit;
 pub mod json;
+pub mod login_settings;

@@ -243,4 +243,7 @@ pub const REMOTE_DEVICES: u32 = 15;
 /// From this level on, a cluster can be initialized with a setup plan.
 pub const SETUP_PLANS: u32 = 15;
 
-pub use conclave_formats::feature_levels::COMPLETE_RECORDS;
+/// From this level on, an issuer can have a second audience: the client ID of `conclave login`.
+pub const LOGIN_CLIENTS: u32 = 15;
+
+pub use conclave_formats::feature_levels::{COMPLETE_RECORDS, SSH_SIGNATURES};

@@ -168,6 +168,7 @@ fn people(loot: &AttackerKnowledge) -> [Command; 6] {
         name: "thieves".into(),
         url: "https://thieves.example".into(),
         audience: "conclave".into(),
+        login_client: None,
         algorithms: [JwtAlgorithm::ES256].into(),
         keys: Some("{}".into()),
         removed: false,

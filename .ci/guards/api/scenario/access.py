@@ -51,6 +51,16 @@ def principals(s: Session) -> None:
     s.ok("role list")
     s.ok("role list --principal app")
     s.ok("whoami")
+    if s.offers("login --invite"):
+        invitation = s.ok("login --invite")
+        s.ok(
+            "login {address} --ca-fingerprint {ca} --profile saved --token-file {token}",
+            address=invitation["addresses"][0],
+            ca=invitation["ca_fingerprints"][0],
+            token=s.variables["CONCLAVE_TOKEN_FILE"],
+        )
+        for option in ("--list", "--switch saved", "--logout", "--remove saved"):
+            s.ok(f"login {option}")
     if s.offers("kmip enroll"):
         s.ok("kmip enroll mysql")
         created = s.ok("kmip create master-key --ring kmip-mysql")

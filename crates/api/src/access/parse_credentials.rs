@@ -1,18 +1,19 @@
 //! Validates the request fields for credentials and JWT issuers.
 
 use conclave_core::access::credentials::{Credential, pin_id};
-use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm, LoginClient};
 use conclave_core::access::subject_patterns;
 use conclave_core::limits::CERTIFICATE_URI_BYTES;
 use conclave_core::machine::outcome::IssuerProblem;
 use conclave_formats::limits::MAX_ASSERTED;
 use conclave_formats::names;
+use conclave_formats::urls::is_safe_url;
 use conclave_proto::v1;
 use conclave_proto::v1::add_credential_request::Credential as Given;
 use conclave_service::access::jwt::parse_key_set;
 use conclave_service::config::ApiConfig;
 use conclave_service::error::ApiError;
-use conclave_service::request::validate::{cert_san, group, is_safe_url};
+use conclave_service::request::validate::{cert_san, group, signing_key};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -48,12 +49,7 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
             let (issuer, subject) = of_issuer("jwt_subject", text)?;
             Ok(Credential::Subject { issuer, subject })
         }
-        Given::SigningKey(key) => {
-            let key = key.as_slice().try_into().map_err(|_| {
-                ApiError::field("signing_key", format!("expected 32 bytes, got {}", key.len()))
-            })?;
-            Ok(Credential::SigningKey(key))
-        }
+        Given::SigningKey(key) => signing_key(key).map(Credential::SigningKey),
     }
 }
 
@@ -94,7 +90,12 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
     names::principal_name(&given.name).map_err(|_| {
         ApiError::field("name", "an issuer name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
-    for (field, text) in [("url", &given.url), ("audience", &given.audience)] {
+    for (field, text) in [
+        ("url", &given.url),
+        ("audience", &given.audience),
+        ("login_client_id", &given.login_client_id),
+        ("login_scopes", &given.login_scopes.join(" ")),
+    ] {
         if text.len() > CERTIFICATE_URI_BYTES {
             return Err(ApiError::field(
                 field,
@@ -125,7 +126,34 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
         removed: false,
         changed_at: None,
         added_again_at: None,
+        login_client: login_client(given)?.map(Box::new),
     })
+}
+
+fn login_client(given: &v1::AddIssuerRequest) -> Result<Option<LoginClient>, ApiError> {
+    if given.login_client_id.is_empty() && given.login_scopes.is_empty() {
+        return Ok(None);
+    }
+
+    let is_word =
+        |text: &String| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
+    if !is_word(&given.login_client_id) {
+        return Err(ApiError::field(
+            "login_client_id",
+            "expected a client ID in ASCII, without spaces",
+        ));
+    }
+    if !given.login_scopes.iter().all(is_word) {
+        return Err(ApiError::field(
+            "login_scopes",
+            "expected each scope by itself, in ASCII and without spaces",
+        ));
+    }
+
+    Ok(Some(LoginClient {
+        id: given.login_client_id.clone(),
+        scopes: given.login_scopes.join(" "),
+    }))
 }
 
 /// Validates a JSON Web Key Set. It must contain only public keys, because it is stored unencrypted.

@@ -3,8 +3,10 @@
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::text_json;
 use crate::io::{table, text_file};
-use conclave_client::v1;
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::feature_levels;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -35,6 +37,12 @@ pub enum IssuerSubcommand {
         /// Accepted signature algorithm; can be repeated [default: EdDSA, ES256, RS256]
         #[arg(long)]
         algorithm: Vec<String>,
+        /// ID of a public client at the issuer, with which `conclave login` signs in; it is accepted in `aud` too
+        #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        login_client_id: Option<String>,
+        /// OAuth scope that `conclave login` requests besides openid, such as groups; can be repeated
+        #[arg(long, value_name = "WORD", requires = "login_client_id")]
+        login_scope: Vec<String>,
     },
     /// List the trusted issuers
     List,
@@ -55,10 +63,30 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             let json = json!({"issuers": issuers, "log_index": answer.log_index});
             return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
-        IssuerSubcommand::Add { name, url, jwks_file, audience, algorithm: algorithms } => {
+        IssuerSubcommand::Add {
+            name,
+            url,
+            jwks_file,
+            audience,
+            algorithm: algorithms,
+            login_client_id,
+            login_scope,
+        } => {
             let jwks = jwks_file.as_deref().map(key_set).transpose()?.unwrap_or_default();
-            let request =
-                v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
+            if login_client_id.is_some() {
+                check_login_clients_are_supported(&client).await?;
+            }
+
+            let request = v1::AddIssuerRequest {
+                request_id,
+                name,
+                url,
+                audience,
+                algorithms,
+                jwks,
+                login_client_id: login_client_id.unwrap_or_default(),
+                login_scopes: login_scope,
+            };
             client.add_issuer(request).await?
         }
         IssuerSubcommand::Remove { name } => {
@@ -74,6 +102,16 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
     Ok(CommandOutput::new(json, text))
 }
 
+/// A node of release 0.2.0 would add the issuer without its login client.
+async fn check_login_clients_are_supported(client: &Client) -> Result<(), Error> {
+    if client.get_caller().await?.feature_level >= feature_levels::LOGIN_CLIENTS {
+        return Ok(());
+    }
+
+    let message = "--login-client-id requires release 0.3.0 on all nodes";
+    Err(Error::new(Reason::FeatureLevel, message, "upgrade all nodes, or omit the option"))
+}
+
 /// Reads a JSON Web Key Set. An empty file is an error, because without keys the nodes would fetch them from the URL.
 fn key_set(path: &Path) -> Result<String, CliError> {
     let set = text_file::json::<Value>(&text_file::read(path)?, "invalid JSON");
@@ -87,6 +125,8 @@ fn issuer_json(issuer: &v1::Issuer) -> Value {
         "name": issuer.name,
         "url": issuer.url,
         "audience": issuer.audience,
+        "login_client_id": text_json(&issuer.login_client_id),
+        "login_scopes": issuer.login_scopes,
         "algorithms": issuer.algorithms,
         "jwks": if issuer.has_keys { "kept" } else { "fetched" },
     })
@@ -96,13 +136,19 @@ fn list_text(issuers: &[v1::Issuer]) -> String {
     let rows = issuers.iter().map(|issuer| {
         let keys = if issuer.has_keys { "stored" } else { "fetched from the URL" };
         let algorithms = issuer.algorithms.join(",");
-        [
+        vec![
             issuer.name.clone(),
             issuer.url.clone(),
             issuer.audience.clone(),
             algorithms,
             keys.to_owned(),
+            issuer.login_client_id.clone(),
+            issuer.login_scopes.join(" "),
         ]
     });
-    table::table(["NAME", "URL", "AUDIENCE", "ALGORITHMS", "KEYS"], rows)
+    table::with_details(
+        &["NAME", "URL", "AUDIENCE", "ALGORITHMS", "KEYS"],
+        &["LOGIN CLIENT", "LOGIN SCOPES"],
+        rows.collect(),
+    )
 }

@@ -22,8 +22,10 @@ pub(crate) async fn run(globals: &GlobalArgs) -> CliResult {
         own_bindings(&client).await?
     };
     let membership = own.caller.as_ref();
+    let profile = globals.profile_use.as_ref().map(|used| &used.profile.name);
 
     let json = json!({
+        "profile": profile,
         "principal": caller.principal,
         "principal_id": caller.principal_id,
         "token_id": text_json(&token.id),
@@ -38,6 +40,7 @@ pub(crate) async fn run(globals: &GlobalArgs) -> CliResult {
     let fields = table::fields(&[
         ("name", caller.principal),
         ("id", caller.principal_id),
+        ("cluster", profile.map(|_| globals.cluster_text()).unwrap_or_default()),
         ("state", state.to_owned()),
         ("groups", membership.map(|known| known.groups.join(", ")).unwrap_or_default()),
         ("token", token.id),

@@ -26,7 +26,7 @@ const fn group(heading: &'static str, names: &'static [&'static str]) -> Command
 }
 
 const TOP_LEVEL: &[CommandGroup] = &[
-    group("Introductory commands", &["dev", "status", "whoami", "manual"]),
+    group("Introductory commands", &["dev", "login", "status", "whoami", "manual"]),
     group("Key management commands", &["key", "key-ring", "instance"]),
     group("Encryption commands", &["encrypt", "decrypt", "rewrap", "data-key", "random"]),
     group("Signature commands", &["sign", "mac", "verify", "jwt"]),
@@ -51,7 +51,7 @@ const KEY: &[CommandGroup] = &[
     group("Public key commands", &["public-key", "csr", "certificate"]),
     group("Inspection commands", &["list", "show", "history", "usage", "impact"]),
     group("Rotation and state commands", &["rotate", "disable", "enable", "version"]),
-    group("Settings commands", &["update", "alias", "register", "unregister"]),
+    group("Settings commands", &["update", "alias", "register"]),
     group(
         "Deletion commands",
         &["delete", "cancel-deletion", "delete-now", "restore", "purge", "trim"],

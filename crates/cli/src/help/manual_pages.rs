@@ -30,7 +30,6 @@ const PAGES: &[(&str, &[&str])] = &[
             "key restore",
             "key purge",
             "key register",
-            "key unregister",
         ],
     ),
     ("guide/deletion#deletion-policies", &["instance update", "instance floor"]),
@@ -47,6 +46,7 @@ const PAGES: &[(&str, &[&str])] = &[
         &["key usage", "key impact", "key history", "kmip list", "kmip acknowledge"],
     ),
     ("guide/keys", &["key"]),
+    ("guide/laptop#log-in", &["login"]),
     ("guide/notifications", &["notify"]),
     ("guide/oidc", &["issuer"]),
     (

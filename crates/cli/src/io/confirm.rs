@@ -9,6 +9,7 @@ use crate::error::CliError;
 use conclave_client::{Client, Consequences, Error, Reason, v1};
 use conclave_core::feature_levels;
 use conclave_formats::text::{InputText, typed};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,6 +20,9 @@ const QUESTION: &str = "Continue? Type yes: ";
 
 /// How long a change waits to learn the release of the nodes.
 const PROBE_TIME: Duration = Duration::from_secs(2);
+
+/// The cluster that the command acts on, unless it acts on local files only.
+static CLUSTER: Mutex<Option<String>> = Mutex::new(None);
 
 static ANNOUNCEMENT: Announcement = Announcement::new();
 
@@ -111,6 +115,18 @@ pub(crate) fn note_announced() {
     ANNOUNCEMENT.make();
 }
 
+/// Makes all later questions name this cluster.
+pub(crate) fn name_cluster(text: String) {
+    *CLUSTER.lock() = Some(text);
+}
+
+fn question() -> String {
+    match &*CLUSTER.lock() {
+        Some(cluster) => format!("Cluster: {}\n{QUESTION}", output::escape_hidden_chars(cluster)),
+        None => QUESTION.to_owned(),
+    }
+}
+
 /// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct ConfirmationPrompt<'a> {
     /// `--yes` was given.
@@ -135,7 +151,7 @@ impl<'a> ConfirmationPrompt<'a> {
             return Ok(());
         }
         output::note(impact);
-        self.check(prompt::line(QUESTION).await?).inspect(|()| note_announced())
+        self.check(prompt::line(&question()).await?).inspect(|()| note_announced())
     }
 
     /// Like [`Self::ask`], for a change that no node announces: with `--yes`, `impact` becomes a warning.
@@ -171,11 +187,11 @@ impl<'a> ConfirmationPrompt<'a> {
             return Ok(());
         }
         if output::can_prompt() {
-            return self.check(prompt::line(QUESTION).await?);
+            return self.check(prompt::line(&question()).await?);
         }
 
         match stdin_has_data.then(prompt::controlling_terminal).flatten() {
-            Some(terminal) => self.check(prompt::line_from(terminal, QUESTION).await?),
+            Some(terminal) => self.check(prompt::line_from(terminal, &question()).await?),
             None => Ok(()),
         }
     }

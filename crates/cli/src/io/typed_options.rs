@@ -13,7 +13,7 @@ use conclave_formats::values::shell;
 const PROGRAM: &str = "conclave ";
 
 /// The options that say which cluster a command reaches.
-const CLUSTER: [&str; 2] = ["addr", "ca-cert"];
+const CLUSTER: [&str; 3] = ["profile", "addr", "ca-cert"];
 /// The options that say who runs a command.
 const CREDENTIALS: [&str; 4] =
     ["token-file", "client-cert", "client-key", "client-key-passphrase-file"];

@@ -128,8 +128,12 @@ pub enum KeySubcommand {
         /// this registration
         #[arg(long)]
         prevent_deletion: bool,
+        /// Remove the registration instead
+        #[arg(long, conflicts_with_all = ["description", "prevent_deletion"])]
+        remove: bool,
     },
-    /// Remove the registration of a resource
+    /// Older form of `key register --remove`
+    #[command(hide = true)]
     Unregister {
         /// Key alias, INSTANCE/ALIAS or ID (UUID)
         key: String,
@@ -239,7 +243,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             (KeyChange::AliasesChanged, alias::alias(verb, globals, &client).await?)
         }
         KeySubcommand::Trim(args) => return trim::run(args, globals, &client).await,
-        KeySubcommand::Register { key, resource, description, prevent_deletion } => {
+        KeySubcommand::Register { key, resource, description, prevent_deletion, remove: false } => {
             let request_id = globals.request_id();
             let change = KeyChange::Registered { resource: resource.clone(), prevent_deletion };
             let request = v1::RegisterResourceRequest {
@@ -251,7 +255,8 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             };
             (change, client.register_resource(request).await?)
         }
-        KeySubcommand::Unregister { key, resource } => {
+        KeySubcommand::Register { key, resource, remove: true, .. }
+        | KeySubcommand::Unregister { key, resource } => {
             let change = KeyChange::Unregistered { resource: resource.clone() };
             let request =
                 v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource };

@@ -7,6 +7,7 @@ mod labels;
 pub mod modes;
 mod named_instance;
 pub(crate) mod narrowing;
+mod profile;
 mod scope_place;
 pub(crate) mod suggestions;
 pub mod table;
@@ -14,15 +15,24 @@ pub(crate) mod typed;
 
 use crate::globals::{GlobalArgs, InheritedInstance};
 use crate::io::output;
+use crate::profiles::CredentialFiles;
 use clap::ArgMatches;
+use std::path::Path;
 use table::OptionEffect;
 use typed::TypedCommand;
 
-/// Notes where the cluster and the instance come from, and warns of each typed option that will have no effect.
+/// Applies the profile, notes where the cluster and the instance come from, and warns of each typed option that will
+/// have no effect.
 pub fn review(globals: &mut GlobalArgs, arguments: &ArgMatches) {
     let command = TypedCommand::of(arguments);
     globals.is_addr_typed = command.has("addr");
     globals.is_ca_cert_typed = command.has("ca_cert");
+    let typed_path = |id| command.path(id).filter(|_| command.has(id)).map(Path::to_owned);
+    globals.typed_credential = CredentialFiles {
+        token_file: typed_path("token_file"),
+        client_cert: typed_path("client_cert"),
+        client_key: typed_path("client_key"),
+    };
     globals.is_instance_inherited = !command.has("instance");
     globals.inherited_instance = InheritedInstance::find();
 
@@ -31,6 +41,7 @@ pub fn review(globals: &mut GlobalArgs, arguments: &ArgMatches) {
     {
         output::warn(&warning);
     }
+    profile::select(&command, globals);
     named_instance::select(&command, globals);
 }
 
@@ -57,7 +68,9 @@ fn warning(command: &TypedCommand<'_>, id: &str) -> Option<String> {
         "output" => ", which has no JSON output",
         "instance" => ", which is not limited to one instance",
         "request_id" => ", which does not record its work under one request ID",
-        "addr" | "ca_cert" => ", which acts on this host and takes its settings from local files",
+        "addr" | "ca_cert" | "profile" => {
+            ", which acts on this host and takes its settings from local files"
+        }
         _ => "",
     };
     Some(format!("--{option} has no effect on `{name}`{explanation}"))

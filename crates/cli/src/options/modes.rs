@@ -144,9 +144,27 @@ pub const MODES: &[Mode] = &[
         explanation: "with --admin, --approval or --for-instance",
     },
     Mode {
+        commands: &["login"],
+        condition: With(&["list", "switch", "logout", "remove"]),
+        ignored: &["addr", "ca_cert", "token_file", "client_cert", "client_key"],
+        explanation: "on saved profiles, which are selected by name",
+    },
+    Mode {
+        commands: &["login"],
+        condition: With(&["list", "switch", "remove"]),
+        ignored: &["profile"],
+        explanation: "with --list, --switch or --remove",
+    },
+    Mode {
+        commands: &["login"],
+        condition: With(&["ca_fingerprint"]),
+        ignored: &["ca_cert"],
+        explanation: "with --ca-fingerprint",
+    },
+    Mode {
         commands: &["bench"],
         condition: With(&["dir"]),
-        ignored: &["addr", "ca_cert", "token_file"],
+        ignored: &["addr", "ca_cert", "token_file", "profile"],
         explanation: "with --dir, which names the cluster and its credentials",
     },
     Mode {

@@ -28,7 +28,7 @@ pub fn commands() -> impl Iterator<Item = &'static str> {
 pub fn effect(command: &str, option: &str) -> Option<OptionEffect> {
     let heading = match option {
         "yes" => return Some(OptionEffect::Used),
-        "ca-cert" => "addr",
+        "ca-cert" | "profile" => "addr",
         "client-key" | "client-key-passphrase-file" => "client-cert",
         other => other,
     };

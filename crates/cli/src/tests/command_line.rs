@@ -22,6 +22,7 @@ fn help_names_what_exists_and_nothing_else() {
         [
             "status",
             "whoami",
+            "login",
             "operator",
             "instance",
             "key-ring",

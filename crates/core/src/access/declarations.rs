@@ -3,7 +3,7 @@
 use super::credentials::pin_id;
 use super::document::{AccessDocument, Allowance};
 use super::grant::{BindingSource, DocumentId, Grant, Scope, Subject};
-use super::issuers::{IssuerRecord, JwtAlgorithm};
+use super::issuers::{IssuerRecord, JwtAlgorithm, LoginClient};
 use super::model::AccessKey;
 use super::onboarding::{NewHome, NewRole, NewToken, Newcomer};
 use super::pins::{DescribedPin, PinDetails};
@@ -97,7 +97,21 @@ impl IssuerRecord {
                 },
                 removed: record.flag("removed", *removed),
                 changed_at: record.exempt(changed_at, OVERWRITTEN),
-                added_again_at: record.exempt(added_again_at, OVERWRITTEN)
+                added_again_at: record.exempt(added_again_at, OVERWRITTEN),
+                login_client: if let Some(client) = login_client {
+                    client.declare(record)
+                }
+            } = self
+        );
+    }
+}
+
+impl LoginClient {
+    fn declare(&self, record: &mut Declaration) {
+        decide!(
+            Self {
+                id: record.fact("login_client_id", id),
+                scopes: record.fact("login_scopes", scopes)
             } = self
         );
     }

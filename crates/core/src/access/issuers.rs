@@ -34,9 +34,31 @@ pub struct IssuerRecord {
     /// The log index at which the issuer was last added after a removal, set by `apply`. Older logins stay invalid.
     #[n(7)]
     pub added_again_at: Option<u64>,
+    /// The application with which people sign in from the command line.
+    #[n(8)]
+    pub login_client: Option<Box<LoginClient>>,
 }
 
 impl Encodable for IssuerRecord {}
+
+impl IssuerRecord {
+    /// Whether a JWT for `audience` is meant for this cluster.
+    pub fn accepts_audience(&self, audience: &str) -> bool {
+        self.audience == audience
+            || self.login_client.as_ref().is_some_and(|client| client.id == audience)
+    }
+}
+
+/// A public client at an issuer. Nodes show it to unauthenticated callers.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LoginClient {
+    /// The client ID, which is the issuer's second audience.
+    #[n(0)]
+    pub id: String,
+    /// The scopes to request besides `openid`, separated by spaces.
+    #[n(1)]
+    pub scopes: String,
+}
 
 /// A JWT signature algorithm. Only asymmetric ones are supported, so a verifier cannot forge tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -15,6 +15,7 @@ mod drain;
 pub mod health_probes;
 mod http_handler;
 pub mod kmip;
+pub mod login_settings;
 mod memory_release;
 pub mod metrics;
 mod optional_port;

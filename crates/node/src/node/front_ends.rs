@@ -1,6 +1,7 @@
 //! Assembles the HTTP front ends of a node.
 
 use crate::listen::health_probes::HealthProbes;
+use crate::listen::login_settings::LoginSettingsEndpoint;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_api::PublicJwksEndpoint;
 use conclave_aws_kms::AwsKms;
@@ -44,6 +45,7 @@ pub(super) fn api(
     on: EnabledFrontEnds,
     services: Services,
     sso: Option<Arc<dyn SingleSignOn>>,
+    login: LoginSettingsEndpoint,
 ) -> axum::Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
@@ -53,6 +55,7 @@ pub(super) fn api(
     let front_ends = vec![
         Box::new(PublicJwksEndpoint(services.clone())) as Box<dyn FrontEnd>,
         Box::new(HealthProbes(services)),
+        Box::new(login),
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls, sso)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.transit, "transit.enabled", Box::new(transit)),

@@ -4,6 +4,7 @@ use super::front_ends::{self, EnabledFrontEnds};
 use crate::audit::log_files::NodeAuditLogs;
 use crate::exit_error::ExitError;
 use crate::health::scrapers::Scrapers;
+use crate::listen::login_settings::LoginSettingsEndpoint;
 use crate::listen::{
     self, ApiWorkerPool, DrainSignal, HttpHandler, Listener, OptionalPort, ProtocolHandler,
     ReloadableRouter,
@@ -69,6 +70,7 @@ pub(super) struct ClientListeners {
     kmip_port: OptionalPort,
     /// The console at `local.listen`, which only a development node has.
     loopback_console: Option<(Routes, ReloadableRouter)>,
+    login: LoginSettingsEndpoint,
     services: Services,
     scrapers: Arc<Scrapers>,
     drain_signal: Arc<DrainSignal>,
@@ -113,6 +115,11 @@ impl ClientListeners {
                 .refusals
                 .filter(|_| config.development.enabled)
                 .map(routes),
+            login: LoginSettingsEndpoint {
+                cluster: config.cluster.name.clone(),
+                ca_pem: tls.ca_pem(),
+                services: services.clone(),
+            },
             services: services.clone(),
             scrapers,
             drain_signal,
@@ -179,7 +186,13 @@ impl ClientListeners {
         let on = EnabledFrontEnds::of(config);
         let sso = OpenIdSignIn::of(&config.console, self.services.clone());
         for (routes, router) in &self.api_routers {
-            let api = front_ends::api(routes.clone(), on, self.services.clone(), sso.clone());
+            let api = front_ends::api(
+                routes.clone(),
+                on,
+                self.services.clone(),
+                sso.clone(),
+                self.login.clone(),
+            );
             router.replace(listen::behind_proxies(api, proxies));
         }
 

@@ -48,6 +48,7 @@ pub struct NodeTls {
     shown: Arc<NodeCertResolver>,
     shown_to_kmip: Arc<NodeCertResolver>,
     trusted: Arc<ReloadableTrustStore>,
+    ca_pem: Arc<ArcSwap<String>>,
     expiries: ArcSwap<Vec<CertificateExpiry>>,
     /// When the chain expires, in milliseconds since the Unix epoch.
     over_ms: Arc<AtomicU64>,
@@ -58,6 +59,7 @@ pub struct CheckedTlsFiles {
     certified: CertifiedKey,
     of_kmip: Option<CertifiedKey>,
     authorities: CaVerifiers,
+    ca_pem: String,
     expiries: Vec<CertificateExpiry>,
 }
 
@@ -69,8 +71,8 @@ impl NodeTls {
     /// Returns an error that names the file and its problem.
     pub fn load(config: &Config, clock: &dyn Clock) -> Result<Self, ConfigErrors> {
         let provider = Arc::new(default_provider());
-        let (certified, authorities, mut expiries) = read(config, &provider, clock)?;
-        let of_kmip = kmip::own_certificate(config, &provider, &mut expiries)?;
+        let CheckedTlsFiles { certified, of_kmip, authorities, ca_pem, expiries } =
+            read(config, &provider, clock)?;
         let shown_to_kmip =
             Arc::new(NodeCertResolver::new(of_kmip.unwrap_or_else(|| certified.clone())));
         let (shown, trusted) =
@@ -81,6 +83,7 @@ impl NodeTls {
             shown,
             shown_to_kmip,
             trusted,
+            ca_pem: Arc::new(ArcSwap::from_pointee(ca_pem)),
             expiries: ArcSwap::default(),
             over_ms: Arc::default(),
         };
@@ -103,16 +106,15 @@ impl NodeTls {
         config: &Config,
         clock: &dyn Clock,
     ) -> Result<CheckedTlsFiles, ConfigErrors> {
-        let (certified, authorities, mut expiries) = read(config, &self.provider, clock)?;
-        let of_kmip = kmip::own_certificate(config, &self.provider, &mut expiries)?;
-        Ok(CheckedTlsFiles { certified, of_kmip, authorities, expiries })
+        read(config, &self.provider, clock)
     }
 
     /// Uses `files` for all new connections.
     pub(crate) fn install(&self, files: CheckedTlsFiles) {
-        let CheckedTlsFiles { certified, of_kmip, authorities, expiries } = files;
+        let CheckedTlsFiles { certified, of_kmip, authorities, ca_pem, expiries } = files;
         self.shown_to_kmip.set(of_kmip.unwrap_or_else(|| certified.clone()));
         self.trusted.set(authorities);
+        self.ca_pem.store(Arc::new(ca_pem));
         self.shown.set(certified);
         self.note_expiry(expiries);
     }
@@ -126,6 +128,11 @@ impl NodeTls {
     /// Returns a shared handle to the chain's expiry time (Unix milliseconds), which reloads keep up to date.
     pub fn over_ms(&self) -> Arc<AtomicU64> {
         self.over_ms.clone()
+    }
+
+    /// Returns a shared handle to the trusted CAs as PEM, which reloads keep up to date.
+    pub fn ca_pem(&self) -> Arc<ArcSwap<String>> {
+        self.ca_pem.clone()
     }
 
     /// Returns when each certificate of the chain expires, the earliest first, and then when `kmip.cert` does.
@@ -238,14 +245,21 @@ fn read(
     config: &Config,
     provider: &Arc<CryptoProvider>,
     clock: &dyn Clock,
-) -> Result<(CertifiedKey, CaVerifiers, Vec<CertificateExpiry>), ConfigErrors> {
+) -> Result<CheckedTlsFiles, ConfigErrors> {
     let chain = files::certificates("tls.cert", &config.tls.cert)?;
     let roots = Arc::new(files::roots("tls.ca", &config.tls.ca)?);
     let key = files::private_key("tls.key", &config.tls.key)?;
-    let expiries = expiry::of_chain(&chain, &files::certificates("tls.ca", &config.tls.ca)?);
+    let cas = files::certificates("tls.ca", &config.tls.ca)?;
+
+    let mut expiries = expiry::of_chain(&chain, &cas);
     check::certificate(config, &chain, &roots, &expiries, provider, clock)?;
     let authorities = CaVerifiers::new(&roots, provider).map_err(unusable)?;
-    Ok((check::certified_key(config, chain, key, provider)?, authorities, expiries))
+    let certified = check::certified_key(config, chain, key, provider)?;
+    let of_kmip = kmip::own_certificate(config, provider, &mut expiries)?;
+
+    // This text is public, and the file itself could also hold a private key.
+    let ca_pem = conclave_crypto::x509::chain::pem(cas.iter().map(|der| &der[..]));
+    Ok(CheckedTlsFiles { certified, of_kmip, authorities, ca_pem, expiries })
 }
 
 /// Computes a SHA-256 hash, as used for certificate fingerprints.

@@ -17,7 +17,7 @@ const SKIPPED: [&str; 6] = ["testing", "tools", "generated", "reference", "targe
 /// Stands for a value that is formatted into a command.
 const HOLE: char = '\u{1}';
 /// The values that are tried in place of a placeholder.
-const SAMPLES: [&str; 8] = [
+const SAMPLES: [&str; 9] = [
     "2",
     "1d",
     "2090-01-01T00:00:00Z",
@@ -26,6 +26,7 @@ const SAMPLES: [&str; 8] = [
     "a=b",
     "10.0.0.1:7400",
     "aws-grant:1",
+    "3f6c1e9a7b2d48c05e1f9a3b7d6c2e8041a5f97c3b0d6e2a8c4f1b9d7e5a3c60",
 ];
 
 #[test]

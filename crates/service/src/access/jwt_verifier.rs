@@ -227,7 +227,7 @@ impl JwtVerifier {
         let name = &issuer.name;
         let keys = self.keys_for(issuer, jwt).ok_or_else(|| self.without_keys(issuer))?;
         let claims = self.proven(issuer, &keys, jwt)?;
-        if !claims.audiences.contains(&issuer.audience) {
+        if !claims.audiences.iter().any(|audience| issuer.accepts_audience(audience)) {
             let (audience, given) = (&issuer.audience, shortened(&claims.audiences.join(", ")));
             return Err(unauthenticated(format!(
                 "the JWT was not issued for the audience {audience}; its `aud` claim is {given:?}"

@@ -85,12 +85,16 @@ fn kind(credential: &Credential) -> &'static str {
 
 /// Renders a JWT issuer.
 pub fn issuer(record: &IssuerRecord) -> v1::Issuer {
+    let client = record.login_client.as_deref();
+    let scopes = client.map_or("", |client| &client.scopes);
     v1::Issuer {
         name: record.name.clone(),
         url: record.url.clone(),
         audience: record.audience.clone(),
         algorithms: record.algorithms.iter().map(ToString::to_string).collect(),
         has_keys: record.keys.is_some(),
+        login_client_id: client.map(|client| client.id.clone()).unwrap_or_default(),
+        login_scopes: scopes.split_whitespace().map(str::to_owned).collect(),
     }
 }
 

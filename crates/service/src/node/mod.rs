@@ -140,6 +140,11 @@ impl Services {
         State(&*self.0.ctx.replica().state()).issuer(name)
     }
 
+    /// Returns the trusted issuers as this node last saw them.
+    pub fn issuers(&self) -> Vec<Arc<IssuerRecord>> {
+        self.0.ctx.view.load().issuers().cloned().collect()
+    }
+
     /// Renders an audit record for an audit sink, with principal ids resolved to names.
     pub fn audit_record(&self, record: &AuditSearchRecord) -> v1::AuditRecord {
         render::for_sink(&self.0.ctx.view.load(), record)

@@ -18,6 +18,7 @@ mod input;
 mod node_files;
 mod requests;
 mod secrets;
+mod ssh;
 mod text;
 
 pub use audit::{audit_exports, audit_files};
@@ -30,7 +31,8 @@ pub use connections::{
 pub use node_files::{identity_files, log_segments, old_records, records, snapshots};
 pub use requests::{aws_kms, console, grpc, json, key_protect, kmip, transit};
 pub use secrets::{key_files, key_search, private_keys, shares, tokens};
-pub use text::{bundles, cluster_files, configuration, host_bundles, receipts, text};
+pub use ssh::ssh_signatures;
+pub use text::{bundles, cluster_files, configuration, host_bundles, login, receipts, text};
 
 /// Defines the `main` of a target's program.
 #[macro_export]

@@ -61,6 +61,11 @@ pub fn host_bundles(input: &[u8]) -> bool {
     conclave_cli::fuzzing::host_bundle(input)
 }
 
+/// The inputs of `conclave login`.
+pub fn login(input: &[u8]) -> bool {
+    conclave_cli::fuzzing::login_input(input)
+}
+
 /// An approval bundle and its trust file, or the command inside a bundle.
 pub fn bundles(input: &[u8]) -> bool {
     struct NoNames;

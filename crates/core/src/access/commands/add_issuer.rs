@@ -13,6 +13,10 @@ impl CommandRules for AddIssuer {
         CommandSpec::of_place(CommandName::AddIssuer, Action::ManagePrincipals, Scope::Cluster)
     }
 
+    fn since(&self) -> u32 {
+        self.issuer.login_client.as_ref().map_or(1, |_| feature_levels::LOGIN_CLIENTS)
+    }
+
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         // An issuer can authenticate as any principal that has, or later gets, a login with it.
         PrivilegeImpact::Policy(Scope::Cluster)
@@ -36,7 +40,9 @@ impl CommandRules for AddIssuer {
             return Err(Refusal::IssuerName);
         }
         LimitKind::NameBytes.check(issuer.name.len(), limits::NAME_BYTES)?;
-        let texts = issuer.url.len().max(issuer.audience.len());
+        let client = issuer.login_client.as_ref();
+        let client_texts = client.map_or(0, |client| client.id.len().max(client.scopes.len()));
+        let texts = issuer.url.len().max(issuer.audience.len()).max(client_texts);
         LimitKind::CertificateBytes.check(texts, limits::CERTIFICATE_URI_BYTES)?;
         let keys = issuer.keys.as_ref().map_or(0, String::len);
         LimitKind::IssuerKeysBytes.check(keys, limits::ISSUER_KEYS_BYTES)?;

@@ -3,6 +3,7 @@
 use crate::access::issuers::IssuerRecord;
 use crate::approvals::policy::PolicyExtras;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
+use crate::approvals::signing::SigningRule;
 use crate::codec::hex;
 use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
@@ -129,14 +130,18 @@ pub(crate) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String 
 }
 
 pub(crate) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
-    let ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ } = policy;
+    let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _ } = policy;
     let covered = match covered {
         CoveredActions::Preset(preset) => preset.to_string(),
         CoveredActions::Actions(actions) => {
             list(actions.iter().map(ToString::to_string), "nothing")
         }
     };
-    let signed = if *signed { "signed approval" } else { "approval" };
+    let signed = match signing {
+        SigningRule::Optional => "approval",
+        SigningRule::AnyKey => "signed approval",
+        SigningRule::SecurityKey => "signed approval with security keys",
+    };
     let (quorum, life) = (quorum.get(), duration(*life_ms));
     format!(
         "require {signed} by {quorum} principals (approver role: {role}) for {covered} in {scope}; \
@@ -154,6 +159,7 @@ pub(crate) fn issuer(issuer: &IssuerRecord) -> String {
         removed: _,
         changed_at: _,
         added_again_at: _,
+        login_client,
     } = issuer;
     let algorithms = list(algorithms.iter().map(ToString::to_string), "no algorithm");
     let keys = match keys {
@@ -162,9 +168,17 @@ pub(crate) fn issuer(issuer: &IssuerRecord) -> String {
         }
         None => "the issuer's published keys".to_owned(),
     };
+    let login = login_client.as_ref().map_or_else(String::new, |client| {
+        let scopes = format!("openid {}", client.scopes);
+        format!(
+            " and the login client {} (scopes {})",
+            quoted(&client.id),
+            quoted(scopes.trim_end())
+        )
+    });
     let (url, audience) = (quoted(url), quoted(audience));
     format!(
-        "trust OIDC issuer {name} ({url}) for the audience {audience}, with JWTs signed with {algorithms} by {keys}"
+        "trust OIDC issuer {name} ({url}) for the audience {audience}{login}, with JWTs signed with {algorithms} by {keys}"
     )
 }
 

@@ -4,12 +4,12 @@ use crate::core::approvals::*;
 use crate::core::examples::issuer_record;
 use crate::core::script::*;
 use conclave_core::access::credentials::Credential;
-use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::issuers::{IssuerRecord, LoginClient};
 use conclave_core::access::roles::Role;
 use conclave_core::access::subject_patterns;
 use conclave_core::approvals::policy::ApprovalPreset;
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
-use conclave_core::feature_levels::SHARED_LOGINS;
+use conclave_core::feature_levels::{LOGIN_CLIENTS, SHARED_LOGINS};
 use conclave_core::ids::ApprovalId;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, IssuerProblem, ObjectKind, Refusal};
@@ -38,6 +38,37 @@ fn guard(script: &mut ScriptedCluster) {
     script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDelete)).unwrap();
     script.admin().create_key("orders").unwrap();
     script.admin().create_key("bills").unwrap();
+}
+
+#[test]
+fn a_login_client_needs_its_level_and_does_not_share_the_url() {
+    let with_client = |id: &str| {
+        let login_client = Some(Box::new(LoginClient { id: id.into(), scopes: String::new() }));
+        let issuer = IssuerRecord { name: "east".into(), login_client, ..issuer_record() };
+        Command::AddIssuer(AddIssuer { issuer })
+    };
+    assert_eq!(with_client("cli").since(), LOGIN_CLIENTS);
+    assert!(add_issuer("east", None).since() < LOGIN_CLIENTS);
+
+    let mut script = with_issuer();
+    assert!(script.admin().send(with_client(&"x".repeat(10_000))).is_err());
+    script.admin().send(with_client("cli")).unwrap();
+    let issuer = script.machine.state().issuer("east").unwrap();
+    assert_eq!(
+        ["conclave", "cli", "mail", ""].map(|audience| issuer.accepts_audience(audience)),
+        [true, true, false, false]
+    );
+
+    script.admin().send(add_credential("mary", subject("east", "mary"))).unwrap();
+    guard(&mut script);
+    let id = waits(script.admin().delete("orders"));
+    let complete = Ok(Effect::Approval { approval: id, complete: true });
+    assert_eq!(script.by_jwt("mary", "east", &[]).send(approve(id)), complete);
+
+    // Another client admits other JWTs, so the approvers must accept the issuer again.
+    script.admin().send(with_client("other")).unwrap();
+    let id = waits(script.admin().delete("bills"));
+    assert!(script.by_jwt("mary", "east", &[]).send(approve(id)).is_err());
 }
 
 #[test]

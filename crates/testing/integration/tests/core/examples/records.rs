@@ -10,7 +10,7 @@ use conclave_core::access::model::{
 };
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
-use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::signing::{ApproverSignature, SigningKey};
 use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::Operation;
@@ -322,7 +322,7 @@ pub fn principal_record() -> PrincipalRecord {
                 pin: None,
             },
             CredentialRecord {
-                credential: Credential::SigningKey([0x22; 32]),
+                credential: Credential::SigningKey(SigningKey::ed25519([0x22; 32])),
                 since: 301,
                 inherited: None,
                 pin: None,
@@ -377,6 +377,7 @@ pub fn issuer_record() -> IssuerRecord {
         name: "okta".into(),
         url: "https://shop.okta.example".into(),
         audience: "conclave".into(),
+        login_client: None,
         algorithms: BTreeSet::from([JwtAlgorithm::ES256]),
         keys: Some("{}".into()),
         removed: false,
@@ -386,7 +387,7 @@ pub fn issuer_record() -> IssuerRecord {
 }
 
 pub fn signature() -> ApproverSignature {
-    ApproverSignature { key: [0x22; 32], signature: [0x23; 64] }
+    ApproverSignature::ed25519([0x22; 32], [0x23; 64])
 }
 
 pub fn approval_policy() -> ApprovalPolicy {

@@ -3,15 +3,17 @@
 use super::*;
 use crate::core::examples::{issuer_record, login};
 use crate::core::rights;
-use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::issuers::{IssuerRecord, LoginClient};
 use conclave_core::access::login::Login;
 use conclave_core::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::onboarding::{NewHome, NewRole, NewToken, Newcomer};
 use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::Action;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;
 use conclave_core::feature_levels;
+use conclave_core::feature_levels::LOGIN_CLIENTS;
 use conclave_core::ids::{PrincipalId, RecipientId, TokenId};
 use conclave_core::keys::lifecycle::KeyAction;
 
@@ -83,9 +85,9 @@ impl Workload {
         let command = OnboardPrincipal {
             seed: self.fresh_id(),
             principal,
-            credentials: Vec::from_iter(
-                self.maybe(50, |workload| Credential::SigningKey(workload.secret_hash())),
-            ),
+            credentials: Vec::from_iter(self.maybe(50, |workload| {
+                Credential::SigningKey(SigningKey::ed25519(workload.secret_hash()))
+            })),
             token: self
                 .maybe(50, |workload| NewToken { hash: workload.secret_hash(), ttl_ms: DAY }),
             groups: self.flip().then(|| GROUPS[0].to_owned()).into_iter().collect(),
@@ -252,7 +254,7 @@ impl Workload {
         let principal = or_create!(self.guest(), self.create_principal()).id;
         let credential = match self.rng.below(4) {
             3 => pattern(self.rng.pick::<&str>(&ISSUERS), &format!("{}:", self.text())),
-            0 => Credential::SigningKey(self.secret_hash()),
+            0 => Credential::SigningKey(SigningKey::ed25519(self.secret_hash())),
             1 if self.flip() => Credential::Certificate(
                 conclave_core::access::credentials::pin_id(&self.secret_hash()),
             ),
@@ -273,8 +275,17 @@ impl Workload {
         let name = (*self.rng.pick(&ISSUERS)).to_owned();
         // Issuers sometimes have the same URL, and then sometimes the same keys.
         let url = format!("https://issuer-{}.example", self.rng.below(2));
-        let issuer =
-            IssuerRecord { name, url, keys: self.maybe(70, Self::text), ..issuer_record() };
+        let percent = if self.level() >= LOGIN_CLIENTS { 30 } else { 0 };
+        let login_client = self.maybe(percent, |workload| {
+            Box::new(LoginClient { id: workload.text(), scopes: workload.text() })
+        });
+        let issuer = IssuerRecord {
+            name,
+            url,
+            login_client,
+            keys: self.maybe(70, Self::text),
+            ..issuer_record()
+        };
         self.by_staff(Command::AddIssuer(AddIssuer { issuer }))
     }
 

@@ -52,6 +52,11 @@ pub async fn issuer(client: &mut CallClient) -> Step {
     let read = client.send(Admin, GetPrincipal, json!({"principal": name})).await?;
     client.check_length("credentials", &read["principal"]["credentials"], 0);
 
+    let login =
+        json!({"name": name, "url": url, "loginClientId": "cli", "loginScopes": ["groups"]});
+    let changed = client.send(Admin, AddIssuer, login).await?;
+    client.check_length("login scopes", &changed["issuer"]["loginScopes"], 1);
+
     client.send(Admin, RemoveIssuer, json!({"name": name})).await?;
     Ok(())
 }
