@@ -494,6 +494,13 @@ test("an approval policy is set, guards a final deletion, and is removed with ap
     await wants.getByLabel("Type deeds to confirm").fill("deed");
     await press(wants, "Set policy");
     await refused(wants, "The name does not match");
+    const securityKeys = wants.getByLabel("Require signatures from security keys");
+    await securityKeys.check();
+    await wants.getByLabel("Type deeds to confirm").fill("deeds");
+    await press(wants, "Set policy");
+    await refused(wants, "eligible approvers: none");
+    assert.ok(await securityKeys.isChecked());
+    await securityKeys.uncheck();
     await wants.getByLabel("Type deeds to confirm").fill("deeds");
     await press(wants, "Set policy");
     await said(wants, "The approval policy was set.");

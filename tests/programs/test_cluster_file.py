@@ -5,6 +5,7 @@ import contextlib
 import re
 
 import pytest
+from ssh_support import create_key
 from support import Site
 
 PEOPLE = ["ann", "bob", "mona", "olga", "audrey"]
@@ -76,6 +77,21 @@ def test_the_example_lacks_only_the_keys(author):
     fingerprints = [person["fingerprint"] for person in checked["plan"]["people"]]
     for fact in checked["plan"]["hash"], OPENSSH, "bao.example.org", *fingerprints:
         assert fact in shown
+
+
+def test_a_plan_can_require_security_keys(author):
+    def with_key(found):
+        create_key(author.site, found[1], "ed25519-sk")
+        line = (author.site.directory / f"{found[1]}.pub").read_text().strip()
+        return f'{found[0]}\nsigning_key = "{line}"'
+
+    signed = re.sub(f'name = "({"|".join(PEOPLE)})"', with_key, author.plain).replace("signed = false", "signed = true")
+    strict = signed.replace("security_keys = false", "security_keys = true")
+    plan = author.check(strict)["plan"]
+    assert plan["approvals"]["security_keys"] and plan["hash"] != author.check(signed)["plan"]["hash"]
+
+    ordinary = strict.replace(plan["people"][0]["signing_key"], OPENSSH)
+    assert "ann has an ordinary signing key" in author.refused(ordinary)
 
 
 def test_every_way_of_saving_gives_the_same_result(author):

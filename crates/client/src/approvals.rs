@@ -1,7 +1,9 @@
 //! Multi-party approval calls: approval policies and approval requests.
 
+use conclave_formats::feature_levels::SSH_SIGNATURES;
 use conclave_proto::{rpc, v1};
 
+use crate::Reason;
 use crate::client::Client;
 use crate::error::Error;
 use crate::forward::forward_calls;
@@ -9,6 +11,30 @@ use crate::forward::forward_calls;
 /// Calls of `conclave.v1.Approvals`. A mutation that needs approval fails with `APPROVAL_REQUIRED`; the error's
 /// `approval` metadata holds the id of the pending approval request.
 impl Client {
+    /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
+    ///
+    /// # Errors
+    /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+    /// [common error](crate#common-errors).
+    pub async fn set_approval_policy(
+        &self,
+        request: v1::SetApprovalPolicyRequest,
+    ) -> Result<v1::ApprovalPolicyAnswer, Error> {
+        // A node of release 0.2.0 would ignore the field, and set a weaker policy.
+        if request.security_keys && self.get_caller().await?.feature_level < SSH_SIGNATURES {
+            let message = format!(
+                "security keys require feature level {SSH_SIGNATURES}, so the policy was not set"
+            );
+            return Err(Error::new(
+                Reason::FeatureLevel,
+                message,
+                "upgrade all nodes, then try again",
+            ));
+        }
+
+        self.change::<rpc::SetApprovalPolicy>(request).await
+    }
+
     forward_calls! {
         /// Lists one page of per-key approval policies, omitting those that equal the policy of the key's instance.
         ///
@@ -31,13 +57,6 @@ impl Client {
         /// `APPROVAL_REQUIRED` once the approval request has been created; `INVALID_ARGUMENT` if there is nothing to
         /// accept; or a [common error](crate#common-errors).
         fn accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer = change(AcceptApprovers);
-
-        /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
-        ///
-        /// # Errors
-        /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
-        /// [common error](crate#common-errors).
-        fn set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer = change(SetApprovalPolicy);
 
         /// Removes an approval policy. The removal itself must be approved by that policy's approvers.
         ///

@@ -5,3 +5,6 @@ pub const COMPLETE_RECORDS: u32 = 15;
 
 /// From this level on, the creator of a PKCS #11 key can store its certificates with the action `CreateKey`.
 pub const CREATORS_CERTIFICATES: u32 = 15;
+
+/// From this level on, approvals can be signed through OpenSSH, and a policy can require security keys.
+pub const SSH_SIGNATURES: u32 = 15;

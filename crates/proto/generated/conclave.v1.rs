@@ -78,8 +78,8 @@ pub struct Credential {
     /// "cert", "jwt", "jwt-pattern", "signing-key", "token" or "access-key".
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
-    /// A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `ed25519:KEY` with the
-    /// key in hex.
+    /// A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a
+    /// signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
     /// When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other
@@ -127,7 +127,7 @@ pub struct OnboardPrincipalRequest {
     /// Optional `ISSUER:SUBJECT` of the principal's JWTs, as in `AddCredentialRequest`.
     #[prost(string, tag = "5")]
     pub jwt_subject: ::prost::alloc::string::String,
-    /// Optional 32-byte Ed25519 public key for signing approvals.
+    /// Optional public key for signing approvals, as in `AddCredentialRequest`.
     #[prost(bytes = "vec", tag = "6")]
     pub signing_key: ::prost::alloc::vec::Vec<u8>,
     /// Optional SHA-256 fingerprint of a KMIP client's certificate.
@@ -231,7 +231,8 @@ pub mod add_credential_request {
         /// `jwt_subject_pattern`.
         #[prost(string, tag = "4")]
         JwtSubject(::prost::alloc::string::String),
-        /// A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate.
+        /// A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key
+        /// for Ed25519 or P-256, which can be a security key. It cannot be used to authenticate.
         #[prost(bytes, tag = "5")]
         SigningKey(::prost::alloc::vec::Vec<u8>),
         /// `ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither
@@ -274,6 +275,12 @@ pub struct Issuer {
     /// Whether the cluster stores the issuer's public keys.
     #[prost(bool, tag = "5")]
     pub has_keys: bool,
+    /// The client ID with which `conclave login` signs in, or empty. It is accepted in `aud` too.
+    #[prost(string, tag = "6")]
+    pub login_client_id: ::prost::alloc::string::String,
+    /// The scopes that `conclave login` requests besides `openid`.
+    #[prost(string, repeated, tag = "7")]
+    pub login_scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -298,6 +305,13 @@ pub struct AddIssuerRequest {
     /// The issuer's public keys, as a JSON Web Key Set. If empty, nodes fetch the keys from the issuer.
     #[prost(string, tag = "6")]
     pub jwks: ::prost::alloc::string::String,
+    /// Optional ID of a public client at the issuer, with which `conclave login` signs in. It is accepted in `aud` too.
+    /// Nodes show it, and the issuer's name and URL, to unauthenticated clients. Nodes of release 0.2.0 ignore it.
+    #[prost(string, tag = "7")]
+    pub login_client_id: ::prost::alloc::string::String,
+    /// The scopes that `conclave login` requests besides `openid`. Requires `login_client_id`.
+    #[prost(string, repeated, tag = "8")]
+    pub login_scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListIssuersRequest {}
@@ -544,6 +558,10 @@ pub struct RenewTokenRequest {
     /// the secret of the first request.
     #[prost(bytes = "vec", tag = "4")]
     pub new_secret_sha256: ::prost::alloc::vec::Vec<u8>,
+    /// Change nothing, and return the token with a new random secret that does not work yet. A client that cannot compute
+    /// a token's checksum saves it, and then renews with `new_secret_sha256`. Set this only from feature level 15 on.
+    #[prost(bool, tag = "5")]
+    pub propose_secret: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignInRequest {
@@ -16606,6 +16624,9 @@ pub struct SetupPlan {
     /// The auto-unseal device, if any.
     #[prost(message, optional, tag = "8")]
     pub auto_unseal: ::core::option::Option<UnsealDevice>,
+    /// Whether approvals must be signed with security keys. It implies `signed`.
+    #[prost(bool, tag = "9")]
+    pub security_keys: bool,
 }
 /// A person in a setup plan.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16623,7 +16644,7 @@ pub struct PlannedPerson {
     /// The roles on the whole cluster. A person without any gets no token.
     #[prost(string, repeated, tag = "4")]
     pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// An Ed25519 public key (32 bytes) for signing approvals, or empty.
+    /// A public key for signing approvals, as in `AddCredentialRequest`, or empty.
     #[prost(bytes = "vec", tag = "5")]
     pub signing_key: ::prost::alloc::vec::Vec<u8>,
     /// Lifetime of the token in seconds, counted from the first unseal. Default: 365 days.
@@ -17002,7 +17023,7 @@ pub struct Appointee {
     /// The hash of the appointee's token, as in `OnboardPrincipalRequest`.
     #[prost(bytes = "vec", tag = "2")]
     pub token_sha256: ::prost::alloc::vec::Vec<u8>,
-    /// A 32-byte Ed25519 public key. It is required if the policy requires signed approvals.
+    /// A public key, as in `AddCredentialRequest`. It is required if the policy requires signed approvals.
     #[prost(bytes = "vec", tag = "3")]
     pub signing_key: ::prost::alloc::vec::Vec<u8>,
 }
@@ -21237,6 +21258,9 @@ pub struct ApprovalPolicy {
     /// For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty.
     #[prost(string, tag = "9")]
     pub scope_name: ::prost::alloc::string::String,
+    /// Whether approvals must be signed with security keys. If so, `signed` is true too.
+    #[prost(bool, tag = "10")]
+    pub security_keys: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalPoliciesRequest {}
@@ -21355,6 +21379,10 @@ pub struct SetApprovalPolicyRequest {
     /// approvers and gains the actions.
     #[prost(bool, tag = "9")]
     pub existing_keys: bool,
+    /// Whether each approver must sign with a FIDO security key. It implies `signed`. Nodes of release 0.2.0 ignore this
+    /// field over gRPC, so first check that `Access.GetCaller` reports feature level 15 or higher, as the Rust SDK does.
+    #[prost(bool, tag = "10")]
+    pub security_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveApprovalPolicyRequest {
@@ -21487,6 +21515,9 @@ pub struct Approval {
     /// Set for a request that `RequestKeyChanges` opened. Its state is "granted" while the cluster changes the keys.
     #[prost(message, optional, tag = "31")]
     pub bulk: ::core::option::Option<BulkProgress>,
+    /// Whether a policy of the request counts only approvals that are signed with security keys.
+    #[prost(bool, tag = "32")]
+    pub security_keys: bool,
 }
 /// What an approver needs to know about the key of a request.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -21536,14 +21567,16 @@ pub struct Statement {
     #[prost(bytes = "vec", tag = "6")]
     pub basis: ::prost::alloc::vec::Vec<u8>,
 }
-/// An Ed25519 signature over the string "conclave approval v1", a line feed and the 32 bytes of the digest.
+/// A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string "conclave approval
+/// v1", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`,
+/// covers the digest in lower-case hex and a line feed. A security key must report user presence.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
 pub struct Signature {
-    /// The approver's Ed25519 public key, 32 bytes.
+    /// The approver's public key, as in `AddCredentialRequest`.
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
-    /// The signature, 64 bytes.
+    /// The 64 bytes of a plain signature, or the decoded Base64 of an SSH signature.
     #[prost(bytes = "vec", tag = "2")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }

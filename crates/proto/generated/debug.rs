@@ -44,6 +44,8 @@ impl ::core::fmt::Debug for Issuer {
             .field("audience", &self.r#audience)
             .field("algorithms", &self.r#algorithms)
             .field("has_keys", &self.r#has_keys)
+            .field("login_client_id", &self.r#login_client_id)
+            .field("login_scopes", &self.r#login_scopes)
             .finish_non_exhaustive()
     }
 }
@@ -55,6 +57,8 @@ impl ::core::fmt::Debug for AddIssuerRequest {
             .field("audience", &self.r#audience)
             .field("algorithms", &self.r#algorithms)
             .field("jwks", &self.r#jwks)
+            .field("login_client_id", &self.r#login_client_id)
+            .field("login_scopes", &self.r#login_scopes)
             .finish_non_exhaustive()
     }
 }
@@ -104,6 +108,7 @@ impl ::core::fmt::Debug for RenewTokenRequest {
             .field("request_id", &self.r#request_id)
             .field("ttl_s", &self.r#ttl_s)
             .field("keep_secret", &self.r#keep_secret)
+            .field("propose_secret", &self.r#propose_secret)
             .finish_non_exhaustive()
     }
 }

@@ -9088,7 +9088,7 @@ type SetApprovalPolicyRequest struct {
 	ExistingKeys bool `json:"existingKeys,omitzero"`
 
 	// Whether each approver must sign with a FIDO security key. It implies `signed`. Nodes of release 0.2.0 ignore this
-	// field, so first check that `Access.GetCaller` reports feature level 15 or higher, as the SDKs do.
+	// field over gRPC, so first check that `Access.GetCaller` reports feature level 15 or higher, as the Rust SDK does.
 	SecurityKeys bool `json:"securityKeys,omitzero"`
 }
 

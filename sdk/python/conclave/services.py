@@ -68,9 +68,9 @@ class Access(Service):
         """Revokes a credential immediately, including on open connections. A principal needs no role to revoke its own."""
         return self._call("Access/RevokeCredential", Effect.CHANGE, v1.RevokeCredentialRequest(request_id=request_id, id=id), v1.PrincipalAnswer)
 
-    def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "") -> v1.IssuerAnswer:
+    def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "", login_client_id: str = "", login_scopes: list[str] | None = None) -> v1.IssuerAnswer:
         """Adds an issuer whose JWTs the cluster trusts, or replaces the issuer with this name. Two issuers may have the same URL if they have no signing key in common. A caller that authenticates through one of those two cannot approve requests."""
-        return self._call("Access/AddIssuer", Effect.CHANGE, v1.AddIssuerRequest(request_id=request_id, name=name, url=url, audience=audience, algorithms=algorithms or [], jwks=jwks), v1.IssuerAnswer)
+        return self._call("Access/AddIssuer", Effect.CHANGE, v1.AddIssuerRequest(request_id=request_id, name=name, url=url, audience=audience, algorithms=algorithms or [], jwks=jwks, login_client_id=login_client_id, login_scopes=login_scopes or []), v1.IssuerAnswer)
 
     def list_issuers(self) -> v1.ListIssuersAnswer:
         """Lists the issuers whose JWTs the cluster trusts."""
@@ -120,9 +120,9 @@ class Access(Service):
         """Revokes a token, a session or an access key immediately. Revoking it a second time is not an error. A principal needs no role to revoke its own."""
         return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
 
-    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False, new_secret_sha256: builtins.bytes = b"") -> v1.CreateTokenAnswer:
+    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False, new_secret_sha256: builtins.bytes = b"", propose_secret: bool = False) -> v1.CreateTokenAnswer:
         """Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The previous secret works for one more hour, but not beyond the previous expiry time."""
-        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret, new_secret_sha256=new_secret_sha256), v1.CreateTokenAnswer)
+        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret, new_secret_sha256=new_secret_sha256, propose_secret=propose_secret), v1.CreateTokenAnswer)
 
     def bind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None) -> v1.BindingAnswer:
         """Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope, including its restriction."""
@@ -736,9 +736,9 @@ class Approvals(Service):
         """Returns the approval policy of the cluster, an instance or a key. The policy of an instance needs the action `GetInstance` instead, and any role can read the policy of the cluster."""
         return self._call("Approvals/GetApprovalPolicy", Effect.NONE, v1.GetApprovalPolicyRequest(scope=scope), v1.ApprovalPolicyAnswer)
 
-    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False) -> v1.ApprovalPolicyAnswer:
+    def set_approval_policy(self, *, request_id: str = "", scope: str = "", preset: str = "", actions: list[str] | None = None, approvers: int = 0, role: str = "", life_s: int = 0, signed: bool = False, existing_keys: bool = False, security_keys: bool = False) -> v1.ApprovalPolicyAnswer:
         """Sets the policy of a scope. An instance's policy applies only to keys created afterwards, unless `existing_keys` is set. A key's policy cannot be removed."""
-        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys), v1.ApprovalPolicyAnswer)
+        return self._call("Approvals/SetApprovalPolicy", Effect.CHANGE, v1.SetApprovalPolicyRequest(request_id=request_id, scope=scope, preset=preset, actions=actions or [], approvers=approvers, role=role, life_s=life_s, signed=signed, existing_keys=existing_keys, security_keys=security_keys), v1.ApprovalPolicyAnswer)
 
     def remove_approval_policy(self, *, request_id: str = "", scope: str = "") -> v1.ApprovalPolicyAnswer:
         """Removes the approval policy of the cluster or an instance. A key's policy cannot be removed, so existing keys keep theirs."""

@@ -264,7 +264,7 @@ class Credential:
     kind: str = ""
     """\"cert\", \"jwt\", \"jwt-pattern\", \"signing-key\", \"token\" or \"access-key\"."""
     id: str = ""
-    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `ed25519:KEY` with the key in hex."""
+    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `TYPE:KEY` with a signing key in hex. Its type is `ed25519`, `p256`, `ed25519-sk` or `p256-sk`."""
     expires_at: datetime.datetime | None = None
     """When the credential expires. Unset if it does not expire, and for a pinned certificate whose date is unknown. Other certificates and JWTs carry their own expiry times."""
     last_used_at: datetime.datetime | None = None
@@ -296,7 +296,7 @@ class OnboardPrincipalRequest:
     jwt_subject: str = ""
     """Optional `ISSUER:SUBJECT` of the principal's JWTs, as in `AddCredentialRequest`."""
     signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Optional 32-byte Ed25519 public key for signing approvals."""
+    """Optional public key for signing approvals, as in `AddCredentialRequest`."""
     cert_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """Optional SHA-256 fingerprint of a KMIP client's certificate."""
     token_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
@@ -366,7 +366,7 @@ class AddCredentialRequest:
     jwt_subject: str | None = None
     """`ISSUER:SUBJECT`: the name of a trusted issuer and the `sub` claim of its JWTs. A subject with a `*` is read like `jwt_subject_pattern`."""
     signing_key: builtins.bytes | None = dataclasses.field(default=None, repr=False)
-    """A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate."""
+    """A public key for signing approvals: the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key for Ed25519 or P-256, which can be a security key. It cannot be used to authenticate."""
     jwt_subject_pattern: str | None = None
     """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal."""
     cert_sha256: builtins.bytes | None = dataclasses.field(default=None, repr=False)
@@ -395,6 +395,10 @@ class Issuer:
     """The accepted signature algorithms."""
     has_keys: bool = False
     """Whether the cluster stores the issuer's public keys."""
+    login_client_id: str = ""
+    """The client ID with which `conclave login` signs in, or empty. It is accepted in `aud` too."""
+    login_scopes: list[str] = dataclasses.field(default_factory=list)
+    """The scopes that `conclave login` requests besides `openid`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -411,6 +415,10 @@ class AddIssuerRequest:
     """The accepted signature algorithms: any of EdDSA, ES256, ES384, RS256, RS384, RS512, PS256, PS384 and PS512. Default: EdDSA, ES256 and RS256."""
     jwks: str = ""
     """The issuer's public keys, as a JSON Web Key Set. If empty, nodes fetch the keys from the issuer."""
+    login_client_id: str = ""
+    """Optional ID of a public client at the issuer, with which `conclave login` signs in. It is accepted in `aud` too. Nodes show it, and the issuer's name and URL, to unauthenticated clients. Nodes of release 0.2.0 ignore it."""
+    login_scopes: list[str] = dataclasses.field(default_factory=list)
+    """The scopes that `conclave login` requests besides `openid`. Requires `login_client_id`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -598,6 +606,8 @@ class RenewTokenRequest:
     """Only extend the token, by default by its first lifetime. The response has no secret."""
     new_secret_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The SHA-256 of a new secret of 32 random bytes, which the caller has generated and saved, so that a lost response loses nothing. The response then has no secret, and `ttl_s` defaults to the token's previous lifetime. A retry keeps the secret of the first request."""
+    propose_secret: bool = False
+    """Change nothing, and return the token with a new random secret that does not work yet. A client that cannot compute a token's checksum saves it, and then renews with `new_secret_sha256`. Set this only from feature level 15 on."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3775,6 +3785,8 @@ class SetupPlan:
     """The backup schedule. Required."""
     auto_unseal: UnsealDevice | None = None
     """The auto-unseal device, if any."""
+    security_keys: bool = False
+    """Whether approvals must be signed with security keys. It implies `signed`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -3790,7 +3802,7 @@ class PlannedPerson:
     roles: list[str] = dataclasses.field(default_factory=list)
     """The roles on the whole cluster. A person without any gets no token."""
     signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """An Ed25519 public key (32 bytes) for signing approvals, or empty."""
+    """A public key for signing approvals, as in `AddCredentialRequest`, or empty."""
     token_ttl_s: int = 0
     """Lifetime of the token in seconds, counted from the first unseal. Default: 365 days."""
 
@@ -4084,7 +4096,7 @@ class Appointee:
     token_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
     """The hash of the appointee's token, as in `OnboardPrincipalRequest`."""
     signing_key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """A 32-byte Ed25519 public key. It is required if the policy requires signed approvals."""
+    """A public key, as in `AddCredentialRequest`. It is required if the policy requires signed approvals."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -4933,6 +4945,8 @@ class ApprovalPolicy:
     """How many approvers are lacking before the policy can be met. An approver needs the role and a valid credential, and the policy must have accepted both. Set only in list responses."""
     scope_name: str = ""
     """For display: `key:INSTANCE/ALIAS`, if the scope is a key whose current alias the caller may know. Otherwise empty."""
+    security_keys: bool = False
+    """Whether approvals must be signed with security keys. If so, `signed` is true too."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5032,6 +5046,8 @@ class SetApprovalPolicyRequest:
     """Whether each approver must sign with their own signing key. See `Access.AddCredential`."""
     existing_keys: bool = False
     """For an instance: also apply the policy to its existing keys, permanently. A key that has its own policy keeps its approvers and gains the actions."""
+    security_keys: bool = False
+    """Whether each approver must sign with a FIDO security key. It implies `signed`. Nodes of release 0.2.0 ignore this field over gRPC, so first check that `Access.GetCaller` reports feature level 15 or higher, as the Rust SDK does."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5120,6 +5136,8 @@ class Approval:
     """Whom the call affects, in whole sentences: for example, the roles of a principal that gets a credential, or the members of a group that gets a role. Signatures do not cover it. Returned only by `GetApproval`, while the request is open, to a caller who can approve the request or list the role bindings of its target."""
     bulk: BulkProgress | None = None
     """Set for a request that `RequestKeyChanges` opened. Its state is \"granted\" while the cluster changes the keys."""
+    security_keys: bool = False
+    """Whether a policy of the request counts only approvals that are signed with security keys."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -5164,12 +5182,12 @@ class Statement:
 
 @dataclasses.dataclass(kw_only=True)
 class Signature:
-    """An Ed25519 signature over the string \"conclave approval v1\", a line feed and the 32 bytes of the digest."""
+    """A signature of `Approval.digest`, in one of two forms. A plain Ed25519 signature covers the string \"conclave approval v1\", a line feed and the 32 bytes of the digest. An SSH signature, as made by `ssh-keygen -Y sign -n conclave-approval`, covers the digest in lower-case hex and a line feed. A security key must report user presence."""
 
     key: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The approver's Ed25519 public key, 32 bytes."""
+    """The approver's public key, as in `AddCredentialRequest`."""
     signature: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """The signature, 64 bytes."""
+    """The 64 bytes of a plain signature, or the decoded Base64 of an SSH signature."""
 
 
 @dataclasses.dataclass(kw_only=True)

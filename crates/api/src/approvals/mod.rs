@@ -147,7 +147,7 @@ impl ApprovalsService {
         call: &CallContext,
         request: &R::Request,
         id: &str,
-        command: impl Fn(ApprovalId) -> Command,
+        command: impl FnOnce(ApprovalId) -> Command,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let asked = call.asked::<R>(request)?;
         let id = validate::approval_id(id)?;

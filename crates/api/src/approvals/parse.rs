@@ -3,7 +3,9 @@
 use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
-use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::signing::{
+    ApproverSignature, SSH_NAMESPACE, SignatureError, SigningRule,
+};
 use conclave_formats::values::name::choose;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -40,7 +42,7 @@ pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalP
             return Err(ApiError::field("role", problem).with_next("name a role such as Manager"));
         }
     }
-    policy.signed = given.signed;
+    policy.signing = SigningRule::from_flags(given.signed, given.security_keys);
     if given.life_s != 0 {
         policy.life_ms = crate::keys::parse_deletion_policy::millis("life_s", given.life_s)?;
     }
@@ -62,15 +64,24 @@ fn guarded(name: &str) -> Result<Action, ApiError> {
 
 pub fn signature(given: Option<&v1::Signature>) -> Result<Option<ApproverSignature>, ApiError> {
     let Some(given) = given else { return Ok(None) };
-    let sized = |field: &str, bytes: &[u8], length: usize| {
-        ApiError::field(field, format!("expected {length} bytes, got {}", bytes.len()))
-    };
-    let key = given.key.as_slice().try_into();
-    let signature = given.signature.as_slice().try_into();
-    Ok(Some(ApproverSignature {
-        key: key.map_err(|_| sized("signature.key", &given.key, 32))?,
-        signature: signature.map_err(|_| sized("signature.signature", &given.signature, 64))?,
-    }))
+
+    ApproverSignature::from_parts(&given.key, &given.signature).map(Some).map_err(|error| {
+        let (field, next) = match error {
+            SignatureError::Key(_) | SignatureError::OtherKey => (
+                "signature.key",
+                "sign with one of your signing keys, and send its public key".to_owned(),
+            ),
+            SignatureError::NoUserPresence => (
+                "signature.signature",
+                "use a key that was created without no-touch-required".to_owned(),
+            ),
+            SignatureError::Damaged | SignatureError::Namespace | SignatureError::WebAuthn => (
+                "signature.signature",
+                format!("sign the request's digest: ssh-keygen -Y sign -n {SSH_NAMESPACE}"),
+            ),
+        };
+        ApiError::field(field, error).with_next(next)
+    })
 }
 
 /// Validates the name of an approval request state. An empty string yields `None`.

@@ -8,14 +8,15 @@ use conclave_client::{Error, Reason, v1};
 use conclave_core::approvals::bulk::model::KeyListDigest;
 use conclave_core::approvals::description::{NameResolver, describe};
 use conclave_core::approvals::policy::ApprovalQuorum;
-use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
+use conclave_core::approvals::signing::ApproverSignature;
+use conclave_core::approvals::statement::ApprovalStatement;
 use conclave_core::codec;
 use conclave_core::ids::{ApprovalId, KeyId, KeyspaceId, PrincipalId};
 use conclave_core::machine::command::Command;
 use std::path::Path;
 
 use super::key_list;
-use super::signers::{self, refused};
+use super::signers::{self, Signers, refused};
 use crate::io::text_file;
 use conclave_formats::values::time::UtcTime;
 use data_encoding::{BASE64, HEXLOWER};
@@ -48,9 +49,9 @@ struct ApprovalBundle {
 #[derive(Debug, Serialize, Deserialize)]
 struct BundleSignature {
     principal: String,
-    /// The Ed25519 public key, in hexadecimal.
+    /// The public key as the API returns it, in hexadecimal.
     key: String,
-    /// The Ed25519 signature, as Base64.
+    /// The plain Ed25519 signature or the SSH signature, as Base64.
     signature: String,
 }
 
@@ -133,7 +134,8 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
             .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
 
-    let names = signers::verify(&signatures, &statement.digest(), trust, "bundle")?;
+    let Signers { names, with_security_keys } =
+        signers::verify(&signatures, &statement.digest(), trust, "bundle")?;
     let needed = usize::from(statement.quorum.get());
     if names.len() < needed {
         let text =
@@ -157,6 +159,7 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         + &table::fields(&[
             ("command", command.clone()),
             ("signed by", names.join(", ")),
+            ("security keys", with_security_keys.join(", ")),
             ("result", signers::VALID.to_owned()),
             ("keyspace", statement.keyspace.to_string()),
             ("trust", signers::TRUST.to_owned()),
@@ -167,6 +170,7 @@ pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
         "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
         "keys": bundle.keys, "checked": "command", "trust": signers::TRUST,
+        "signed_with_security_keys": with_security_keys,
     });
     Ok(CommandOutput::new(json, text))
 }
@@ -182,10 +186,9 @@ fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSign
         basis: HEXLOWER.decode(bundle.basis.as_bytes()).ok()?.try_into().ok()?,
     };
     let signature = |signed: &BundleSignature| {
-        Some(ApproverSignature {
-            key: HEXLOWER.decode(signed.key.as_bytes()).ok()?.try_into().ok()?,
-            signature: BASE64.decode(signed.signature.as_bytes()).ok()?.try_into().ok()?,
-        })
+        let key = HEXLOWER.decode(signed.key.as_bytes()).ok()?;
+        let signature = BASE64.decode(signed.signature.as_bytes()).ok()?;
+        ApproverSignature::from_parts(&key, &signature).ok()
     };
     let signatures = bundle.signatures.iter().map(signature).collect::<Option<Vec<_>>>()?;
     // Wrapping a line can remove a space.

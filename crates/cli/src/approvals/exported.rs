@@ -1,6 +1,6 @@
 //! Verifies a signed approval from the records in an audit export.
 
-use super::signers::{self, refused};
+use super::signers::{self, Signers, refused};
 use super::{bundle, key_list};
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
@@ -39,8 +39,9 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
     let statement = evidence.statement.as_ref();
 
     let command = statement.map(|statement| signed_command(&record, statement)).transpose()?;
-    let signatures: Vec<_> = evidence.signatures.iter().map(|(_, signed)| *signed).collect();
-    let names = signers::verify(&signatures, &evidence.digest, trust, "export")?;
+    let signatures: Vec<_> = evidence.signatures.iter().map(|(_, signed)| signed.clone()).collect();
+    let Signers { names, with_security_keys } =
+        signers::verify(&signatures, &evidence.digest, trust, "export")?;
     check_quorum(&record, names.len())?;
 
     // The signed list of a bulk request can be rebuilt only if every key still has its record.
@@ -60,6 +61,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         ("command", command.clone().unwrap_or_else(|| evidence.command_name.clone())),
         ("keys", missing_list.unwrap_or_default().to_owned()),
         ("signed by", names.join(", ")),
+        ("security keys", with_security_keys.join(", ")),
         ("result", signers::VALID.to_owned()),
         ("keyspace", keyspace.clone().unwrap_or_default()),
         ("digest", digest.clone()),
@@ -74,6 +76,7 @@ pub(super) fn verify(export: &Path, id: Uuid, trust: &Path) -> CliResult {
         "valid": true,
         "checked": if command.is_some() { "command" } else { "digest" },
         "trust": signers::TRUST,
+        "signed_with_security_keys": with_security_keys,
         "approval": id,
         "keyspace": keyspace,
         "command": command,

@@ -1,62 +1,86 @@
-//! Reads the list of trusted approvers, in the format of ssh-keygen's `allowed_signers`: `NAME [OPTIONS] ssh-ed25519 KEY`.
+//! Reads the list of trusted signers, in the format of ssh-keygen's `allowed_signers`: `NAME [OPTIONS] TYPE KEY`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use conclave_core::approvals::signing::{SSH_NAMESPACE, SigningKey};
 use conclave_formats::text::InputError;
 
-use crate::access::ed25519_key_file::{OPENSSH_TYPE, of_openssh};
 use crate::error::CliError;
 use crate::io::text_file;
 
-/// The names of trusted approvers, by public key.
-type Approvers = BTreeMap<[u8; 32], String>;
+/// The trusted signers, by public key.
+pub(crate) type TrustedKeys = BTreeMap<SigningKey, TrustedSigner>;
 
-/// Reads the Ed25519 entries. Other lines are ignored: keys of other types cannot sign approvals.
-///
-/// `next` is the advice for a file that cannot be read.
-pub(crate) fn read(path: &Path, next: &str) -> Result<Approvers, CliError> {
-    let text = text_file::read(path)?;
-    let approvers = text.parse(entries).and_then(|approvers| match approvers.is_empty() {
-        true => Err(text.missing("Ed25519 key")),
-        false => Ok(approvers),
-    });
-    approvers.map_err(|error| text_file::invalid(path, error, next))
+/// The owner of a trusted key.
+#[derive(Debug)]
+pub(crate) struct TrustedSigner {
+    pub(crate) name: String,
+    /// Whether the option `namespaces` allows approvals. It applies only to SSH signatures: others have no namespace.
+    pub(crate) allows_namespace: bool,
 }
 
-fn entries(mut rest: &str) -> Result<Approvers, InputError> {
-    let mut approvers = Approvers::new();
+/// Reads the entries whose keys can sign approvals, and ignores other lines.
+///
+/// `next` is the advice for a file that cannot be read.
+pub(crate) fn read(path: &Path, next: &str) -> Result<TrustedKeys, CliError> {
+    let text = text_file::read(path)?;
+    let trusted = text.parse(entries).and_then(|trusted| match trusted.is_empty() {
+        true => Err(text.missing("Ed25519 key or P-256 key")),
+        false => Ok(trusted),
+    });
+    trusted.map_err(|error| text_file::invalid(path, error, next))
+}
+
+fn entries(mut rest: &str) -> Result<TrustedKeys, InputError> {
+    let mut trusted = TrustedKeys::new();
+    let mut restricted = Vec::new();
+
     for (line, text) in (1..).zip(rest.split_inclusive('\n')) {
         let wrong = |problem| InputError::Line { line, problem };
-        if let Some((before, after)) = around_key_type(text) {
+        if let Some((before, key_type, after)) = around_key_type(text) {
             if around_key_type(after).is_some() {
                 return Err(wrong("several keys are on one line"));
             }
+
             // The key may continue on the next lines.
-            let key = rest.get(text.len() - after.len()..).and_then(of_openssh);
-            let key = key.ok_or(wrong("the Ed25519 key is damaged"))?;
-            approvers.insert(key, name(before).map_err(wrong)?.to_owned());
+            let base64 = rest.get(text.len() - after.len()..).unwrap_or_default();
+            match (SigningKey::from_openssh_base64(base64), signer(before)) {
+                (Ok(key), Ok(mut signer)) => {
+                    signer.allows_namespace |= trusted.get(&key).is_some_and(|earlier| {
+                        earlier.name == signer.name && earlier.allows_namespace
+                    });
+                    trusted.insert(key, signer);
+                }
+                // Release 0.2.0 accepts a file with any entries of the other types, so only their keys are distrusted.
+                (key, _) if key_type != "ssh-ed25519" => restricted.extend(key.ok()),
+                (Err(_), _) => return Err(wrong("the Ed25519 key is damaged")),
+                (_, Err(problem)) => return Err(wrong(problem)),
+            }
         }
         rest = rest.get(text.len()..).unwrap_or_default();
     }
-    Ok(approvers)
+
+    trusted.retain(|key, _| !restricted.contains(key));
+    Ok(trusted)
 }
 
-/// Splits a line at the word `ssh-ed25519`, which is also a part of other key types and of comments.
-fn around_key_type(line: &str) -> Option<(&str, &str)> {
-    let mut parts =
-        line.match_indices(OPENSSH_TYPE).map(|(at, word)| (&line[..at], &line[at + word.len()..]));
-    parts.find(|(before, after)| {
+/// Splits a line at the first word that is a key type. Such a name is also a part of other key types and of comments.
+fn around_key_type(line: &str) -> Option<(&str, &str, &str)> {
+    let found = SigningKey::SSH_TYPES.into_iter().flat_map(|name| line.match_indices(name));
+    let parts = found.map(|(at, word)| (&line[..at], word, &line[at + word.len()..]));
+
+    let words = parts.filter(|(before, _, after)| {
         (before.is_empty() || before.ends_with(' ')) && after.starts_with([' ', '\n'])
-    })
+    });
+    words.min_by_key(|(before, ..)| before.len())
 }
 
-/// Returns the name in the part of a line before the key.
-fn name(before: &str) -> Result<&str, &'static str> {
+/// Reads the part of a line before the key.
+fn signer(before: &str) -> Result<TrustedSigner, &'static str> {
     let quoted = before.strip_prefix('"').and_then(|rest| rest.split_once('"'));
     let (name, options) =
         quoted.or(before.split_once(' ')).ok_or("the name before the key is missing")?;
-    // Namespaces tell apart signatures in SSH's own format. An approval has its own domain separation.
     let namespaces = options.trim().strip_prefix("namespaces=").map(|it| it.trim_matches('"'));
     let is_supported =
         options.trim().is_empty() || namespaces.is_some_and(|it| !it.contains(['"', '=', ' ']));
@@ -65,11 +89,23 @@ fn name(before: &str) -> Result<&str, &'static str> {
         && !name.contains('=')
         && !name.starts_with(['!', '@'])
     {
-        true => Ok(name.trim_start_matches(['\'', '`'])),
+        true => Ok(TrustedSigner {
+            name: name.trim_start_matches(['\'', '`']).to_owned(),
+            allows_namespace: namespaces.is_none_or(allows_approvals),
+        }),
         false => Err(
             "expected a name and at most the option `namespaces`; other options are not supported",
         ),
     }
+}
+
+/// Whether a list of namespaces names that of approvals, in full or as `PREFIX*`. A list with exclusions never does.
+fn allows_approvals(namespaces: &str) -> bool {
+    let matches = |pattern: &str| match pattern.strip_suffix('*') {
+        Some(prefix) => SSH_NAMESPACE.starts_with(prefix),
+        None => pattern == SSH_NAMESPACE,
+    };
+    !namespaces.contains('!') && namespaces.split(',').any(matches)
 }
 
 #[cfg(test)]
@@ -77,11 +113,11 @@ mod tests {
     use conclave_formats::text::InputText;
 
     use super::*;
-    use crate::access::ed25519_key_file::to_openssh;
 
     fn names(text: &str) -> Result<Vec<String>, InputError> {
-        let text = text.replace("KEY", &to_openssh(&[9; 32]));
-        InputText::from(&*text).parse(entries).map(|approvers| approvers.into_values().collect())
+        let text = text.replace("KEY", &SigningKey::ed25519([9; 32]).to_openssh());
+        let trusted = InputText::from(&*text).parse(entries)?;
+        Ok(trusted.into_values().map(|signer| signer.name).collect())
     }
 
     #[test]

@@ -1,20 +1,21 @@
 //! Erasure bundles: files of signed receipts that can be verified offline. Verification reads only signed text.
 
 use super::render::{nodes, trimmed_versions};
-use crate::approvals::trust_file;
+use crate::approvals::trust_file::{self, TrustedKeys};
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::{table, text_file};
 use conclave_client::{Error, Reason, v1};
 use conclave_conventions::exit;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::erasure::receipt::{RECEIPT_FORMAT, is_signed_text};
 use conclave_core::erasure::statement::STATEMENT_FORMAT;
 use conclave_formats::text::{InputError, InputText, LINE_BREAK};
 use data_encoding::{BASE64, HEXLOWER};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -135,7 +136,7 @@ impl SignedLines {
     }
 
     /// Checks that the text has this format and is signed with the trusted key of the node it names. Returns that node.
-    fn signer(&self, format: &str, trusted: &BTreeMap<[u8; 32], String>) -> Result<u32, CliError> {
+    fn signer(&self, format: &str, trusted: &TrustedKeys) -> Result<u32, CliError> {
         let verified = || {
             let key = self.signing_key()?;
             (self.lines.first()? == format).then_some((self.value("node")?, key))
@@ -144,7 +145,8 @@ impl SignedLines {
             let node = self.value::<u32>("node").map(|node| format!(" (node {node})"));
             invalid(&format!("a signature does not match its text{}", node.unwrap_or_default()))
         })?;
-        if trusted.get(&key) != Some(&trusted_name(node)) {
+        let signer = trusted.get(&SigningKey::ed25519(key));
+        if signer.is_none_or(|signer| signer.name != trusted_name(node)) {
             let text =
                 format!("the trust file does not list the key with which node {node} has signed");
             let next = "compare the file with the output of `conclave erasure list --node-keys`";

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use conclave_client::{Error, Reason, v1};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::seal::appointment::{Appointee, Appointment};
 use serde_json::{Value, json};
 
@@ -84,7 +85,7 @@ pub(super) fn to_message(appointment: Appointment) -> v1::Appointment {
     let appointee = |new: Appointee| v1::Appointee {
         name: new.name,
         token_sha256: new.token_hash.to_vec(),
-        signing_key: new.signing_key.map(Vec::from).unwrap_or_default(),
+        signing_key: new.signing_key.as_ref().map(SigningKey::to_bytes).unwrap_or_default(),
     };
 
     v1::Appointment {
@@ -100,7 +101,8 @@ pub(crate) fn verified(recovery: &v1::Recovery) -> Option<Appointment> {
     let shown = recovery.appointment.clone()?;
     let appointee = |new: v1::Appointee| {
         let token_hash = new.token_sha256.try_into().ok()?;
-        Some(Appointee { name: new.name, token_hash, signing_key: new.signing_key.try_into().ok() })
+        let signing_key = SigningKey::from_bytes(&new.signing_key).ok();
+        Some(Appointee { name: new.name, token_hash, signing_key })
     };
 
     let appointment = Appointment {

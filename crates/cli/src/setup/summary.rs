@@ -1,8 +1,8 @@
 //! Shows a plan. Custodians confirm what they see here, so it has everything that the plan's hash covers.
 
-use crate::access::ed25519_key_file::to_openssh;
 use crate::io::table;
 use crate::status::auto_unseal::device_json;
+use conclave_core::approvals::signing::{SigningKey, SigningRule};
 use conclave_core::seal::plan::{PlannedPerson, SetupPlan};
 use conclave_formats::values::duration;
 use serde_json::{Value, json};
@@ -23,12 +23,16 @@ pub(crate) fn text(plan: &SetupPlan) -> String {
     let mut text = table::table(["PERSON", "SHARE", "ROLES", "TOKEN", "FINGERPRINT"], rows);
     for person in &plan.people {
         if let Some(key) = &person.signing_key {
-            text += &format!("{} signs with {}\n", person.name, to_openssh(key));
+            text += &format!("{} signs with {}\n", person.name, key.to_openssh());
         }
     }
 
     let SetupPlan { cluster_name, threshold, people: _, policy, backups, auto_unseal } = plan;
-    let signed = if policy.signed { "signed" } else { "unsigned" };
+    let signed = match policy.signing {
+        SigningRule::Optional => "unsigned",
+        SigningRule::AnyKey => "signed",
+        SigningRule::SecurityKey => "signed with security keys",
+    };
     let every = duration::format(backups.every_ms / MS_PER_S);
     let facts = table::fields(&[
         ("cluster", cluster_name.clone()),
@@ -51,7 +55,7 @@ pub(crate) fn introduction(person: &PlannedPerson) -> String {
 /// Asks a person to confirm their signing key, or that they have none.
 pub(crate) fn signing_key_note(person: &PlannedPerson) -> String {
     match &person.signing_key {
-        Some(key) => format!("Check that this is your signing key: {}", to_openssh(key)),
+        Some(key) => format!("Check that this is your signing key: {}", key.to_openssh()),
         None => "The plan has no signing key for you.".to_owned(),
     }
 }
@@ -67,7 +71,7 @@ pub(crate) fn json(plan: &SetupPlan) -> Value {
             "token_lifetime_s": token_lifetime_s(person),
             "age_key": person.recipient,
             "fingerprint": person.fingerprint(),
-            "signing_key": person.signing_key.as_ref().map(to_openssh),
+            "signing_key": person.signing_key.as_ref().map(SigningKey::to_openssh),
         })
     };
 
@@ -79,7 +83,8 @@ pub(crate) fn json(plan: &SetupPlan) -> Value {
         "approvals": {
             "approvers": policy.quorum,
             "role": policy.approver_role.to_string(),
-            "signed": policy.signed,
+            "signed": policy.signing.is_required(),
+            "security_keys": policy.signing.needs_security_key(),
             "people": approvers(plan),
         },
         "backups": {

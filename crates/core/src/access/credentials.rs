@@ -2,6 +2,7 @@
 
 use super::model::PrincipalRecord;
 use super::pins::PinDetails;
+use crate::approvals::signing::SigningKey;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -21,9 +22,9 @@ pub enum Credential {
         #[n(1)]
         subject: String,
     },
-    /// An Ed25519 public key for signing approvals. It cannot be used to log in.
+    /// A public key for signing approvals. It cannot be used to log in.
     #[n(2)]
-    SigningKey(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+    SigningKey(#[n(0)] SigningKey),
     /// All subjects of an issuer that begin with a prefix. A `Subject` that ends in `*` is not a pattern.
     #[n(3)]
     SubjectPattern {
@@ -43,13 +44,21 @@ impl Credential {
             Self::Certificate(uri) => uri.clone(),
             Self::Subject { issuer, subject } => subject_id(issuer, subject),
             Self::SubjectPattern { issuer, prefix } => pattern_id(issuer, prefix),
-            Self::SigningKey(key) => format!("ed25519:{}", crate::codec::hex(key)),
+            Self::SigningKey(key) => key.id(),
         }
     }
 
     /// Whether this is a pinned certificate. Only the KMIP listener accepts it, so it can neither approve nor administer.
     pub fn is_pin(&self) -> bool {
         matches!(self, Self::Certificate(id) if id.starts_with(PIN_PREFIX))
+    }
+
+    /// The public key, if this is a signing key.
+    pub fn signing_key(&self) -> Option<&SigningKey> {
+        match self {
+            Self::SigningKey(key) => Some(key),
+            Self::Certificate(_) | Self::Subject { .. } | Self::SubjectPattern { .. } => None,
+        }
     }
 
     /// The name of the issuer whose JWTs this credential accepts.

@@ -10,7 +10,7 @@ use super::entitlement::{Entitlement, EntitlementKind};
 use super::requirements::{
     ApprovalPolicySource, PolicyInForce, bindings_with_groups, in_force_within,
 };
-use super::statement::ApproverSignature;
+use super::signing::ApproverSignature;
 use crate::access::caller::CredentialRef;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Grant, Scope, Subject};
@@ -123,7 +123,7 @@ pub(super) fn of_call(
         },
     };
     if let Some(signature) = signature {
-        found.extend(of_credential(state, who, &Credential::SigningKey(signature.key)));
+        found.extend(of_credential(state, who, &Credential::SigningKey(signature.key().clone())));
     }
     found
 }

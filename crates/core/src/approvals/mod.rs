@@ -39,6 +39,7 @@ pub mod repeated;
 pub(crate) mod request_record;
 mod requirements;
 pub mod roster;
+pub mod signing;
 pub mod statement;
 mod unchanged;
 mod votes;

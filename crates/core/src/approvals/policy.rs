@@ -1,5 +1,6 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
+use super::signing::SigningRule;
 use crate::access::grant::Scope;
 use crate::access::restriction::Rights;
 use crate::access::roles::{Action, Role};
@@ -135,9 +136,9 @@ pub struct ApprovalPolicy {
     /// How long a request stays open for approvals, in milliseconds.
     #[n(3)]
     pub life_ms: u64,
-    /// Whether only signed approvals count. If so, the requester must sign too.
+    /// How approvals must be signed. The same rule applies to the requester.
     #[n(4)]
-    pub signed: bool,
+    pub signing: SigningRule,
     /// Log index at which the scope first got a policy: later approvers need [`crate::approvals::accepted_approvers`]. Set by `apply`;
     /// `None` for policies from before that feature level.
     #[n(5)]
@@ -183,7 +184,7 @@ impl ApprovalPolicy {
     /// A dual-control policy: the requester and one Manager must approve within seven days.
     pub fn dual(covered: CoveredActions) -> Self {
         let (quorum, role, life_ms) = (ApprovalQuorum::TWO, Role::Manager, Self::LIFE_MS);
-        Self { covered, quorum, role, life_ms, signed: false, set_at: None }
+        Self { covered, quorum, role, life_ms, signing: SigningRule::Optional, set_at: None }
     }
 
     /// Whether the policy requires approval for `action`. A policy that exported material could bypass also covers
@@ -218,7 +219,7 @@ impl ApprovalPolicy {
         self.guards_all_of(other, level)
             && self.quorum >= other.quorum
             && self.role.includes(other.role)
-            && self.signed >= other.signed
+            && self.signing >= other.signing
     }
 
     /// Merges two policies, taking the stricter settings. Uses only actions known at `level`, so all members agree.
@@ -235,7 +236,7 @@ impl ApprovalPolicy {
         Self {
             covered,
             quorum: self.quorum.max(other.quorum),
-            signed: self.signed | other.signed,
+            signing: self.signing.max(other.signing),
             ..self.clone()
         }
     }

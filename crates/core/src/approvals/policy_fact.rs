@@ -1,6 +1,7 @@
 //! An approval policy as a fact of an audit record.
 
 use super::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use super::signing::SigningRule;
 use crate::audit::fact_value::join_list;
 
 /// The name of the fact.
@@ -11,7 +12,7 @@ const NONE: &str = "none";
 /// Returns `none`, or a text such as `preset=dual-control quorum=2 role=Manager life_ms=3600000 signed=false`.
 /// It leaves out `set_at`, which is no setting.
 pub fn format(policy: Option<&ApprovalPolicy>) -> String {
-    let Some(ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ }) = policy else {
+    let Some(ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _ }) = policy else {
         return NONE.to_owned();
     };
 
@@ -19,7 +20,10 @@ pub fn format(policy: Option<&ApprovalPolicy>) -> String {
         CoveredActions::Preset(preset) => format!("preset={preset}"),
         CoveredActions::Actions(actions) => format!("actions={}", join_list(actions)),
     };
-    format!("{covered} quorum={} role={role} life_ms={life_ms} signed={signed}", quorum.get())
+    let quorum = quorum.get();
+    let signed = signing.is_required();
+    let keys = if signing.needs_security_key() { " security_keys=true" } else { "" };
+    format!("{covered} quorum={quorum} role={role} life_ms={life_ms} signed={signed}{keys}")
 }
 
 /// Reads the result of [`format()`]. Returns `None` for any other text.
@@ -37,12 +41,13 @@ pub fn parse(text: &str) -> Option<Option<ApprovalPolicy>> {
             CoveredActions::Actions(names.map(|name| name.parse().ok()).collect::<Option<_>>()?)
         }
     };
+    let security_keys = setting("security_keys").unwrap_or("false").parse().ok()?;
     Some(Some(ApprovalPolicy {
         covered,
         quorum: ApprovalQuorum::new(setting("quorum")?.parse().ok()?)?,
         role: setting("role")?.parse().ok()?,
         life_ms: setting("life_ms")?.parse().ok()?,
-        signed: setting("signed")?.parse().ok()?,
+        signing: SigningRule::from_flags(setting("signed")?.parse().ok()?, security_keys),
         set_at: None,
     }))
 }

@@ -3,7 +3,8 @@
 use super::bulk::model::BulkProgress;
 use super::policy::ApprovalQuorum;
 use super::privilege_impact::{ImpliedAction, PrivilegeImpact};
-use super::statement::{ApprovalStatement, ApproverSignature};
+use super::signing::ApproverSignature;
+use super::statement::ApprovalStatement;
 use crate::access::caller::CredentialRef;
 use crate::access::grant::Scope;
 use crate::access::roles::Action;

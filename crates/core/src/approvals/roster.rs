@@ -3,6 +3,7 @@
 use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
 use super::requirements::{PolicyInForce, bindings_with_groups, in_force_within};
+use super::signing::SigningRule;
 use crate::access::Resource;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Scope, Subject};
@@ -60,7 +61,8 @@ impl<'a> ApproverRoster<'a> {
         let mut found = BTreeSet::new();
         for (id, binding) in near.flat_map(|(_, bindings)| bindings) {
             let Some(who) = self.principals.get(id) else { continue };
-            let credentials = [self.logins(who), signing_keys(self.state, who)].concat().concat();
+            let keys = ways_to_sign(self.state, who, SigningRule::AnyKey);
+            let credentials = [self.logins(who), keys].concat().concat();
             for need in needs.iter().filter(|need| need.policy.counts(binding.grant.role)) {
                 found.extend(AcceptedEntitlements::by(self.state, need, *id).lacks(
                     who,
@@ -103,7 +105,7 @@ impl<'a> ApproverRoster<'a> {
         for (who, binding) in self.holders(need) {
             let accepted = AcceptedEntitlements::by(self.state, need, who.id);
             let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
-            if need.policy.signed && !signing_keys(self.state, who).iter().any(counts) {
+            if !ways_to_sign(self.state, who, need.policy.signing).iter().any(counts) {
                 continue;
             }
             let logins = self.named_logins(who).into_iter().filter(|(_, it)| counts(it));
@@ -199,8 +201,17 @@ fn overlaps(state: &State<'_>, one: Scope, other: Scope) -> bool {
     Resource::of_scope(state, one).is_in(other) || Resource::of_scope(state, other).is_in(one)
 }
 
-fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
-    let keys = who.credentials().filter(|it| matches!(it, Credential::SigningKey(_)));
+/// The entitlements of each way in which a principal can meet `rule`. An unsigned approval needs none.
+fn ways_to_sign(
+    state: &State<'_>,
+    who: &PrincipalRecord,
+    rule: SigningRule,
+) -> Vec<Vec<Entitlement>> {
+    if !rule.is_required() {
+        return vec![Vec::new()];
+    }
+
+    let keys = who.credentials().filter(|credential| rule.accepts(credential.signing_key()));
     keys.map(|key| accepted_approvers::of_credential(state, who, &key)).collect()
 }
 
@@ -225,7 +236,7 @@ pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Re
     let needed = policy.quorum.get();
     let is_able = |who: &PrincipalRecord| {
         let accepted = AcceptedEntitlements::by(&state, need, who.id);
-        let keys = if policy.signed { signing_keys(&state, who) } else { vec![Vec::new()] };
+        let keys = ways_to_sign(&state, who, policy.signing);
         bindings_with_groups(&state, &Subject::Principal(who.id)).iter().any(|binding| {
             binding.is_current(step.time.rights_ms())
                 && on.is_in(binding.grant.scope)

@@ -1,10 +1,9 @@
 //! The statement that approvers sign. It can be verified offline, without a cluster.
 
 use super::policy::ApprovalQuorum;
+use super::signing::{ApproverSignature, plain_message};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, KeyspaceId, PrincipalId};
-use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
-use minicbor::{Decode, Encode};
 
 /// The content of a signed approval: the command with all parameters, its requester and its preconditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,21 +38,10 @@ impl ApprovalStatement {
             .finish()
     }
 
-    /// The bytes to sign: a domain separation prefix followed by the digest.
+    /// The bytes that a plain Ed25519 signature covers.
     pub fn message(&self) -> Vec<u8> {
-        message(&self.digest())
+        plain_message(&self.digest())
     }
-}
-
-/// An approver's signature over a [`ApprovalStatement`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ApproverSignature {
-    /// The signer's Ed25519 public key.
-    #[cbor(n(0), with = "minicbor::bytes")]
-    pub key: [u8; 32],
-    /// The signature.
-    #[cbor(n(1), with = "minicbor::bytes")]
-    pub signature: [u8; 64],
 }
 
 impl ApproverSignature {
@@ -61,14 +49,4 @@ impl ApproverSignature {
     pub fn is_of(&self, statement: &ApprovalStatement) -> bool {
         self.is_of_digest(&statement.digest())
     }
-
-    /// Whether this is a valid signature over the statement that has this digest.
-    pub fn is_of_digest(&self, digest: &[u8; 32]) -> bool {
-        let key = UnparsedPublicKey::new(&ED25519, &self.key);
-        key.verify(&message(digest), &self.signature).is_ok()
-    }
-}
-
-fn message(digest: &[u8; 32]) -> Vec<u8> {
-    [b"conclave approval v1\n", &digest[..]].concat()
 }

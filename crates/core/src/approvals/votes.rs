@@ -4,7 +4,7 @@ use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
 use super::removal::authority;
 use super::requirements::{ApprovalPolicySource, PolicyInForce, bindings_with_groups};
-use super::statement::ApproverSignature;
+use super::signing::{ApproverSignature, SigningKey};
 use super::{Approval, ApprovalRecord, can_request, may_request};
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::credentials::Credential;
@@ -90,6 +90,39 @@ impl ApprovalVote<'_> {
         self.through(need, |it| on.is_in(it.grant.scope) && counts(it.rights()))
     }
 
+    /// Whether signing with an ordinary key would waste the principal's only vote. A principal who cannot meet a policy's
+    /// demand for security keys can still vote under the request's other policies, which may depend on that vote.
+    fn needs_security_key(self) -> bool {
+        let ApprovalVote { state, request, who, .. } = self;
+        let (strict, others): (Vec<_>, Vec<_>) = request
+            .needs(state)
+            .into_iter()
+            .partition(|need| need.policy.signing.needs_security_key());
+        if strict.is_empty() {
+            return false;
+        }
+
+        let has_security_key = who.credentials().any(|credential| {
+            credential
+                .signing_key()
+                .is_some_and(|key| key.is_security_key() && signs_with(who, request, key))
+        });
+        let with_any_key = Self { signature: None, ..self };
+
+        (has_security_key && strict.iter().any(|need| with_any_key.adds_to(need)))
+            || !others.iter().any(|need| self.adds_to(need))
+    }
+
+    /// Whether the voter's role and credentials add to a policy's count. Where no signature is required, the request itself
+    /// is its requester's vote.
+    fn adds_to(self, need: &PolicyInForce) -> bool {
+        if self.who.id == self.request.requested_by {
+            need.policy.signing.is_required() && self.as_requester(need) == VoteValidity::Counts
+        } else {
+            self.as_approver(need) == VoteValidity::Counts
+        }
+    }
+
     /// The best verdict of the principal's current bindings that qualify.
     fn through(
         self,
@@ -101,7 +134,7 @@ impl ApprovalVote<'_> {
         {
             return VoteValidity::NoRole;
         }
-        let signature = self.signature.filter(|_| need.policy.signed);
+        let signature = self.signature.filter(|_| need.policy.signing.is_required());
         let shown =
             self.credential.map(|it| accepted_approvers::of_call(state, who, it, signature));
         let (shown, accepted) =
@@ -240,7 +273,8 @@ pub(crate) fn check_requester(
         signature,
     };
     let needs = request.needs(state);
-    match needs.iter().filter(|need| need.policy.signed).map(|need| vote.as_requester(need)).min() {
+    let signed = needs.iter().filter(|need| need.policy.signing.is_required());
+    match signed.map(|need| vote.as_requester(need)).min() {
         Some(VoteValidity::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
         _ => Ok(()),
     }
@@ -249,9 +283,10 @@ pub(crate) fn check_requester(
 /// Checks that a vote is signed where a policy requires it, and that any signature is valid.
 ///
 /// # Errors
-/// [`Refusal::Unsigned`] or [`Refusal::SignatureInvalid`].
+/// [`Refusal::Unsigned`], [`Refusal::SignatureInvalid`] or [`Refusal::SecurityKeyRequired`].
 pub(crate) fn check_signature(
     step: &ApplyContext,
+    caller: &Authenticated,
     request: &ApprovalRecord,
     signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
@@ -259,27 +294,37 @@ pub(crate) fn check_signature(
     let Some(signature) = signature else {
         return if awaits_requester(step, request) { Err(Refusal::Unsigned) } else { Ok(()) };
     };
-    let signer = state.principal(step.principal);
-    let is_known = signer.is_some_and(|signer| signs_with(&signer, request, signature));
+
+    let who = &state.principal(step.principal).ok_or(Refusal::SignatureInvalid)?;
     let keyspace = state.seal().map(|seal| seal.keyspace);
     let is_of = |keyspace| signature.is_of(&request.statement(keyspace));
-    let is_good = is_known && keyspace.is_some_and(is_of);
-    if is_good { Ok(()) } else { Err(Refusal::SignatureInvalid) }
+    if !signs_with(who, request, signature.key()) || !keyspace.is_some_and(is_of) {
+        return Err(Refusal::SignatureInvalid);
+    }
+
+    let vote = ApprovalVote {
+        state: &state,
+        now: step.time,
+        request,
+        who,
+        credential: caller.credential(),
+        signature: Some(signature),
+    };
+    if !signature.key().is_security_key() && vote.needs_security_key() {
+        return Err(Refusal::SecurityKeyRequired);
+    }
+    Ok(())
 }
 
-/// Whether a signature is by a key that a principal had before the request was made, and still has.
-fn signs_with(
-    who: &PrincipalRecord,
-    request: &ApprovalRecord,
-    signature: &ApproverSignature,
-) -> bool {
-    let since = who.added_at(&Credential::SigningKey(signature.key).id());
+/// Whether a principal had a signing key before the request was made, and still has it.
+fn signs_with(who: &PrincipalRecord, request: &ApprovalRecord, key: &SigningKey) -> bool {
+    let since = who.added_at(&key.id());
     since.is_some_and(|since| since < request.requested_index)
 }
 
 /// Whether a policy requires signatures, so that the requester must sign too.
 pub(crate) fn awaits_requester(step: &ApplyContext, request: &ApprovalRecord) -> bool {
-    request.needs(&step.read()).iter().any(|need| need.policy.signed)
+    request.needs(&step.read()).iter().any(|need| need.policy.signing.is_required())
 }
 
 /// Whether the requester is authorized without the groups that its JWT asserts, which an issuer could forge.
@@ -320,7 +365,8 @@ fn count(
     request: &ApprovalRecord,
     need: &PolicyInForce,
 ) -> usize {
-    let (asks, signed) = (has_own_role(state, now, request), need.policy.signed);
+    let asks = has_own_role(state, now, request);
+    let signed = need.policy.signing.is_required();
     let mut agree: Vec<PrincipalId> = Vec::new();
     if let Some(who) = &state.principal(request.requested_by).filter(|_| asks && !signed) {
         let credential = Some(&request.credential);
@@ -339,9 +385,9 @@ fn count(
         let is_requester = asks && who.id == request.requested_by;
         let counts = is_requester && vote.as_requester(need) == VoteValidity::Counts
             || vote.as_approver(need) == VoteValidity::Counts;
-        let has_signed = signature.is_some_and(|signature| signs_with(who, request, signature));
+        let key = signature.map(ApproverSignature::key).filter(|key| signs_with(who, request, key));
         let is_new = !agree.contains(principal) || Mutant::SamePrincipal.active();
-        if is_new && counts && (has_signed || !signed) {
+        if is_new && counts && need.policy.signing.accepts(key) {
             agree.push(*principal);
         }
     }

@@ -10,6 +10,7 @@ use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::instances::model::InstanceRecord;
 use crate::keys::model::KeyRecord;
+use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::state::State;
 use crate::state::record_store::Table;
@@ -118,7 +119,7 @@ impl<'a> RestoreContext<'a> {
     /// Like [`Self::tighten`], for an instance or a key. Only a forged ledger gives them the preset `dual-control`.
     pub(super) fn tighten_tenant(
         &mut self,
-        step: &ApplyContext,
+        step: &mut ApplyContext,
         policy: &mut Option<ApprovalPolicy>,
         later: Option<ApprovalPolicy>,
     ) {
@@ -128,12 +129,17 @@ impl<'a> RestoreContext<'a> {
     /// Makes `policy` require everything that the ledger's `later` requires.
     pub(super) fn tighten(
         &mut self,
-        step: &ApplyContext,
+        step: &mut ApplyContext,
         policy: &mut Option<ApprovalPolicy>,
         later: Option<ApprovalPolicy>,
     ) {
-        let level = step.machine.feature_level();
         let Some(later) = later else { return };
+        if later.signing.needs_security_key() {
+            // An earlier release could not read the rule. No old members remain, so the level can be raised.
+            raise_level(step, later.signing.since());
+        }
+
+        let level = step.machine.feature_level();
         let merged = match policy {
             Some(earlier) if earlier.includes(&later, level) => return,
             Some(earlier) if !later.includes(earlier, level) => {

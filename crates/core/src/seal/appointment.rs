@@ -1,5 +1,6 @@
 //! The stored form of the recovery in which custodians appoint approvers.
 
+use crate::approvals::signing::SigningKey;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{CeremonyId, TokenId};
 use conclave_formats::token;
@@ -32,9 +33,9 @@ pub struct Appointee {
     /// SHA-256 of the secret of a token that the appointee has generated.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub token_hash: [u8; 32],
-    /// The Ed25519 public key that verifies the appointee's approvals.
-    #[cbor(n(2), with = "minicbor::bytes")]
-    pub signing_key: Option<[u8; 32]>,
+    /// The public key that verifies the appointee's approvals.
+    #[n(2)]
+    pub signing_key: Option<SigningKey>,
 }
 
 impl Appointment {
@@ -46,7 +47,8 @@ impl Appointment {
         form.optional(instance.as_deref().map(str::as_bytes)).number((*as_administrators).into());
         form.number(appointees.len() as u64);
         for Appointee { name, token_hash, signing_key } in appointees {
-            form.text(name).bytes(token_hash).optional(signing_key.as_ref().map(|key| &key[..]));
+            let signing_key = signing_key.as_ref().map(SigningKey::to_bytes);
+            form.text(name).bytes(token_hash).optional(signing_key.as_deref());
         }
         for name in replaces {
             form.text(name);

@@ -33,8 +33,10 @@ impl Appointment {
     /// Checks that the appointment would leave enough approvers, so that the custodians do not learn of a mistake a day later.
     pub(crate) fn check(&self, step: &ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
         let policies = self.policies(&step.read())?;
-        let must_sign = policies.iter().any(|need| need.policy.signed);
-        if must_sign && self.appointees.iter().any(|new| new.signing_key.is_none()) {
+        let can_sign = |new: &Appointee| {
+            policies.iter().all(|need| need.policy.signing.accepts(new.signing_key.as_ref()))
+        };
+        if !self.appointees.iter().all(can_sign) {
             return Err(CeremonyProblem::AppointeeCannotSign.into());
         }
 
@@ -114,7 +116,7 @@ impl Appointee {
         OnboardPrincipal {
             seed: self.seed(step),
             principal: Newcomer::New { name: self.name.clone(), mail: None },
-            credentials: self.signing_key.map(Credential::SigningKey).into_iter().collect(),
+            credentials: self.signing_key.iter().cloned().map(Credential::SigningKey).collect(),
             token: Some(NewToken { hash: self.token_hash, ttl_ms: limits::APPOINTEE_TOKEN_MS }),
             groups: BTreeSet::new(),
             home: None,
@@ -141,9 +143,8 @@ impl Appointee {
             self.name = stem.chain(suffix.chars()).collect();
         }
 
-        if let Some(credential) = self.signing_key.map(|key| Credential::SigningKey(key).id())
-            && step.read().owner_of(&credential).is_some()
-        {
+        let taken = self.signing_key.as_ref().and_then(|key| step.read().registered_form(key));
+        if let Some(credential) = taken {
             run_part(step, who, &Command::RevokeCredential(RevokeCredential { credential }))?;
         }
 

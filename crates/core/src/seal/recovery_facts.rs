@@ -5,6 +5,7 @@ use super::facts;
 use super::model::SealRecord;
 use super::recovery_model::{Recovery, RecoveryGoal};
 use crate::access::Resource;
+use crate::approvals::signing::SigningKey;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::fact_value::join_list;
 use crate::limits;
@@ -151,7 +152,7 @@ impl Appointee {
             Self {
                 name: record.fact("name", name),
                 token_hash: record.secret(token_hash),
-                signing_key: record.fact("signing_key", signing_key),
+                signing_key: record.fact("signing_key", &signing_key.as_ref().map(SigningKey::id)),
             } = self
         );
         record.fact("token", &self.token_id());

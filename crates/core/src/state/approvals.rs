@@ -130,7 +130,7 @@ fn indexed(key: &KeyRecord) -> Option<(Vec<u8>, &ApprovalPolicy)> {
     // The covered uses decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`.
     let uses = Action::ALL.into_iter().filter(|it| it.is_use()).zip(USE_BITS);
     let uses = uses.fold(0, |bits, (action, bit)| bits | u8::from(policy.covers(action)) << bit);
-    let class = [policy.role as u8, policy.quorum.get(), policy.signed.into(), uses];
+    let class = [policy.role as u8, policy.quorum.get(), policy.signing as u8, uses];
     let set_at = policy.set_at.unwrap_or_default().to_be_bytes();
     Some(([&key.instance.bytes()[..], &class, &set_at, key.id.bytes()].concat(), policy))
 }

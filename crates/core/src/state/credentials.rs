@@ -4,6 +4,7 @@ use super::record_store::Table;
 use super::table_keys::prefix_end;
 use super::{State, StateMut, decode_record};
 use crate::access::last_use::CredentialUseRecord;
+use crate::approvals::signing::SigningKey;
 use crate::ids::PrincipalId;
 use std::ops::Bound;
 
@@ -22,6 +23,11 @@ impl State<'_> {
             (String::from_utf8_lossy(&id).into_owned(), decode_record(&owner))
         };
         found.into_iter().map(entry).collect()
+    }
+
+    /// Returns the id of the credential that has the same key pair as `key`, as a security key or as an ordinary one.
+    pub(crate) fn registered_form(&self, key: &SigningKey) -> Option<String> {
+        key.id_prefixes().iter().find_map(|prefix| Some(self.credentials_from(prefix, 1).pop()?.0))
     }
 
     /// Returns when the token or other credential with this id last authenticated a call, if that is recorded.

@@ -226,7 +226,7 @@ impl Setting {
 
 impl From<Setting> for PolicyState {
     fn from(setting: Setting) -> Self {
-        let ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ } = match setting {
+        let ApprovalPolicy { covered, quorum, role, life_ms, signing, set_at: _ } = match setting {
             Setting::Unknown => return Self::Unknown,
             Setting::Absent => return Self::None,
             Setting::Policy(policy) => policy,
@@ -242,7 +242,8 @@ impl From<Setting> for PolicyState {
             covers,
             quorum: quorum.get(),
             role: role.to_string(),
-            signed,
+            signed: signing.is_required(),
+            security_keys: signing.needs_security_key(),
             request_life_s: life_ms / 1_000,
         }
     }

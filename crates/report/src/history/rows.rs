@@ -201,6 +201,8 @@ pub enum PolicyState {
         role: String,
         /// Whether approvals must be signed.
         signed: bool,
+        /// Whether they must be signed with security keys.
+        security_keys: bool,
         /// How long a request stays open, in seconds.
         request_life_s: u64,
     },

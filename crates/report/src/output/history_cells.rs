@@ -114,8 +114,12 @@ fn policy(row: &PolicySpan, names: &Names, period: &Selection) -> Vec<Cell> {
             ("unknown", Cell::absent("No policy of its own"))
         }
         PolicyState::None => ("missing", Cell::alert("No policy")),
-        PolicyState::InForce { covers, quorum, role, signed, request_life_s } => {
-            let verb = if *signed { "sign" } else { "approve" };
+        PolicyState::InForce { covers, quorum, role, signed, security_keys, request_life_s } => {
+            let verb = match (signed, security_keys) {
+                (_, true) => "sign with security keys",
+                (true, false) => "sign",
+                (false, false) => "approve",
+            };
             let terms = format!(
                 "Approvers have the role {role} and {verb} within {}.",
                 duration(*request_life_s)

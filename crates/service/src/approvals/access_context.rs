@@ -150,8 +150,13 @@ impl AccessContext<'_> {
         };
         let Some(current) = current else { return };
 
+        let signing_loss = if new.signing.is_required() {
+            "it requires no security keys"
+        } else {
+            "it requires no signatures"
+        };
         let losses = [
-            (current.signed && !new.signed, "it requires no signatures"),
+            (current.signing > new.signing, signing_loss),
             (current.quorum > new.quorum, "it needs fewer approvers"),
             (!new.covers_all_of(&current), "it covers fewer commands"),
         ];

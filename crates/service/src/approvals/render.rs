@@ -12,7 +12,6 @@ use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::approvals::entitlement::Entitlement;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
-use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::timers;
@@ -43,7 +42,8 @@ pub fn policy(
         approvers: policy.quorum.get().into(),
         role: policy.role.to_string(),
         life_s: policy.life_ms / 1_000,
-        signed: policy.signed,
+        signed: policy.signing.is_required(),
+        security_keys: policy.signing.needs_security_key(),
         missing_approvers: 0,
     }
 }
@@ -74,9 +74,9 @@ pub fn approval(
     let agreement = |approval: &Approval| v1::Agreement {
         principal: name_of(view, approval.principal),
         at: Some(timestamp(approval.at_ms)),
-        signature: approval.signature.map(|ApproverSignature { key, signature }| v1::Signature {
-            key: key.to_vec(),
-            signature: signature.to_vec(),
+        signature: approval.signature.as_ref().map(|signature| v1::Signature {
+            key: signature.key().to_bytes(),
+            signature: signature.bytes().to_vec(),
         }),
     };
     let statement = view.seal().map(|seal| record.statement(seal.keyspace));
@@ -129,7 +129,8 @@ pub fn approval(
             expires_at_ms: statement.expires_at_ms,
             basis: statement.basis.to_vec(),
         }),
-        signed: needs.iter().any(|need| need.policy.signed),
+        signed: needs.iter().any(|need| need.policy.signing.is_required()),
+        security_keys: needs.iter().any(|need| need.policy.signing.needs_security_key()),
         waits_for_caller: state
             .principal(caller)
             .is_some_and(|caller| approvals::awaits(state, &caller, record, point.now)),

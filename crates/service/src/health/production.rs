@@ -161,9 +161,11 @@ fn approvers(state: &State<'_>, now_ms: u64) -> Option<v1::Finding> {
     }
 
     let mut next = format!("have an Administrator add one: {}", creation_of(policy.role));
-    if policy.signed {
-        next +=
-            "; add their signing key: conclave principal credential add NAME --signing-key FILE";
+    if policy.signing.is_required() {
+        let key = if policy.signing.needs_security_key() { "security key" } else { "signing key" };
+        next += &format!(
+            "; add their {key}: conclave principal credential add NAME --signing-key FILE"
+        );
     }
     Some(missing(what, "the cluster's approval policy has no approver to spare", &next))
 }

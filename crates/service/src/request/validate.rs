@@ -5,6 +5,7 @@ use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::limits::{LIST_DEFAULT, LIST_MAX};
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::ids::{ApprovalId, CeremonyId, PrincipalId, RequestId, TokenId};
 use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
@@ -12,12 +13,10 @@ use conclave_core::state::State;
 use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::metadata::REQUEST_ID;
 use conclave_formats::names::{self, CertName, NameError};
-use http::Uri;
 use http::{HeaderMap, HeaderName};
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
 use uuid::Uuid;
 
 /// A caller's reference to a principal, by id or name.
@@ -210,6 +209,14 @@ pub fn sha256(field: &str, bytes: &[u8]) -> Result<Option<[u8; 32]>, ApiError> {
     Ok(Some(hash))
 }
 
+/// Parses the public key of an approver.
+pub fn signing_key(bytes: &[u8]) -> Result<SigningKey, ApiError> {
+    let next =
+        "send the 32 bytes of an Ed25519 key, or the decoded Base64 of an OpenSSH public key";
+    SigningKey::from_bytes(bytes)
+        .map_err(|error| ApiError::field("signing_key", error).with_next(next))
+}
+
 /// Parses a role name.
 pub fn role(text: &str) -> Result<Role, ApiError> {
     text.parse().map_err(|error| ApiError::field("role", error))
@@ -333,21 +340,4 @@ where
 pub fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
     let id = Uuid::try_parse(text).map(ApprovalId);
     id.map_err(|_| ApiError::field("id", "expected an approval request ID (UUID)"))
-}
-
-/// Returns whether a URL is safe from spoofing: HTTPS or loopback HTTP, with no fragment or user.
-#[must_use]
-pub fn is_safe_url(url: &str) -> bool {
-    let Ok(uri) = url.parse::<Uri>() else { return false };
-    let Some(authority) = uri.authority() else { return false };
-    let is_plain = !url.contains('#') && !authority.as_str().contains('@');
-    let is_local = uri.scheme_str() == Some("http") && is_loopback_host(authority.host());
-    is_plain && (uri.scheme_str() == Some("https") || is_local)
-}
-
-/// Returns whether the host of a URL is `localhost` or a loopback address.
-#[must_use]
-pub fn is_loopback_host(host: &str) -> bool {
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }

@@ -2,6 +2,7 @@
 
 use crate::error::ApiError;
 use crate::request::{selector, validate};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::limits::PRINCIPALS_PER_APPOINTMENT;
 use conclave_core::seal::appointment::{Appointee, Appointment};
 use conclave_proto::v1;
@@ -30,7 +31,7 @@ pub fn render(appointment: &Appointment) -> v1::Appointment {
     let appointee = |new: &Appointee| v1::Appointee {
         name: new.name.clone(),
         token_sha256: new.token_hash.to_vec(),
-        signing_key: new.signing_key.map(Vec::from).unwrap_or_default(),
+        signing_key: new.signing_key.as_ref().map(SigningKey::to_bytes).unwrap_or_default(),
     };
 
     v1::Appointment {
@@ -44,10 +45,11 @@ pub fn render(appointment: &Appointment) -> v1::Appointment {
 fn parse_appointee(given: v1::Appointee) -> Result<Appointee, ApiError> {
     validate::principal_name(&given.name)?;
     let token_hash = validate::sha256("token_sha256", &given.token_sha256)?;
+    let signing_key = Some(&given.signing_key[..]).filter(|bytes| !bytes.is_empty());
 
     Ok(Appointee {
         name: given.name,
         token_hash: token_hash.ok_or_else(|| ApiError::field("token_sha256", "is required"))?,
-        signing_key: validate::sha256("signing_key", &given.signing_key)?,
+        signing_key: signing_key.map(validate::signing_key).transpose()?,
     })
 }

@@ -3,6 +3,7 @@
 use super::auto_unseal::parse_device;
 use crate::error::ApiError;
 use conclave_core::access::roles::Role;
+use conclave_core::approvals::signing::{SigningKey, SigningRule};
 use conclave_core::machine::model::BackupSchedule;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::seal::model::SealRecord;
@@ -21,7 +22,8 @@ pub(super) fn parse(given: v1::SetupPlan, cluster_name: &str) -> Result<SetupPla
         return Err(invalid(PlanField::ClusterName, &problem).with_next(next));
     }
 
-    let mut policy = PlannedPolicy { signed: given.signed, ..PlannedPolicy::default() };
+    let signing = SigningRule::from_flags(given.signed, given.security_keys);
+    let mut policy = PlannedPolicy { signing, ..PlannedPolicy::default() };
     if given.quorum != 0 {
         policy.quorum = u8::try_from(given.quorum).unwrap_or(u8::MAX);
     }
@@ -94,8 +96,8 @@ fn person((position, given): (usize, v1::PlannedPerson)) -> Result<PlannedPerson
 
     let roles = roles.iter().map(|name| role(PlanField::Roles(position), name));
     let signing_key = (!signing_key.is_empty()).then(|| {
-        <[u8; 32]>::try_from(signing_key)
-            .map_err(|_| invalid(PlanField::SigningKey(position), &"must be 32 bytes long"))
+        SigningKey::from_bytes(&signing_key)
+            .map_err(|error| invalid(PlanField::SigningKey(position), &error))
     });
 
     Ok(PlannedPerson {

@@ -76,7 +76,8 @@ fn in_force(policy: ApprovalPolicy) -> PolicyState {
         covers,
         quorum: policy.quorum.get(),
         role: policy.role.to_string(),
-        signed: policy.signed,
+        signed: policy.signing.is_required(),
+        security_keys: policy.signing.needs_security_key(),
         request_life_s: policy.life_ms / 1_000,
     }
 }

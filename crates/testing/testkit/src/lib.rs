@@ -14,6 +14,7 @@ pub mod scale;
 mod seeded_rng;
 pub mod signing;
 mod spawner;
+pub mod ssh_signer;
 pub mod trace;
 
 pub use conclave_core::ports::manual_clock::ManualClock;

@@ -3,6 +3,7 @@
 use super::findings::Findings;
 use super::section::Section;
 use super::{device, values};
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::machine::model::BackupSchedule;
 use conclave_core::seal::plan::{PlanField, PlanProblem, PlannedPerson, PlannedPolicy, SetupPlan};
 
@@ -65,7 +66,10 @@ fn policy(mut section: Section<'_>) -> PlannedPolicy {
             .optional("approvers", values::number(1..=u8::MAX))
             .unwrap_or(default.quorum),
         approver_role: section.optional("role", values::role).unwrap_or(default.approver_role),
-        signed: section.optional("signed", values::flag).unwrap_or(default.signed),
+        signing: SigningRule::from_flags(
+            section.optional("signed", values::flag).unwrap_or(false),
+            section.optional("security_keys", values::flag).unwrap_or(false),
+        ),
     };
     section.finish();
     policy

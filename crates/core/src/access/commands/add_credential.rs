@@ -5,6 +5,7 @@ use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
 use crate::access::{principal_helpers, shared_logins, subject_patterns};
 use crate::approvals::description::format_values::quoted;
+use crate::approvals::signing::SigningKey;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
@@ -21,7 +22,7 @@ impl CommandRules for AddCredential {
         } else if self.credential.is_pin() {
             feature_levels::OBJECTS
         } else {
-            1
+            self.credential.signing_key().map_or(1, SigningKey::since)
         }
     }
 
@@ -55,7 +56,11 @@ impl CommandRules for AddCredential {
         {
             return Err(Refusal::NotFound { what: ObjectKind::Issuer });
         }
-        if step.read().owner_of(&id).is_some() {
+        let is_taken = match self.credential.signing_key() {
+            Some(key) => step.read().registered_form(key).is_some(),
+            None => step.read().owner_of(&id).is_some(),
+        };
+        if is_taken {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         }
         LimitKind::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;

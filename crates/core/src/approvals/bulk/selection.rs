@@ -58,7 +58,7 @@ impl BulkSelection {
         };
 
         // Each key can have a policy of its own. Those that ask for the same votes are merged into the strictest.
-        let votes = |policy: &ApprovalPolicy| (policy.role, policy.quorum, policy.signed);
+        let votes = |policy: &ApprovalPolicy| (policy.role, policy.quorum, policy.signing);
         match self.policies.iter_mut().find(|merged| votes(merged) == votes(policy)) {
             Some(merged) => {
                 merged.life_ms = merged.life_ms.min(policy.life_ms);

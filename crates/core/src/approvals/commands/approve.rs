@@ -2,8 +2,9 @@
 
 use super::Approve;
 use crate::approvals::evidence::facts::{APPROVAL, ApprovalStage};
-use crate::approvals::statement::ApproverSignature;
+use crate::approvals::signing::ApproverSignature;
 use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState, evidence};
+use crate::audit::fact_value::sha256;
 use crate::keys::rotation;
 use crate::machine::command::Command;
 use crate::machine::prelude::*;
@@ -17,6 +18,10 @@ impl CommandRules for Approve {
             given_by: RequiredCaller::AnyPrincipal,
             acts_on: CommandTarget::Approval(self.approval),
         }
+    }
+
+    fn since(&self) -> u32 {
+        self.signature.as_ref().map_or(1, ApproverSignature::since)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -46,10 +51,10 @@ impl CommandRules for Approve {
         } else {
             approvals::check_requester(step, who, &record, self.signature.as_ref())?;
         }
-        approvals::check_signature(step, &record, self.signature.as_ref())?;
+        approvals::check_signature(step, who, &record, self.signature.as_ref())?;
         approvals::preconditions::check(step, &record)?;
         let credential = who.credential().ok_or(Refusal::WrongCaller)?.clone();
-        let signature = self.signature;
+        let signature = self.signature.clone();
         record.approvals.push(Approval { principal, at_ms: step.now_ms, signature, credential });
         step.state.put_approval(&record);
         evidence::record(step, &record, ApprovalStage::Approved);
@@ -62,9 +67,10 @@ impl CommandRules for Approve {
         decide!(
             Self {
                 approval: record.since(1, APPROVAL, approval),
-                signature: if let Some(ApproverSignature { key, signature }) = signature {
-                    record.fact("signing_key", key);
-                    record.fact("signature", signature);
+                signature: if let Some(signature) = signature {
+                    record.fact("signing_key", &signature.key().id());
+                    // An accepted signature is in the record's evidence, and is too long to store twice.
+                    record.fact("signature_sha256", &sha256(signature.bytes()));
                 },
             } = self
         );

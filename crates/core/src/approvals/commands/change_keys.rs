@@ -88,7 +88,11 @@ fn key_policy_fact(policy: &ApprovalPolicy) -> String {
 }
 
 fn requirement_text(policy: &ApprovalPolicy) -> String {
-    let signed = if policy.signed { "signed " } else { "" };
+    let signed = if policy.signing.is_required() { "signed " } else { "" };
+    let keys = if policy.signing.needs_security_key() { " with security keys" } else { "" };
     let quorum = policy.quorum.get();
-    format!("; key policies require {quorum} {signed}approvals (approver role: {})", policy.role)
+    format!(
+        "; key policies require {quorum} {signed}approvals{keys} (approver role: {})",
+        policy.role
+    )
 }

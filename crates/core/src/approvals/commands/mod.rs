@@ -10,7 +10,7 @@ mod withdraw_request;
 use super::bulk::model::{BulkAction, KeyList};
 use super::entitlement::Entitlement;
 use super::policy::ApprovalPolicy;
-use super::statement::ApproverSignature;
+use super::signing::ApproverSignature;
 use crate::access::grant::Scope;
 use crate::ids::{ApprovalId, InstanceId, RingId};
 use crate::keys::commands::RotateKey;

@@ -28,14 +28,15 @@ impl CommandRules for SetApprovalPolicy {
     }
 
     fn since(&self) -> u32 {
-        match self.policy.as_ref().map(|policy| &policy.covered) {
+        let covering = match self.policy.as_ref().map(|policy| &policy.covered) {
             Some(covered) if covered.is_dual_control() => feature_levels::DUAL_CONTROL,
             _ if self.existing_keys.is_some() => feature_levels::ACCEPTED_APPROVERS,
             Some(CoveredActions::Actions(actions)) => {
                 actions.iter().map(|action| action.since()).max().unwrap_or(1)
             }
             _ => 1,
-        }
+        };
+        covering.max(self.policy.as_ref().map_or(1, |policy| policy.signing.since()))
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {

@@ -1,7 +1,8 @@
 //! The facts that an audit record has about an approval request, and their parser.
 
 use crate::approvals::policy::ApprovalQuorum;
-use crate::approvals::statement::{ApprovalStatement, ApproverSignature};
+use crate::approvals::signing::ApproverSignature;
+use crate::approvals::statement::ApprovalStatement;
 use crate::audit::attributes::AuditFacts;
 use crate::audit::fact_value::{join_list, shorten};
 use crate::codec::{hex, unhex};
@@ -213,15 +214,12 @@ pub(super) fn bounded(reason: &str) -> String {
 }
 
 fn format_signature((signer, signed): &(PrincipalId, ApproverSignature)) -> String {
-    format!("{signer}:{}:{}", hex(&signed.key), hex(&signed.signature))
+    format!("{signer}:{}", signed.to_evidence())
 }
 
 fn parse_signature(text: &str) -> Option<(PrincipalId, ApproverSignature)> {
     let (signer, rest) = text.split_once(':')?;
-    let (key, signature) = rest.split_once(':')?;
-
-    let signed = ApproverSignature { key: parse_array(key)?, signature: parse_array(signature)? };
-    Some((PrincipalId(signer.parse().ok()?), signed))
+    Some((PrincipalId(signer.parse().ok()?), ApproverSignature::from_evidence(rest)?))
 }
 
 fn parse_array<const N: usize>(text: &str) -> Option<[u8; N]> {

@@ -15,8 +15,8 @@ use facts::{ApprovalEvidence, ApprovalStage};
 
 /// The largest encoded command that a record keeps. A whole record must stay below 64 KiB.
 const COMMAND_BYTES: usize = 8 * 1_024;
-/// The most signatures that a record keeps: eight times the largest quorum.
-const SIGNATURES: usize = 64;
+/// The most signatures that a record keeps: four times the largest quorum. Each takes up to 550 bytes.
+const SIGNATURES: usize = 32;
 
 /// Adds the caller's reason to the record of the current command.
 pub(crate) fn record_reason(step: &mut ApplyContext) {
@@ -79,7 +79,7 @@ pub(super) fn of_request(
         && request.command().may_be_recorded();
 
     let signed =
-        request.approvals.iter().filter_map(|vote| Some((vote.principal, vote.signature?)));
+        request.approvals.iter().filter_map(|vote| Some((vote.principal, vote.signature.clone()?)));
     let mut signatures: Vec<_> = signed.take(SIGNATURES).collect();
 
     // A request can have thousands of parts. They name only the signers, and their digest leads to the signatures.

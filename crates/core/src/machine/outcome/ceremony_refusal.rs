@@ -72,7 +72,9 @@ pub enum CeremonyProblem {
     #[n(14)]
     NoPolicy,
     /// An appointee could not vote under a signed policy.
-    #[error("the approval policy requires signatures, but an appointee has no signing key")]
+    #[error(
+        "the approval policy requires signatures, but an appointee has no signing key that it accepts"
+    )]
     #[n(15)]
     AppointeeCannotSign,
     /// An appointment would not make its policies satisfiable.

@@ -143,6 +143,10 @@ pub enum Refusal {
     )]
     #[n(44)]
     SignatureInvalid,
+    /// The approval is signed with an ordinary key, which a policy does not count.
+    #[error("the approval policy requires a signature from a security key")]
+    #[n(68)]
+    SecurityKeyRequired,
     /// The approval request is no longer open.
     #[error("the approval request is no longer open: {state}")]
     #[n(38)]
@@ -533,6 +537,7 @@ impl Refusal {
             | Self::NotAccepted { .. }
             | Self::ApprovalOver { .. }
             | Self::Unsigned
+            | Self::SecurityKeyRequired
             | Self::SignatureInvalid => Reason::ApprovalDenied,
             Self::RoleScope { .. }
             | Self::Permanent { .. }

@@ -62,7 +62,7 @@ fn add_person(step: &mut ApplyContext, seal: &SealRecord, person: &PlannedPerson
     let onboarding = OnboardPrincipal {
         seed: seed.id(),
         principal: Newcomer::New { name: person.name.clone(), mail: None },
-        credentials: person.signing_key.map(Credential::SigningKey).into_iter().collect(),
+        credentials: person.signing_key.iter().cloned().map(Credential::SigningKey).collect(),
         token: Some(token),
         groups: BTreeSet::new(),
         home: None,
@@ -94,7 +94,7 @@ fn add_person(step: &mut ApplyContext, seal: &SealRecord, person: &PlannedPerson
 }
 
 fn put_principal(step: &mut ApplyContext, id: PrincipalId, person: &PlannedPerson) {
-    let signing_key = person.signing_key.map(|key| CredentialRecord {
+    let signing_key = person.signing_key.clone().map(|key| CredentialRecord {
         credential: Credential::SigningKey(key),
         since: step.index,
         inherited: None,

@@ -3,6 +3,7 @@
 use super::hash::{PlanHash, fingerprint};
 use crate::access::roles::Role;
 use crate::approvals::policy::{ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions};
+use crate::approvals::signing::{SigningKey, SigningRule};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::limits::DAY_MS;
 use crate::machine::model::BackupSchedule;
@@ -48,9 +49,9 @@ pub struct PlannedPerson {
     /// The roles on the whole cluster. A person without any gets neither a principal nor a token.
     #[n(3)]
     pub roles: BTreeSet<Role>,
-    /// The Ed25519 public key with which the person signs approvals.
-    #[cbor(n(4), with = "minicbor::bytes")]
-    pub signing_key: Option<[u8; 32]>,
+    /// The public key with which the person signs approvals.
+    #[n(4)]
+    pub signing_key: Option<SigningKey>,
     /// The lifetime of the token, counted from the first unseal.
     #[n(5)]
     pub token_ttl_ms: u64,
@@ -65,9 +66,9 @@ pub struct PlannedPolicy {
     /// The role whose holders approve.
     #[n(1)]
     pub approver_role: Role,
-    /// Whether only signed approvals count.
+    /// How approvals must be signed.
     #[n(2)]
-    pub signed: bool,
+    pub signing: SigningRule,
 }
 
 /// A plan that waits for the first unseal.
@@ -97,7 +98,7 @@ impl SetupPlan {
     /// when it is set.
     pub fn hash(&self) -> PlanHash {
         let Self { cluster_name, threshold, people, policy, backups, auto_unseal } = self;
-        let PlannedPolicy { quorum, approver_role, signed } = *policy;
+        let PlannedPolicy { quorum, approver_role, signing } = *policy;
         let BackupSchedule { every_ms, keep, folder } = backups;
         let device = auto_unseal.as_ref().map(UnsealDevice::id);
 
@@ -107,7 +108,7 @@ impl SetupPlan {
             person.add_to(&mut form);
         }
 
-        form.number(quorum.into()).number(approver_role as u64).number(signed.into());
+        form.number(quorum.into()).number(approver_role as u64).number(signing as u64);
         form.number(*every_ms).number((*keep).into()).text(folder);
         form.optional(device.as_ref().map(|id| &id.bytes()[..]));
         PlanHash(form.finish())
@@ -148,13 +149,18 @@ impl PlannedPerson {
         let roles: Vec<u8> = roles.iter().map(|role| *role as u8).collect();
 
         form.text(name).text(recipient).number((*is_custodian).into()).bytes(&roles);
-        form.optional(signing_key.as_ref().map(|key| &key[..])).number(*token_ttl_ms);
+        let signing_key = signing_key.as_ref().map(SigningKey::to_bytes);
+        form.optional(signing_key.as_deref()).number(*token_ttl_ms);
     }
 }
 
 impl Default for PlannedPolicy {
     fn default() -> Self {
-        Self { quorum: ApprovalQuorum::TWO.get(), approver_role: Role::Manager, signed: false }
+        Self {
+            quorum: ApprovalQuorum::TWO.get(),
+            approver_role: Role::Manager,
+            signing: SigningRule::Optional,
+        }
     }
 }
 
@@ -164,7 +170,7 @@ impl PlannedPolicy {
         Some(ApprovalPolicy {
             quorum: ApprovalQuorum::new(self.quorum)?,
             role: self.approver_role,
-            signed: self.signed,
+            signing: self.signing,
             ..ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualControl))
         })
     }

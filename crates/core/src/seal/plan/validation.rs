@@ -217,15 +217,23 @@ impl SetupPlan {
         // A requester must sign too.
         let signs = person.holds(self.policy.approver_role)
             || REQUESTERS.iter().any(|role| person.holds(*role));
-        if person.signing_key.is_none() {
-            if self.policy.signed && signs {
+        let Some(key) = &person.signing_key else {
+            if self.policy.signing.is_required() && signs {
                 let text =
                     format!("requests and approvals must be signed, but {name} has no signing key");
-                found.add(field, &text, "add this person's Ed25519 public key");
+                found.add(field, &text, "add the line from this person's .pub file");
             }
-        } else if let Some(other) =
-            earlier.iter().find(|other| other.signing_key == person.signing_key)
-        {
+            return;
+        };
+
+        let has_key = |other: &&PlannedPerson| {
+            other.signing_key.iter().any(|theirs| theirs.is_same_pair(key))
+        };
+        if signs && !self.policy.signing.accepts(Some(key)) {
+            let text =
+                format!("approvals need security keys, but {name} has an ordinary signing key");
+            found.add(field, &text, "have this person create one: ssh-keygen -t ed25519-sk");
+        } else if let Some(other) = earlier.iter().find(has_key) {
             found.add(field, &shared("signing key", other), OWN_KEY);
         } else if person.roles.is_empty() {
             let text = format!("{name} has a signing key, but no role in which to use it");

@@ -69,6 +69,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "list the roles and credentials that await acceptance: `ListUnacceptedApprovers`"
         }
         Refusal::Unsigned => "sign the approval with one of your signing keys: `signature`",
+        Refusal::SecurityKeyRequired => {
+            "sign with a security key that you registered before the request was made"
+        }
         Refusal::SignatureInvalid => {
             "sign the current request with a signing key that you registered before the request was made"
         }
@@ -76,7 +79,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "to create a new approval request, run the original command again"
         }
         Refusal::TooFewApprovers { .. } => {
-            "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each: `AddCredential`; for an instance or a key, accept approvers who are newer than its policy: `AcceptApprovers`"
+            "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each, or a security key if required: `AddCredential`; for an instance or a key, accept approvers who are newer than its policy: `AcceptApprovers`"
         }
         Refusal::Issuer(problem) => after_issuer(problem),
         Refusal::IssuerName => "choose another name for the issuer, without a colon",
@@ -372,7 +375,7 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
         }
         P::NoPolicy => "name the instance that has the policy, or recover an Administrator instead",
         P::AppointeeCannotSign => {
-            "have each appointee prepare their credentials with a signing key"
+            "have each appointee prepare their credentials with a signing key, or a security key if the policy requires one"
         }
         P::InvalidNames => "see the rules for names: conclave manual reference/names",
         P::InvalidPlan => "check the cluster file: conclave setup check FILE",

@@ -12,6 +12,7 @@ use tonic::Request;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::transport::{Certificate, Identity, ServerTlsConfig};
+use v1::access_server::{Access, AccessServer};
 use v1::keys_server::{Keys, KeysServer};
 
 /// A scripted node's reaction to one call.
@@ -36,6 +37,11 @@ pub struct Script {
 impl Script {
     pub fn seen(&self) -> Vec<Seen> {
         self.seen.lock().unwrap().clone()
+    }
+
+    /// Reports the feature level of release 0.2.0.
+    async fn get_caller(&self, _: Request<v1::GetCallerRequest>) -> RpcResult<v1::CallerAnswer> {
+        Ok(with_index(v1::CallerAnswer { feature_level: 14, ..Default::default() }, 1))
     }
 
     async fn get_key(&self, request: Request<v1::GetKeyRequest>) -> RpcResult<v1::KeyAnswer> {
@@ -63,7 +69,8 @@ impl Node {
             .identity(Identity::from_pem(&pki.node_cert, &pki.node_key))
             .client_ca_root(Certificate::from_pem(&pki.ca_cert))
             .client_auth_optional(true);
-        let services = Routes::new(KeysServer::new(ScriptedService(script.clone())));
+        let services = Routes::new(KeysServer::new(ScriptedService(script.clone())))
+            .add_service(AccessServer::new(ScriptedService(script.clone())));
         let server = FakeServer::start(FREE_PORT, tls, services);
         Node { addr: server.addr(), script, _server: server }
     }
@@ -119,4 +126,5 @@ pub fn closed_addr() -> SocketAddr {
 /// Implements the gRPC services by delegating to a [`Script`].
 struct ScriptedService(Script);
 
+conclave_proto::access_calls! { served_in_part Access for ScriptedService(Script) }
 conclave_proto::keys_calls! { served_in_part Keys for ScriptedService(Script) }

@@ -3,4 +3,5 @@
 mod common;
 
 mod debug_output;
+mod earlier_nodes;
 mod settings;

@@ -3,6 +3,7 @@
 use crate::core::approvals::{company, company_at_level, home_scope, public, signing_key, waits};
 use crate::core::onboarding::{acting, both_sign, newcomer, signing_company, token_of};
 use crate::core::script::*;
+use crate::core::security_keys::{self, key_of};
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::ApprovalPreset;
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
@@ -11,6 +12,7 @@ use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
 use conclave_core::seal::appointment::{Appointee, Appointment};
 use conclave_testkit::signing;
+use conclave_testkit::ssh_signer::SshSigner;
 
 /// Appoints alice and bob for the cluster's policy.
 fn replacing(names: &[&str]) -> Appointment {
@@ -144,6 +146,25 @@ fn a_manager_who_cannot_log_in_does_not_take_the_veto_from_the_others() {
 
     let stop = Command::StopRecovery(StopRecovery { recovery: appointment.id() });
     assert_eq!(script.by("mary").send(stop).map(drop), Ok(()));
+}
+
+#[test]
+fn appointees_need_security_keys_and_another_form_of_such_a_key_is_revoked() {
+    let mut script = security_keys::guarded(home_scope(), ApprovalPreset::DualDelete);
+    let mut appointment = Appointment { instance: Some("default".into()), ..replacing(&[]) };
+    assert_eq!(start(&mut script, &appointment), Err(CeremonyProblem::AppointeeCannotSign.into()));
+
+    for (appointee, number) in appointment.appointees.iter_mut().zip([21, 22]) {
+        appointee.signing_key = Some(key_of(SshSigner::security_key(number)));
+    }
+    start(&mut script, &appointment).unwrap();
+    script.admin().send(security_keys::register("wendy", SshSigner::ordinary(21))).unwrap();
+    finish(&mut script, &appointment);
+
+    let state = script.machine.state();
+    let alice = state.principal_named("alice").unwrap();
+    assert_eq!(state.owner_of(&key_of(SshSigner::security_key(21)).id()), Some(alice));
+    assert_eq!(state.owner_of(&key_of(SshSigner::ordinary(21)).id()), None);
 }
 
 #[test]

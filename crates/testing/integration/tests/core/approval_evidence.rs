@@ -13,6 +13,7 @@ use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
 use conclave_core::approvals::policy_fact;
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::approvals::statement::ApprovalStatement;
 use conclave_core::audit::AuditRecord;
 use conclave_core::feature_levels::COMPLETE_RECORDS;
@@ -173,7 +174,7 @@ fn a_recorded_policy_can_be_read_back() {
             quorum: ApprovalQuorum::new(5).unwrap(),
             role: Role::Writer,
             life_ms: DAY + 1,
-            signed: true,
+            signing: SigningRule::AnyKey,
             set_at: None,
         };
         assert_eq!(policy_fact::parse(&policy_fact::format(Some(&policy))), Some(Some(policy)));

@@ -8,7 +8,7 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
-use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::signing::{ApproverSignature, SigningKey, SigningRule};
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::feature_levels;
 use conclave_core::ids::ApprovalId;
@@ -71,7 +71,7 @@ pub fn waits(answer: CommandResult) -> ApprovalId {
     }
 }
 
-fn record(script: &ScriptedCluster, id: ApprovalId) -> ApprovalRecord {
+pub fn record(script: &ScriptedCluster, id: ApprovalId) -> ApprovalRecord {
     script.machine.state().approval(id).unwrap()
 }
 
@@ -384,8 +384,8 @@ fn changing_the_approvers_needs_approval() {
         bind(grant(Role::Writer, "puppet"), None),
         bind(grant(Role::Administrator, "puppet"), None),
         bind(grant_in(home_scope(), Role::Manager, "puppet"), None),
-        add_credential("admin", Credential::SigningKey([7; 32])),
-        add_credential("puppet", Credential::SigningKey([8; 32])),
+        add_credential("admin", Credential::SigningKey(SigningKey::ed25519([7; 32]))),
+        add_credential("puppet", Credential::SigningKey(SigningKey::ed25519([8; 32]))),
         ask_for(Scope::Cluster, ApprovalPreset::DualDestructive),
         create_token("max", "stolen", DAY),
         ask_for(home_scope(), ApprovalPreset::DualDelete),
@@ -407,15 +407,14 @@ pub fn signing_key(name: &str) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&seed).unwrap()
 }
 
-pub fn public(key: &Ed25519KeyPair) -> [u8; 32] {
-    key.public_key().as_ref().try_into().unwrap()
+pub fn public(key: &Ed25519KeyPair) -> SigningKey {
+    SigningKey::from_bytes(key.public_key().as_ref()).unwrap()
 }
 
 pub fn sign(script: &ScriptedCluster, name: &str, id: ApprovalId) -> ApproverSignature {
     let key = signing_key(name);
     let message = record(script, id).statement(script.seal().keyspace).message();
-    let signature = key.sign(&message).as_ref().try_into().unwrap();
-    ApproverSignature { key: public(&key), signature }
+    ApproverSignature::from_parts(key.public_key().as_ref(), key.sign(&message).as_ref()).unwrap()
 }
 
 pub fn signed(approval: ApprovalId, signature: ApproverSignature) -> Command {
@@ -427,7 +426,7 @@ pub fn signed(approval: ApprovalId, signature: ApproverSignature) -> Command {
 fn signatures_count_where_they_are_asked_for() {
     let mut script = company();
     let policy = ApprovalPolicy {
-        signed: true,
+        signing: SigningRule::AnyKey,
         ..ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete))
     };
     let nobody = script.admin().send(set_policy(home_scope(), Some(policy.clone())));
@@ -443,8 +442,9 @@ fn signatures_count_where_they_are_asked_for() {
 
     assert_eq!(script.by("mary").send(approve(id)), Err(Refusal::Unsigned));
     let good = sign(&script, "mary", id);
-    let mut damaged = good;
-    damaged.signature[7] ^= 1;
+    let mut damaged = good.bytes().to_vec();
+    damaged[7] ^= 1;
+    let damaged = ApproverSignature::from_parts(&good.key().to_bytes(), &damaged).unwrap();
     let bad = [damaged, sign(&script, "mary", other), sign(&script, "max", id)];
     for bad in bad {
         assert_eq!(script.by("mary").send(signed(id, bad)), Err(Refusal::SignatureInvalid));

@@ -11,6 +11,7 @@ use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
 use conclave_core::approvals::roster::{ApproverRoster, has_unsatisfiable_policy};
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::feature_levels;
 use conclave_core::ids::ApprovalId;
 use conclave_core::keys::lifecycle::KeyState;
@@ -167,7 +168,10 @@ fn a_signing_key_needs_acceptance_even_from_its_owner() {
     let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
     script
         .admin()
-        .send(set_policy(home_scope(), Some(ApprovalPolicy { signed: true, ..dual })))
+        .send(set_policy(
+            home_scope(),
+            Some(ApprovalPolicy { signing: SigningRule::AnyKey, ..dual }),
+        ))
         .unwrap();
     script.admin().send(add_credential("admin", key_of("thief"))).unwrap();
     script.admin().create_key("mine").unwrap();

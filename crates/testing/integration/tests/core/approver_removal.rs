@@ -14,6 +14,7 @@ use conclave_core::access::{self, Resource};
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::lockout::{self, Lockout};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::feature_levels::{APPROVER_REMOVAL, SUPPORTED};
 use conclave_core::ids::ApprovalId;
 use conclave_core::machine::command::*;
@@ -35,7 +36,7 @@ fn with_eve(level: u32) -> ScriptedCluster {
         add_credential("eve", subject("okta", "eve")),
         add_credential("eve", pattern("okta", "jobs:")),
         add_credential("eve", Credential::Certificate(CERTIFICATE.into())),
-        add_credential("eve", Credential::SigningKey([7; 32])),
+        add_credential("eve", Credential::SigningKey(SigningKey::ed25519([7; 32]))),
         create_token("eve", "spare", DAY),
         join("security", "eve"),
         join("staff", "eve"),
@@ -79,7 +80,7 @@ fn removals_of_eve() -> Vec<Command> {
         revoke("spare"),
         revoke_credential(CERTIFICATE),
         revoke_credential("jwt:okta:eve"),
-        revoke_credential(&Credential::SigningKey([7; 32]).id()),
+        revoke_credential(&Credential::SigningKey(SigningKey::ed25519([7; 32])).id()),
         Command::RemoveIssuer(RemoveIssuer { name: "okta".into() }),
     ]
 }

@@ -81,7 +81,7 @@ struct Votes {
 
 impl Votes {
     fn satisfy(&self, policy: &ApprovalPolicy) -> bool {
-        let counted = if policy.signed { &self.signed } else { &self.all };
+        let counted = if policy.signing.is_required() { &self.signed } else { &self.all };
         counted.len() >= usize::from(policy.quorum.get())
     }
 }
@@ -149,7 +149,7 @@ impl Oracle {
             (Command::Approve(vote), Outcome::Done(_)) => {
                 let votes = self.requests.get_mut(&vote.approval).unwrap();
                 votes.all.insert(caller);
-                votes.signed.extend(vote.signature.map(|_| caller));
+                votes.signed.extend(vote.signature.as_ref().map(|_| caller));
                 votes.clone()
             }
             (Command::ContinueKeyChanges(batch), Outcome::Done(_)) => {

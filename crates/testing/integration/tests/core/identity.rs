@@ -5,6 +5,7 @@ use crate::core::script::*;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::roles::Role;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, IssuerProblem, LimitKind, ObjectKind, Refusal};
 
@@ -58,7 +59,11 @@ fn the_first_certificate_can_be_replaced() {
 fn a_credential_stands_for_one_principal() {
     let mut script = company();
     script.add("eve", &[]);
-    for credential in [certificate(PHONE), subject("okta", "x"), Credential::SigningKey([1; 32])] {
+    for credential in [
+        certificate(PHONE),
+        subject("okta", "x"),
+        Credential::SigningKey(SigningKey::ed25519([1; 32])),
+    ] {
         script.admin().send(add_credential("bob", credential.clone())).unwrap();
         let taken = Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         assert_eq!(script.admin().send(add_credential("eve", credential.clone())), taken);
@@ -67,10 +72,18 @@ fn a_credential_stands_for_one_principal() {
     let unknown = Err(Refusal::NotFound { what: ObjectKind::Issuer });
     assert_eq!(script.admin().send(add_credential("eve", subject("google", "x"))), unknown);
     for n in 4..=32 {
-        script.admin().send(add_credential("bob", Credential::SigningKey([n; 32]))).unwrap();
+        script
+            .admin()
+            .send(add_credential("bob", Credential::SigningKey(SigningKey::ed25519([n; 32]))))
+            .unwrap();
     }
     let full = Err(Refusal::Limit { what: LimitKind::Credentials, limit: 32 });
-    assert_eq!(script.admin().send(add_credential("bob", Credential::SigningKey([99; 32]))), full);
+    assert_eq!(
+        script
+            .admin()
+            .send(add_credential("bob", Credential::SigningKey(SigningKey::ed25519([99; 32])))),
+        full
+    );
 }
 
 #[test]

@@ -9,6 +9,7 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::ids::ApprovalId;
 use conclave_core::keys::lifecycle::DeletionPreset;
 use conclave_core::machine::command::*;
@@ -156,7 +157,7 @@ fn outside(dice: &mut SeededRng, step: usize, requests: &[ApprovalId]) -> Comman
         3 => unbind(grant_in(scope, role, who)),
         4 => join("staff", dice.pick::<&str>(&OUTSIDERS)),
         5..=6 => create_token(who, &fresh, DAY),
-        7 => add_credential(who, Credential::SigningKey([step as u8; 32])),
+        7 => add_credential(who, Credential::SigningKey(SigningKey::ed25519([step as u8; 32]))),
         8 => add_credential(who, Credential::Certificate(fresh)),
         9 => Command::AddIssuer(AddIssuer { issuer: issuer_record() }),
         10 => create_principal(&fresh),

@@ -7,6 +7,7 @@ use crate::core::script::*;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::lockout::{self, Lockout};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::machine::command::*;
 
 const LAST_OPERATOR: [Lockout; 1] = [Lockout::LastHolder(Role::Operator)];
@@ -48,7 +49,10 @@ fn each_way_to_lose_the_last_holder_of_a_role_is_predicted() {
     let with_certificate =
         [add_credential("olga", Credential::Certificate(name.into())), revoke("olga")];
     check(&with_certificate, &revoke_credential(name));
-    check(&[add_credential("olga", Credential::SigningKey([7; 32]))], &revoke("olga"));
+    check(
+        &[add_credential("olga", Credential::SigningKey(SigningKey::ed25519([7; 32])))],
+        &revoke("olga"),
+    );
 
     let through_issuer = [
         Command::AddIssuer(AddIssuer { issuer: issuer_record() }),

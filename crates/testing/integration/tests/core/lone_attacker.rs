@@ -7,6 +7,7 @@ use crate::core::script::*;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::feature_levels;
 use conclave_core::keys::lifecycle::{DeletionPreset, KeyState};
 use conclave_core::machine::command::*;
@@ -75,7 +76,7 @@ impl AttackScenario {
         let gang = Grant { scope: home_scope(), ..group_grant(Role::Manager, "gang") };
         script.admin().send(bind(gang, None)).unwrap();
         let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDestructive));
-        let policy = ApprovalPolicy { signed: is_signed, ..dual };
+        let policy = ApprovalPolicy { signing: SigningRule::from_flags(is_signed, false), ..dual };
         script.admin().send(set_policy(home_scope(), Some(policy))).unwrap();
         script.admin().create_key("orders").unwrap();
         if !is_old {

@@ -73,6 +73,7 @@ pub mod restore;
 mod rights;
 pub mod script;
 mod seal;
+mod security_keys;
 mod segments;
 mod sessions;
 mod setup_plan;

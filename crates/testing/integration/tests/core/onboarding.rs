@@ -10,6 +10,7 @@ use conclave_core::access::onboarding::{NewHome, NewRole, NewToken, Newcomer};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::feature_levels::ONBOARDING;
 use conclave_core::ids::ApprovalId;
@@ -46,8 +47,10 @@ pub fn signing_company(scope: Scope, preset: ApprovalPreset) -> ScriptedCluster 
         script.admin().send(add_credential(name, key)).unwrap();
     }
 
-    let policy =
-        ApprovalPolicy { signed: true, ..ApprovalPolicy::dual(CoveredActions::Preset(preset)) };
+    let policy = ApprovalPolicy {
+        signing: SigningRule::AnyKey,
+        ..ApprovalPolicy::dual(CoveredActions::Preset(preset))
+    };
     script.admin().send(set_policy(scope, Some(policy))).unwrap();
     script.admin().create_key("orders").unwrap();
     script

@@ -1,10 +1,12 @@
 //! Initialization with a setup plan, which the first unseal applies.
 
 use crate::core::script::*;
+use crate::core::security_keys::key_of;
 use crate::core::test_log::TestLog;
 use conclave_core::access::onboarding::NewToken;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
+use conclave_core::approvals::signing::{SigningKey, SigningRule};
 use conclave_core::feature_levels::SETUP_PLANS;
 use conclave_core::limits::{PLANNED_PEOPLE, PLANNED_RECIPIENT_BYTES, RETAINED_BACKUPS};
 use conclave_core::machine::command::{Command, FirstCustodians, InitializeSeal};
@@ -14,6 +16,7 @@ use conclave_core::machine::outcome::{CeremonyProblem, Effect, Refusal};
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::plan::*;
 use conclave_report::history::{ExceptionKind, Fold, Outcome, Row, Selection, Time};
+use conclave_testkit::ssh_signer::SshSigner;
 
 const TOKEN_MS: u64 = 90 * DAY;
 const ANN: u8 = 0;
@@ -26,7 +29,7 @@ fn plan() -> SetupPlan {
         recipient: format!("age1{name}"),
         is_custodian: true,
         roles: roles.iter().copied().collect(),
-        signing_key: (!roles.is_empty()).then_some([name.as_bytes()[0]; 32]),
+        signing_key: (!roles.is_empty()).then(|| SigningKey::ed25519([name.as_bytes()[0]; 32])),
         token_ttl_ms: TOKEN_MS,
     };
 
@@ -40,7 +43,7 @@ fn plan() -> SetupPlan {
             person("dan", &[]),
             person("eve", &[Role::Auditor]),
         ],
-        policy: PlannedPolicy { signed: true, ..PlannedPolicy::default() },
+        policy: PlannedPolicy { signing: SigningRule::AnyKey, ..PlannedPolicy::default() },
         backups: BackupSchedule { every_ms: HOUR, keep: 3, folder: "/backups".into() },
         auto_unseal: Some(UnsealDevice::Tpm { pcrs: [7].into() }),
     }
@@ -209,9 +212,18 @@ fn each_mistake_in_a_plan_is_reported_once_at_its_field() {
         (Recipient(3), |plan| plan.people[3].recipient = "age1ann".into()),
         (Recipient(3), |plan| plan.people[3].recipient = "age1ANN".into()),
         (Roles(3), |plan| plan.people[3].is_custodian = false),
-        (SigningKey(1), |plan| plan.people[1].signing_key = plan.people[0].signing_key),
+        (SigningKey(1), |plan| plan.people[1].signing_key = plan.people[0].signing_key.clone()),
+        (SigningKey(1), |plan| {
+            plan.people[0].signing_key = Some(key_of(SshSigner::ordinary(1)));
+            plan.people[1].signing_key = Some(key_of(SshSigner::security_key(1)));
+        }),
+        (SigningKey(2), |plan| {
+            plan.policy.signing = SigningRule::SecurityKey;
+            plan.people[0].signing_key = Some(key_of(SshSigner::security_key(1)));
+            plan.people[1].signing_key = Some(key_of(SshSigner::security_key(2)));
+        }),
         (SigningKey(1), |plan| plan.people[1].signing_key = None),
-        (SigningKey(3), |plan| plan.people[3].signing_key = Some([1; 32])),
+        (SigningKey(3), |plan| plan.people[3].signing_key = Some(key_of(SshSigner::ordinary(1)))),
         (SigningKey(3), |plan| plan.people[3].roles = [Role::Operator].into()),
         (TokenLifetime(0), |plan| plan.people[0].token_ttl_ms = 366 * DAY),
         (TokenLifetime(0), |plan| plan.people[0].token_ttl_ms += 1),

@@ -3,10 +3,12 @@
 //! The requester repeats each waiting call before and after its approval, as scripts do. A change fails if it opens a
 //! second request, or if one approval does not execute it.
 
+use conclave_core::approvals::signing::SigningRule;
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::{codec, v1};
 use conclave_report::history::PolicyState;
 use conclave_testkit::signing;
+use conclave_testkit::ssh_signer::SshSigner;
 use data_encoding::HEXLOWER;
 use prost::Message;
 use tonic::Status;
@@ -17,7 +19,7 @@ use super::logbook::preset;
 use super::site::{ADMINISTRATORS, MANAGERS, Site, answer};
 use crate::workload::api_client::SimApiClient;
 
-/// The people who have a signing key. Its number is their position, counted from 1.
+/// The people who have a key file and a security key. The number of the former is their position, counted from 1.
 const SIGNERS: [&str; 4] = [ADMINISTRATORS[0], ADMINISTRATORS[1], MANAGERS[0], MANAGERS[1]];
 
 /// How long the cluster's policy stays removed.
@@ -62,33 +64,35 @@ impl Site {
     /// Gives the staff their signing keys. An instance's policy would have to accept later ones.
     pub(super) async fn add_signing_keys(&mut self, admin: &SimApiClient) -> Result<(), String> {
         for name in SIGNERS {
-            let key = signing::public(key_number(name)).to_vec();
-            let request = v1::AddCredentialRequest {
-                request_id: self.request_id(),
-                principal: name.to_owned(),
-                credential: Some(v1::add_credential_request::Credential::SigningKey(key)),
-            };
-            answer(admin.add_credential(1, request).await)?;
+            for key in [signing::public(key_number(name)).to_vec(), security_key(name).public()] {
+                let request = v1::AddCredentialRequest {
+                    request_id: self.request_id(),
+                    principal: name.to_owned(),
+                    credential: Some(v1::add_credential_request::Credential::SigningKey(key)),
+                };
+                answer(admin.add_credential(1, request).await)?;
+            }
         }
         Ok(())
     }
 
-    pub(super) async fn set_dual_control(&mut self) -> Result<(), String> {
+    pub(super) async fn set_dual_control(&mut self, signing: SigningRule) -> Result<(), String> {
         let request = v1::SetApprovalPolicyRequest {
             request_id: self.request_id(),
             scope: "cluster".to_owned(),
             preset: "dual-control".to_owned(),
-            signed: true,
+            signed: signing.is_required(),
+            security_keys: signing.needs_security_key(),
             ..Default::default()
         };
         answer(self.client(ADMINISTRATORS[0]).set_approval_policy(1, request).await)?;
 
-        let policy = preset("dual-control", true);
+        let policy = preset("dual-control", signing);
         self.logbook.note_policy(self.day, "cluster", policy, Some(ADMINISTRATORS[0]));
         Ok(())
     }
 
-    /// Has the cluster's policy removed, and sets it again a minute later.
+    /// Has the cluster's policy removed, and sets it again a minute later, with security keys.
     pub(super) async fn interrupt_dual_control(&mut self) -> Result<(), String> {
         let admin = self.person(ADMINISTRATORS[1]);
         let mut request = v1::RemoveApprovalPolicyRequest {
@@ -104,7 +108,7 @@ impl Site {
         self.logbook.note_policy(self.day, "cluster", PolicyState::None, Some(admin.name));
 
         self.skip(POLICY_GAP_MS).await?;
-        self.set_dual_control().await
+        self.set_dual_control(SigningRule::SecurityKey).await
     }
 
     /// Returns a client of `person` that gives today's ticket as its reason.
@@ -255,6 +259,14 @@ impl Site {
             answer(voter.client.get_approval(self.node(), request).await)?.approval.unwrap();
 
         let signature = shown.signed.then(|| {
+            if shown.security_keys {
+                let signer = security_key(voter.name);
+                return v1::Signature {
+                    key: signer.public(),
+                    signature: signer.sign(&shown.digest),
+                };
+            }
+
             let digest = HEXLOWER.decode(shown.digest.as_bytes()).unwrap();
             let message = [b"conclave approval v1\n", &digest[..]].concat();
             let number = key_number(voter.name);
@@ -272,6 +284,10 @@ impl Site {
 
 fn key_number(name: &str) -> u8 {
     1 + SIGNERS.iter().position(|signer| *signer == name).unwrap() as u8
+}
+
+fn security_key(name: &str) -> SshSigner {
+    SshSigner::security_key(key_number(name) + SIGNERS.len() as u8)
 }
 
 fn interpret(response: Result<Bytes, Status>) -> Result<Response<Bytes>, Status> {

@@ -1,5 +1,6 @@
 //! The site's own record of its ceremonies and policies. It is written from the site's requests, never from the audit log.
 
+use conclave_core::approvals::signing::SigningRule;
 use conclave_report::history::{CeremonyKind, PolicyState};
 
 /// Each rekey replaces one custodian, and gives the others a share with another number.
@@ -72,12 +73,13 @@ impl Logbook {
 }
 
 /// Returns a preset with the defaults that the manual states.
-pub(super) fn preset(name: &str, signed: bool) -> PolicyState {
+pub(super) fn preset(name: &str, signing: SigningRule) -> PolicyState {
     PolicyState::InForce {
         covers: name.to_owned(),
         quorum: 2,
         role: "Manager".to_owned(),
-        signed,
+        signed: signing.is_required(),
+        security_keys: signing.needs_security_key(),
         request_life_s: 7 * 24 * 3_600,
     }
 }

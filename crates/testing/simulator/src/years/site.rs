@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::health::deadlines::{DeadlineKind, NodeDeadline};
 use conclave_core::limits::DAY_MS;
 use conclave_core::machine::entry::EntryTime;
@@ -147,7 +148,7 @@ impl Site {
         site.add_signing_keys(&admin.client).await.unwrap();
         site.add_policies(&admin.client).await.unwrap();
         if policy == ClusterPolicy::SignedDualControl {
-            site.set_dual_control().await.unwrap();
+            site.set_dual_control(SigningRule::AnyKey).await.unwrap();
         }
 
         for node in site.cluster.nodes() {
@@ -394,7 +395,7 @@ impl Site {
             ..Default::default()
         };
         answer(admin.set_approval_policy(1, policy).await)?;
-        for policy in [PolicyState::None, preset("dual-delete", false)] {
+        for policy in [PolicyState::None, preset("dual-delete", SigningRule::Optional)] {
             self.logbook.note_policy(self.day, GUARDED_INSTANCE, policy, Some("admin"));
         }
 

@@ -63,6 +63,7 @@ struct PolicyForm {
     roles: Vec<(Role, bool)>,
     life: String,
     signed: bool,
+    security_keys: bool,
     existing_keys: bool,
 }
 
@@ -143,6 +144,7 @@ impl PolicyForm {
                 actions: ticked_actions(visit),
                 role: visit.form("role").to_owned(),
                 signed: visit.ticked("signed"),
+                security_keys: visit.ticked("security_keys"),
                 ..Default::default()
             },
             Some(present) => present.clone(),
@@ -166,6 +168,7 @@ impl PolicyForm {
             roles: roles.map(|it| (it, it.to_string() == policy.role)).collect(),
             life: typed("life", fields::period_text(policy.life_s)),
             signed: policy.signed,
+            security_keys: policy.security_keys,
             existing_keys: visit.ticked("existing_keys"),
             preset: policy.preset,
         }
@@ -219,6 +222,7 @@ pub(in crate::pages) async fn set(visit: &ConsoleRequest) -> PageResult {
         role: visit.form("role").to_owned(),
         life_s: fields::period_s("Time to approve", visit.form("life"))?,
         signed: visit.ticked("signed"),
+        security_keys: visit.ticked("security_keys"),
         existing_keys,
         ..Default::default()
     };

@@ -8,7 +8,7 @@ use crate::core::script::*;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::approvals::policy::ApprovalQuorum;
-use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::signing::{ApproverSignature, SigningRule};
 use conclave_core::events::model::{DeliveryRecord, NotificationDestination};
 use conclave_core::events::topic::Topic;
 use conclave_core::feature_levels;
@@ -245,7 +245,7 @@ impl RandomLogGenerator {
                 let more = if self.dice.chance(10) { 6 } else { self.dice.below(2) as u8 };
                 policy.quorum = ApprovalQuorum::new(2 + more).unwrap_or(ApprovalQuorum::TWO);
                 policy.life_ms = self.dice.below(6) * HOUR;
-                policy.signed = self.dice.chance(30);
+                policy.signing = SigningRule::from_flags(self.dice.chance(30), false);
                 let scope = match self.dice.below(20) {
                     0 => self.scope(),
                     3 => {
@@ -279,7 +279,7 @@ impl RandomLogGenerator {
                 purpose: KeyUsePurpose::Encrypt { bytes: self.dice.below(2), context: None },
             }),
             _ => {
-                let bad = ApproverSignature { key: [1; 32], signature: [2; 64] };
+                let bad = ApproverSignature::ed25519([1; 32], [2; 64]);
                 let signature = self.dice.chance(50).then_some(bad);
                 Command::Approve(Approve { approval, signature })
             }

@@ -8,6 +8,7 @@ use crate::core::test_state_machine::TestStateMachine;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::{Action, Role};
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::audit::journal::Operation;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::feature_levels;
@@ -289,7 +290,7 @@ impl RandomLogGenerator {
 
 /// Returns a public signing key for which no private key is known.
 fn signing_key(name: &str) -> Credential {
-    Credential::SigningKey(CanonicalHasher::new("test").text(name).finish())
+    Credential::SigningKey(SigningKey::ed25519(CanonicalHasher::new("test").text(name).finish()))
 }
 
 fn certificate(name: &str) -> String {

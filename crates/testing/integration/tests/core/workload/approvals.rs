@@ -8,6 +8,7 @@ use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
 use conclave_core::approvals::roster::ApproverRoster;
+use conclave_core::approvals::signing::SigningRule;
 use conclave_core::keys::lifecycle::KeyAction;
 
 impl Workload {
@@ -75,7 +76,7 @@ impl Workload {
             quorum: ApprovalQuorum::new(*self.rng.pick(&[2, 3, 3, 4])).unwrap(),
             role: *self.rng.pick(&[Role::Manager, Role::Manager, Role::Writer, Role::KeyPurge]),
             life_ms: *self.rng.pick(&[HOUR, ApprovalPolicy::LIFE_MS]),
-            signed: self.rng.chance(30),
+            signing: SigningRule::from_flags(self.rng.chance(30), false),
             set_at: None,
         }
     }
@@ -84,7 +85,8 @@ impl Workload {
         let Some(request) = self.request_in(&ApprovalState::Open) else {
             return self.set_approval_policy();
         };
-        let is_signed = request.needs(&self.state()).iter().any(|need| need.policy.signed);
+        let is_signed =
+            request.needs(&self.state()).iter().any(|need| need.policy.signing.is_required());
         let has_voted = |name: &str| {
             let mut voters = request.approvals.iter().map(|it| it.principal);
             voters.any(|it| it == principal_id(name))
