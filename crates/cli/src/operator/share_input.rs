@@ -10,7 +10,8 @@ use conclave_formats::text::{InputError, InputText};
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
-use crate::io::age_file::{self, AgeIdentity};
+use crate::io::age_armor;
+use crate::io::age_file::AgeIdentity;
 use crate::io::input::{self, Input, InputPrefix};
 use crate::io::output;
 use crate::io::prompt::{self, NoEchoGuard};
@@ -27,7 +28,8 @@ pub struct ShareInputArgs {
     /// one share and hides your input
     #[arg(long = "share-file", value_name = "FILE")]
     pub(super) share_files: Vec<PathBuf>,
-    /// File with your private age key, which decrypts --share-file in memory; can be repeated
+    /// File with your private age key, which decrypts --share-file in memory; can be repeated. The key can have a
+    /// passphrase, or be behind an age plugin
     #[arg(long, value_name = "FILE", requires = "share_files")]
     pub(super) identity: Vec<PathBuf>,
 }
@@ -122,10 +124,10 @@ async fn in_file(path: &Path, identity: Option<&AgeIdentity>) -> Result<Vec<Shar
     };
 
     match (parse_shares(&name, &bytes), identity) {
-        (Err(_), Some(identity)) if age_file::is_encrypted(&bytes) => {
+        (Err(_), Some(identity)) if age_armor::is_encrypted(&bytes) => {
             parse_shares(&name, &identity.decrypt(source, &bytes)?)
         }
-        (Err(_), None) if age_file::is_encrypted(&bytes) => Err(Error::new(
+        (Err(_), None) if age_armor::is_encrypted(&bytes) => Err(Error::new(
             Reason::ShareDamaged,
             format!("{name} is encrypted with age"),
             "add --identity FILE, with the key file that age-keygen wrote for you",

@@ -11,16 +11,8 @@ pub(crate) fn person<'a>(
     file: &'a ClusterFile,
     identity: &Path,
 ) -> Result<&'a PlannedPerson, CliError> {
-    owner(file, &AgeIdentity::read(identity)?)
-}
-
-/// Like [`person`], for an identity that has been read.
-pub(crate) fn owner<'a>(
-    file: &'a ClusterFile,
-    identity: &AgeIdentity,
-) -> Result<&'a PlannedPerson, CliError> {
-    let keys = identity.recipients();
-    let mut owners = file.plan.people.iter().filter(|person| keys.contains(&person.recipient));
+    let identity = AgeIdentity::read(identity)?;
+    let mut owners = owners(file, &identity)?.into_iter();
 
     match (owners.next(), owners.next()) {
         (Some(person), None) => Ok(person),
@@ -29,16 +21,31 @@ pub(crate) fn owner<'a>(
             "each person must create and keep their own key",
         )),
         (None, _) => {
-            let fingerprints: Vec<String> = keys.iter().map(|key| fingerprint(key)).collect();
+            let fingerprints: Vec<String> =
+                identity.recipients().iter().map(|key| fingerprint(key)).collect();
+            let detail = match fingerprints.is_empty() {
+                true => "or your plugin cannot decrypt for that kind of recipient".to_owned(),
+                false => format!("whose fingerprint is {}", fingerprints.join(" or ")),
+            };
             Err(CliError::usage(
-                format!(
-                    "nobody in {} has your age key, whose fingerprint is {}",
-                    file.path.display(),
-                    fingerprints.join(" or ")
-                ),
+                format!("nobody in {} has your age key, {detail}", file.path.display()),
                 "check that --identity names your own key; if it does, do not accept this plan, and send your \
                  public key (age-keygen -y KEY) to the author of the file",
             ))
         }
     }
+}
+
+/// Returns the people whose private keys `identity` holds.
+pub(crate) fn owners<'a>(
+    file: &'a ClusterFile,
+    identity: &AgeIdentity,
+) -> Result<Vec<&'a PlannedPerson>, CliError> {
+    let mut owners = Vec::new();
+    for person in &file.plan.people {
+        if identity.holds(&person.recipient)? {
+            owners.push(person);
+        }
+    }
+    Ok(owners)
 }

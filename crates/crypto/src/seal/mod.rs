@@ -1,5 +1,6 @@
 //! Shares of the root key, and moving wrapping keys between nodes and generations.
 
+pub mod age_identities;
 pub mod backup_encryption;
 pub mod commitment;
 pub(crate) mod gf256;

@@ -17,10 +17,17 @@ use std::str::FromStr;
 pub enum ShareEncryptionError {
     /// The string is not a native age recipient.
     #[error(
-        "unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (plugin, SSH and \
+        "unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (SSH and \
          passphrase recipients are not supported)"
     )]
     Recipient,
+    /// Encrypting to the recipient needs a plugin, as for `age1yubikey1…`.
+    #[error(
+        "this age recipient needs a plugin, and nodes run none; use a key from `age-keygen` that is encrypted to the \
+         hardware token, or the token's `age1tag1…` recipient if its plugin decrypts p256tagv2 (see: conclave manual \
+         ceremonies)"
+    )]
+    Plugin,
     /// The string begins like a native recipient, but is incomplete or has a typo.
     #[error(
         "the age recipient is incomplete or mistyped; copy the whole output of `age-keygen -y KEY`"
@@ -75,6 +82,11 @@ pub(super) fn parse(recipient: &str) -> Result<Box<dyn Recipient>, ShareEncrypti
         // Keys in hardware, for which only decryption needs a plugin.
         Some("age1tag") => boxed::<age::tag::Recipient>(&text),
         Some("age1tagpq") => boxed::<age::tagpq::Recipient>(&text),
+        // A `1` that was typed for an `l` also looks like the end of a plugin's name, but breaks the checksum.
+        Some(kind) if kind.starts_with("age1") => match text.parse::<age::plugin::Recipient>() {
+            Ok(_) => return Err(ShareEncryptionError::Plugin),
+            Err(_) => None,
+        },
         _ => return Err(ShareEncryptionError::Recipient),
     };
     parsed.ok_or(ShareEncryptionError::Damaged)
@@ -121,10 +133,10 @@ mod tests {
         };
         let ssh =
             "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFgbhKpS2Hv0uJ7VWlNbmSvj3AYhhqfYnDd6bkhzrVbL";
-        for recipient in ["age1", "age1pq1qqqq", &damaged] {
+        for recipient in ["age1", "age1pq1qqqq", "age1yubikey1qqqq", &damaged] {
             assert_eq!(check_recipient(recipient), Err(ShareEncryptionError::Damaged));
         }
-        for recipient in ["", "age1yubikey1qqqq", ssh] {
+        for recipient in ["", ssh] {
             assert_eq!(
                 check_recipient(recipient),
                 Err(ShareEncryptionError::Recipient),

@@ -19,6 +19,7 @@ use crate::io::{output, prompt};
 use crate::operator::custodian;
 use crate::operator::share_input::ShareInputArgs;
 use crate::setup::file::ClusterFile;
+use crate::setup::identity::owners;
 use crate::setup::{env_file, summary};
 
 /// The command with which each custodian confirms the plan.
@@ -75,8 +76,11 @@ impl PlanConfirmation<'_> {
         given: &ShareInputArgs,
         client: &Client,
     ) -> Result<Vec<ShareText>, CliError> {
-        let identity = AgeIdentity::read_all(&given.identity)?;
         self.check_expected_hash()?;
+        let identity = match AgeIdentity::read_all(&given.identity)? {
+            Some(keys) => Some(PlannedIdentity { owners: owners(&self.file, &keys)?, keys }),
+            None => None,
+        };
         self.check_listed(identity.as_ref())?;
         env_file::check(&self.file)?;
         let destination = Destination::of(&self.globals)?;
@@ -117,7 +121,7 @@ impl PlanConfirmation<'_> {
     }
 
     /// That a share decrypts proves nothing: somebody who put their own key into the plan can encrypt it again.
-    fn check_listed(&self, identity: Option<&AgeIdentity>) -> Result<(), CliError> {
+    fn check_listed(&self, identity: Option<&PlannedIdentity<'_>>) -> Result<(), CliError> {
         let has_share =
             |identity| self.file.plan.custodians().any(|person| is_owner(person, identity));
         if identity.is_none_or(has_share) {
@@ -152,7 +156,7 @@ impl PlanConfirmation<'_> {
     fn introduce(
         &self,
         share: &ShareText,
-        identity: Option<&AgeIdentity>,
+        identity: Option<&PlannedIdentity<'_>>,
     ) -> Result<String, CliError> {
         let index = share.header().index;
         let holder = self.file.plan.custodians().nth(usize::from(index).saturating_sub(1));
@@ -175,14 +179,14 @@ impl PlanConfirmation<'_> {
     fn open_token(
         &self,
         path: &Path,
-        identity: &AgeIdentity,
+        identity: &PlannedIdentity<'_>,
     ) -> Result<Option<DecryptedToken>, CliError> {
         if !self.file.plan.principals().any(|person| is_owner(person, identity)) {
             output::warn("--token-out has no effect, because the plan gives you no role");
             return Ok(None);
         }
 
-        let text = identity.decrypt_file(&self.file.path.with_file_name(TOKEN_FILE))?;
+        let text = identity.keys.decrypt_file(&self.file.path.with_file_name(TOKEN_FILE))?;
         if !is_stream(path) && read_bytes(path).is_ok_and(|saved| saved == text) {
             return Ok(None);
         }
@@ -217,6 +221,12 @@ impl PlanConfirmation<'_> {
     }
 }
 
+/// The keys of `--identity`, and whose they are according to the plan.
+struct PlannedIdentity<'a> {
+    keys: AgeIdentity,
+    owners: Vec<&'a PlannedPerson>,
+}
+
 /// A token, and the open file of `--token-out`.
 struct DecryptedToken {
     text: Zeroizing<Vec<u8>>,
@@ -232,8 +242,8 @@ impl DecryptedToken {
     }
 }
 
-fn is_owner(person: &PlannedPerson, identity: &AgeIdentity) -> bool {
-    identity.recipients().contains(&person.recipient)
+fn is_owner(person: &PlannedPerson, identity: &PlannedIdentity<'_>) -> bool {
+    identity.owners.iter().any(|owner| owner.recipient == person.recipient)
 }
 
 fn parse_hash(text: &str) -> Result<PlanHash, String> {

@@ -108,7 +108,11 @@ impl Signer {
 
     /// Whether the identity of this run decrypts a new `ca.key.age`. Otherwise, it may be that nobody can.
     pub(super) fn can_decrypt(&self, encrypted: &[u8]) -> bool {
-        let identity = self.identity.as_deref().and_then(|path| AgeIdentity::read(path).ok());
+        let warn = |failure: &CliError| crate::io::output::warn(&failure.error().message);
+        let identity = self
+            .identity
+            .as_deref()
+            .and_then(|path| AgeIdentity::read(path).inspect_err(warn).ok());
         identity.is_some_and(|identity| identity.decrypt(&self.dir, encrypted).is_ok())
     }
 

@@ -3,7 +3,7 @@
 use super::bucket_error;
 use super::inventory::{Inventory, VersionId};
 use conclave_client::{Error, Reason};
-use conclave_crypto::seal::backup_encryption::AgeIdentities;
+use conclave_crypto::seal::age_identities::{AgeError, AgeIdentities};
 use conclave_node::offsite::bucket::Bucket;
 use conclave_node::offsite::error::BucketError;
 use conclave_node::offsite::refusal::RefusalKind;
@@ -65,6 +65,14 @@ impl<'a> ObjectReader<'a> {
         let decrypted = self.identities.decrypt(&encrypted);
         decrypted.inspect(|_| self.has_decrypted.set(true)).map_err(|why| {
             let message = format!("{} {why}", self.bucket.url(name));
+            if matches!(why, AgeError::Plugin { .. }) {
+                return ReadError::Fatal(Error::new(
+                    Reason::LocalFile,
+                    message,
+                    conclave_cli::age_advice(&why),
+                ));
+            }
+
             let next = "check --identity, or use another copy of the bucket";
             ReadError::Object(Error::new(Reason::LocalFile, message, next))
         })
