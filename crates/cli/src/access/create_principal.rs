@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 
-use super::{binding_scope, ed25519_key_file, prepared_token, public_credentials};
+use super::{binding_scope, prepared_token, public_credentials, signing_key_file};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::expiry::{Lifetime, parse_lifetime};
@@ -42,8 +42,8 @@ pub struct CreateArgs {
     /// Let JWTs authenticate as the principal. Give the issuer's name and the JWTs' `sub` claim, such as corp:mary
     #[arg(long, value_name = "ISSUER:SUB", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     jwt_sub: Option<String>,
-    /// File with the Ed25519 public key that verifies the principal's signed approvals, as OpenSSH (.pub), PEM, DER or
-    /// JWK
+    /// File with the public key that verifies the principal's signed approvals: Ed25519 or P-256, also on a security
+    /// key, as OpenSSH (.pub), PEM, DER or JWK
     #[arg(long, value_name = "FILE")]
     signing_key: Option<PathBuf>,
     /// Create a token, and write it to this file (mode 0600). A repeated command keeps the token in that file
@@ -120,8 +120,8 @@ impl CreateArgs {
         }
 
         let signing_key = match &self.signing_key {
-            Some(path) => Some(ed25519_key_file::public_key(path)?),
-            None => prepared.as_ref().and_then(|newcomer| newcomer.signing_key),
+            Some(path) => Some(signing_key_file::public_key(path)?),
+            None => prepared.as_ref().and_then(|newcomer| newcomer.signing_key.clone()),
         };
 
         Ok(v1::OnboardPrincipalRequest {
@@ -130,7 +130,7 @@ impl CreateArgs {
             email: self.email.clone(),
             cert_san: self.cert_san.clone(),
             jwt_subject: self.jwt_sub.clone().unwrap_or_default(),
-            signing_key: signing_key.map(Vec::from).unwrap_or_default(),
+            signing_key: signing_key.map(|key| key.to_bytes()).unwrap_or_default(),
             token_sha256: prepared.map(|newcomer| newcomer.token_hash.to_vec()).unwrap_or_default(),
             token_ttl_s: self.ttl.map_or(0, |ttl| ttl.as_secs()),
             groups: self.groups.clone(),

@@ -1,7 +1,7 @@
 //! `conclave principal …`.
 
 use super::{
-    bindings, create_principal, ed25519_key_file, held_roles, home_ring, public_credentials,
+    bindings, create_principal, held_roles, home_ring, public_credentials, signing_key_file,
 };
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -140,8 +140,8 @@ pub struct AddCredentialArgs {
     /// claim may be a pattern that ends in `:*` or `/*`
     #[arg(long, value_name = "ISSUER:SUB")]
     jwt_sub: Option<String>,
-    /// File with the Ed25519 public key that verifies the principal's signed approvals, as OpenSSH (.pub), PEM, DER or
-    /// JWK
+    /// File with the public key that verifies the principal's signed approvals: Ed25519 or P-256, also on a security
+    /// key, as OpenSSH (.pub), PEM, DER or JWK
     #[arg(long, value_name = "FILE")]
     signing_key: Option<PathBuf>,
 }
@@ -208,7 +208,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
         }
         PrincipalSubcommand::Credential(CredentialSubcommand::Add(args)) => {
             let request = credential_request(request_id, args)?;
-            connect()?.add_credential(request).await?
+            connect()?.add_credential(request).await.map_err(signing_key_file::advise_upgrade)?
         }
         PrincipalSubcommand::Credential(CredentialSubcommand::List(args)) => {
             let found = connect()?.get_principal(&args.name).await?;
@@ -253,7 +253,7 @@ fn credential_request(
         }
         (_, Some(subject), _) => Some(Credential::JwtSubject(subject)),
         (.., Some(path)) => {
-            Some(Credential::SigningKey(ed25519_key_file::public_key(&path)?.to_vec()))
+            Some(Credential::SigningKey(signing_key_file::public_key(&path)?.to_bytes()))
         }
         _ => None,
     };

@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_core::seal::appointment::Appointee;
 use conclave_formats::names;
 use data_encoding::HEXLOWER_PERMISSIVE as HEX;
 use serde_json::{Value, json};
 
-use super::{ed25519_key_file, prepared_token};
+use super::{prepared_token, signing_key_file};
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
@@ -25,7 +26,8 @@ pub struct PrepareArgs {
     /// File to write your token to (mode 0600). Keep it secret
     #[arg(long, value_name = "FILE")]
     token_out: PathBuf,
-    /// File with the Ed25519 public key that verifies your signed approvals, as OpenSSH (.pub), PEM, DER or JWK
+    /// File with the public key that verifies your signed approvals: Ed25519 or P-256, also on a security
+    /// key, as OpenSSH (.pub), PEM, DER or JWK
     #[arg(long, value_name = "FILE")]
     signing_key: Option<PathBuf>,
     /// File to write your public credentials to. It contains no secret
@@ -37,7 +39,7 @@ pub(super) fn prepare(args: &PrepareArgs) -> CliResult {
     let name = args.name.clone();
     names::principal_name(&name)
         .map_err(|error| CliError::usage(error.to_string(), "choose another name"))?;
-    let signing_key = args.signing_key.as_deref().map(ed25519_key_file::public_key).transpose()?;
+    let signing_key = args.signing_key.as_deref().map(signing_key_file::public_key).transpose()?;
     let out = OutputFile::create(&args.out, OverwritePolicy::Replace)?;
 
     let token_hash = prepared_token::save_or_reuse(&args.token_out)?.hash;
@@ -79,7 +81,7 @@ pub(crate) fn to_json(newcomer: &Appointee) -> Value {
 
 /// The signing key as descriptions and listings show it.
 pub(crate) fn signing_key_id(newcomer: &Appointee) -> Option<String> {
-    newcomer.signing_key.map(|key| format!("ed25519:{}", HEX.encode(&key)))
+    newcomer.signing_key.as_ref().map(SigningKey::id)
 }
 
 fn from_json(json: &Value) -> Option<Appointee> {
@@ -87,7 +89,7 @@ fn from_json(json: &Value) -> Option<Appointee> {
     let name = json["name"].as_str().filter(|name| names::principal_name(name).is_ok())?;
     let signing_key = match json.get("signing_key")? {
         Value::Null => None,
-        key => Some(bytes(key.as_str()?.strip_prefix("ed25519:")?)?),
+        key => Some(SigningKey::from_id(key.as_str()?)?),
     };
 
     let token_hash = bytes(json["token_sha256"].as_str()?)?;

@@ -45,7 +45,9 @@ fn next_step(approval: &v1::Approval, must_repeat: bool) -> String {
     match approval.state.as_str() {
         "open" => {
             let who = who_approves(approval);
-            format!("{who}: conclave approval approve {}{option}; {afterwards}", approval.id)
+            let key =
+                if approval.security_keys { "each must sign with a security key; " } else { "" };
+            format!("{who}: conclave approval approve {}{option}; {key}{afterwards}", approval.id)
         }
         "granted" if approval.bulk.is_some() => {
             format!("the cluster is changing the keys; see: conclave approval show {}", approval.id)

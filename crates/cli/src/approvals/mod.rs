@@ -6,11 +6,12 @@ mod exported;
 mod key_list;
 pub(crate) mod policy;
 pub(crate) mod reason;
+pub(crate) mod sign;
 mod signers;
 mod subject;
 pub(crate) mod trust_file;
 
-use crate::access::ed25519_key_file;
+use crate::access::signing_key_file;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
@@ -20,10 +21,10 @@ use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use crate::io::{pagination, table};
 use crate::options::narrowing::InstanceFilter;
 use crate::{instances, keys};
-use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_conventions::exit;
 use key_list::KeyList;
+use sign::Signer;
 use std::path::{Path, PathBuf};
 
 use crate::io::choice;
@@ -70,8 +71,8 @@ pub enum ApprovalSubcommand {
     Approve {
         /// ID of the approval request
         id: String,
-        /// Sign the approval with this Ed25519 private key (OpenSSH, PEM, DER or JWK); the public key must be one of your
-        /// credentials
+        /// Sign the approval with this key, which must be one of your credentials: the file of a security key, the public key
+        /// of a key in ssh-agent, or an Ed25519 or P-256 private key (OpenSSH, PEM, DER or JWK)
         #[arg(long, value_name = "FILE")]
         sign_key: Option<PathBuf>,
         /// File with the passphrase of --sign-key [default: ask on the terminal]
@@ -240,17 +241,20 @@ async fn approve(
         }
     };
     let request_id = globals.request_id();
-    Ok(client.approve(v1::ApproveRequest { request_id, id, signature }).await?)
+    Ok(client
+        .approve(v1::ApproveRequest { request_id, id, signature })
+        .await
+        .map_err(signing_key_file::advise_upgrade)?)
 }
 
-/// Fetches approval request `id`, asks for confirmation, and signs its statement with the private key in `key`.
+/// Fetches approval request `id`, asks for confirmation, and signs its statement with `key`.
 async fn sign(
     client: &Client,
     id: &str,
     key: KeyFile<'_>,
     question: &ConfirmationPrompt<'_>,
 ) -> Result<v1::Signature, CliError> {
-    let pair = ed25519_key_file::private_key(key).await?;
+    let signer = Signer::read(key).await?;
     let approval = client.get_approval(id).await?.approval.unwrap_or_default();
     let statement = bundle::statement(&approval).ok_or_else(bundle::missing_statement_error)?;
     if id.parse() != Ok(statement.approval.0) {
@@ -267,8 +271,12 @@ async fn sign(
     question
         .ask(&format!("{keys}{}\nYou are about to sign: {command}", detailed_text(&approval)))
         .await?;
-    let signature = pair.sign(&statement.message()).as_ref().to_vec();
-    Ok(v1::Signature { key: pair.public_key().as_ref().to_vec(), signature })
+
+    // A security key does not show what a touch approves.
+    if question.yes && output::stderr_is_terminal() && matches!(signer, Signer::OpenSsh(_)) {
+        output::note(&format!("You are about to sign: {command}"));
+    }
+    signer.sign(&statement).await
 }
 
 /// Returns the output for a command that needs approval. `None` for other errors, or if the lookup fails.
@@ -333,6 +341,7 @@ fn request_json(approval: &v1::Approval) -> Value {
         "missing": approval.missing,
         "role": approval.role,
         "signed": approval.signed,
+        "security_keys": approval.security_keys,
         "state": approval.state,
         "expires_at": time_json(approval.expires_at),
         "recovered_at": time_json(approval.recovered_at),
@@ -376,6 +385,10 @@ fn text(approval: &v1::Approval) -> String {
     table::fields(&[
         ("request", approval.id.clone()),
         ("command", approval.description.clone()),
+        (
+            "sign with",
+            if approval.security_keys { "a security key".to_owned() } else { String::new() },
+        ),
         ("to sign", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
         ("context", approval.context.join(" ")),
         ("requester", approval.requested_by.clone()),
@@ -475,7 +488,7 @@ mod tests {
                 "bulk": null, "context": [], "impact": null, "irreversible": null,
                 "requested_at": "2026-11-21T10:00:00Z",
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
-                "needed": 3, "missing": 1, "role": "Manager", "signed": false, "state": "open",
+                "needed": 3, "missing": 1, "role": "Manager", "signed": false, "security_keys": false, "state": "open",
                 "expires_at": "2026-11-28T10:00:00Z",
                 "recovered_at": null, "executed_index": null, "outcome": null})
         );

@@ -3,12 +3,12 @@
 pub(crate) mod bundle;
 pub(crate) mod render;
 
-use crate::access::ed25519_key_file;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
+use conclave_core::approvals::signing::SigningKey;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -117,7 +117,7 @@ async fn node_keys(client: &Client) -> CliResult {
     let answer = client.list_erasures(v1::ListErasuresRequest { limit: 1, cursor: None }).await?;
     let (mut json, mut text) = (Vec::new(), String::new());
     for v1::NodeKey { node, key } in answer.node_keys {
-        let key = ed25519_key_file::to_openssh(&key.try_into().unwrap_or([0; 32]));
+        let key = SigningKey::ed25519(key.try_into().unwrap_or([0; 32])).to_openssh();
         text.push_str(&format!("{} {key}\n", bundle::trusted_name(node)));
         json.push(json!({"node": node, "key": key}));
     }

@@ -65,9 +65,10 @@ pub fn private_keys(input: &[u8]) -> bool {
     ParsedPrivateKey::parse(input).and_then(|key| key.material(key.algorithm(None)?)).is_ok()
 }
 
-/// The files with an approver's key or with import parameters.
+/// The files with an approver's key, with an age identity or with import parameters.
 pub fn key_files(input: &[u8]) -> bool {
     runtime().block_on(conclave_cli::fuzzing::key_file(&Files::new().write("key", input)))
+        | conclave_cli::fuzzing::age_identity(input)
 }
 
 /// The search for a key in any file: JWK, JSON, YAML, base64, keys with a passphrase, and the formats that are only named.

@@ -86,6 +86,9 @@ pub struct SetArgs {
     /// too, because making the request no longer counts as an approval
     #[arg(long)]
     signed: bool,
+    /// Like --signed, but accept only signatures from security keys (ecdsa-sk or ed25519-sk). Register those keys first
+    #[arg(long)]
+    security_keys: bool,
     /// Also apply an instance's policy to its existing keys; this cannot be undone
     #[arg(long)]
     existing_keys: bool,
@@ -178,7 +181,8 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         approvers: args.approvers.unwrap_or_default(),
         role: args.role.unwrap_or_default(),
         life_s: args.ttl.unwrap_or_default(),
-        signed: args.signed,
+        signed: args.signed || args.security_keys,
+        security_keys: args.security_keys,
         existing_keys: args.existing_keys,
     };
     let answer = client.set_approval_policy(request).await?;
@@ -236,6 +240,7 @@ fn policy_json(policy: &v1::ApprovalPolicy) -> Value {
         "role": policy.role,
         "ttl_s": policy.life_s,
         "signed": policy.signed,
+        "security_keys": policy.security_keys,
     })
 }
 
@@ -246,6 +251,7 @@ fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
         let missing = policy.missing_approvers;
         let notes = [
             policy.signed.then(|| "signed".to_owned()),
+            policy.security_keys.then(|| "security keys".to_owned()),
             (missing > 0).then(|| format!("approvers missing: {missing}")),
         ];
         [
@@ -279,7 +285,7 @@ mod tests {
         assert_eq!(
             policy_json(&policy),
             json!({"scope": "instance:shop", "preset": "dual-delete", "operations": [],
-                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false})
+                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false, "security_keys": false})
         );
         assert_eq!(
             list_text(&[policy]),

@@ -1,8 +1,9 @@
 //! Parses single values into their canonical form, so that spelling affects neither comparisons nor the plan's hash.
 
-use crate::access::ed25519_key_file;
+use crate::access::signing_key_file;
 use crate::pki;
 use conclave_core::access::roles::Role;
+use conclave_core::approvals::signing::SigningKey;
 use conclave_crypto::seal::share_encryption::check_recipient;
 use conclave_formats::names::is_hidden;
 use conclave_formats::text::typed;
@@ -109,11 +110,8 @@ pub(super) fn age_key(value: &Value) -> Result<String, String> {
     Ok(key.to_owned())
 }
 
-pub(super) fn signing_key(value: &Value) -> Result<[u8; 32], String> {
-    ed25519_key_file::public_key_in_text(&word(value)?).ok_or_else(|| {
-        "expected one Ed25519 public key; paste the line in the .pub file from: ssh-keygen -t ed25519"
-            .to_owned()
-    })
+pub(super) fn signing_key(value: &Value) -> Result<SigningKey, String> {
+    signing_key_file::public_key_in_text(&word(value)?)
 }
 
 /// A path on the hosts. The error does not quote the value, which may be a password in place of its file.
