@@ -17,11 +17,6 @@ pub fn backup(file: &Path) -> bool {
     crate::restore::verify(file).is_ok()
 }
 
-/// Verifies an audit export or a node's audit directory.
-pub fn audit(directory: &Path, anchors: Option<&Path>) -> bool {
-    crate::audit::verify::check(directory, anchors, None).is_ok_and(|(json, _)| json["ok"] == true)
-}
-
 /// Reads Vault's description of a key, its error response, or its address.
 pub fn vault_response(bytes: &[u8]) -> bool {
     use crate::migrate::vault::{description, source};

@@ -6,6 +6,7 @@ mod paging;
 mod report;
 mod rows;
 mod tail;
+pub(crate) mod verify;
 
 use conclave_conventions::audit_json::record_json;
 use std::path::PathBuf;
@@ -17,7 +18,6 @@ use crate::io::choice;
 use crate::io::expiry::is_time;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::value_formats::{parse_seconds, parse_time, time_json, time_or_empty, time_text};
-use crate::offline::{OfflineRunner, OfflineTask};
 use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand, ValueEnum};
 use conclave_client::v1;
@@ -183,15 +183,11 @@ impl SinceArg {
     }
 }
 
-pub(crate) async fn run(
-    verb: AuditSubcommand,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
+pub(crate) async fn run(verb: AuditSubcommand, globals: &GlobalArgs) -> CliResult {
     match verb {
         AuditSubcommand::Verify { folder, anchors, report } => {
             // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
-            let done = offline(OfflineTask::VerifyAudit { folder, anchors, report }).await;
+            let done = verify::check(&folder, anchors.as_deref(), report.as_deref());
             let (json, text) = done.map_err(|error| CliError::usage(error.message, error.next))?;
             let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
             Ok(CommandOutput::new(json, text).with_code(code))

@@ -10,6 +10,7 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use conclave_audit_files::{AuditFileSource, verify_in};
 use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, NewestRecordCollector,
@@ -21,10 +22,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use control_plane::ControlAuditFiles;
-use journal::{
-    AUDIT_DIRECTORY, Anchors, AuditFileSource, AuditJournals, AuditVerifyError, JournalConfig,
-    verify_in,
-};
+use journal::{AUDIT_DIRECTORY, Anchors, AuditJournals, AuditVerifyError, JournalConfig};
 
 /// The files of both audit logs: the control-plane log (changes) and the data-plane log (key uses).
 #[derive(Clone)]

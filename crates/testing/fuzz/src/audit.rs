@@ -52,7 +52,7 @@ fn read(changes: &[u8], uses: &[u8]) -> bool {
         let _ = (log.uses(&search), log.changes(log.ends().changes, &search), log.read_changes(0));
         let _ = log.read_uses(&AuditReadRequest { search, places: None, only_new: false });
     }
-    conclave_server::fuzzing::audit(files.0.path(), None)
+    conclave_cli::fuzzing::audit(files.0.path(), None)
 }
 
 fn rehashed(changes: &[u8]) -> Vec<u8> {
@@ -97,5 +97,5 @@ pub fn audit_exports(input: &[u8]) -> bool {
     files.write("changes.jsonl", changes);
     files.write("uses-node-1-thread-1.jsonl", uses);
     let anchors = (!anchors.is_empty()).then(|| files.write("anchors", anchors));
-    conclave_server::fuzzing::audit(files.0.path(), anchors.as_deref())
+    conclave_cli::fuzzing::audit(files.0.path(), anchors.as_deref())
 }

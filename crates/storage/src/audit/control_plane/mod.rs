@@ -3,11 +3,9 @@
 //! A file is named after its first record's sequence number. Records are copied from the state in order. Older ones are
 //! backfilled from other members, newest first, and must chain into the file that follows them.
 //!
-//! Start reading at [`ControlAuditFiles`]; `frame` defines the file format and `check` verifies a copy.
+//! Start reading at [`ControlAuditFiles`]; `conclave-audit-files` defines the file format and verifies a copy.
 
-mod file_format;
 mod removal;
-mod verify;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::BTreeMap;
@@ -15,18 +13,17 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use conclave_audit_files::change_format;
+use conclave_audit_files::file_names::{AUDIT_DIRECTORY, changes_path, parse_changes_name};
 use conclave_core::audit::AuditRecord;
 use conclave_core::audit::journal::search::{AuditSearchQuery, NewestRecordCollector};
 use redb::StorageBackend;
 
 use super::ExpectedFileLength;
-use super::journal::AUDIT_DIRECTORY;
 use crate::disk::{Disk, OpenMode};
 use crate::fatal::FatalHook;
 use crate::limits::CHANGES_FILE_BYTES;
 use crate::redb_open::unfinished;
-
-pub(crate) use verify::check;
 
 /// The files that hold a node's control-plane audit log.
 pub struct ControlAuditFiles {
@@ -98,7 +95,8 @@ impl ControlAuditFiles {
         disk.make_directory(AUDIT_DIRECTORY)?;
         let mut files = AuditFileIndex::default();
         let names = disk.list(AUDIT_DIRECTORY)?;
-        let mut numbers: Vec<u64> = names.iter().filter_map(|name| parse(name)).collect();
+        let mut numbers: Vec<u64> =
+            names.iter().filter_map(|name| parse_changes_name(name)).collect();
         numbers.sort_unstable();
         for first in &numbers {
             let found = match numbers.last() == Some(first) {
@@ -142,7 +140,7 @@ impl ControlAuditFiles {
             self.files().open = Some(file);
             return Ok(());
         };
-        let bytes = file_format::all(records);
+        let bytes = change_format::all(records);
         if let Err(error) = file.write(current.bytes, &bytes) {
             // If truncating the partial write fails too, the next append overwrites it.
             let _ = file.set_len(current.bytes);
@@ -224,7 +222,9 @@ impl ControlAuditFiles {
                 return;
             }
             let oldest = files.all.first_entry().filter(|oldest| oldest.get().last_ms < at_ms);
-            let Some(name) = oldest.map(|oldest| name(oldest.remove_entry().0)) else { return };
+            let Some(name) = oldest.map(|oldest| changes_path(oldest.remove_entry().0)) else {
+                return;
+            };
             let first = files.all.keys().next().copied();
             files.given_up = files.given_up.max(first.unwrap_or_default());
             drop(files);
@@ -243,8 +243,8 @@ impl ControlAuditFiles {
         let last = files.all.last_key_value().filter(|_| files.open.is_some());
         let open = last.map(|(first, _)| *first);
         let length = |(first, file): (&u64, &AuditFileMetadata)| match Some(*first) == open {
-            true => (name(*first), ExpectedFileLength::AtLeast(file.bytes)),
-            false => (name(*first), ExpectedFileLength::Exactly(file.bytes)),
+            true => (changes_path(*first), ExpectedFileLength::AtLeast(file.bytes)),
+            false => (changes_path(*first), ExpectedFileLength::Exactly(file.bytes)),
         };
         files.all.iter().map(length).collect()
     }
@@ -253,7 +253,7 @@ impl ControlAuditFiles {
     pub(crate) fn lose(&self, name: &str) -> io::Result<()> {
         let name = name.strip_prefix(AUDIT_DIRECTORY).and_then(|name| name.strip_prefix('/'));
         let _turn = self.turn();
-        name.and_then(parse)
+        name.and_then(parse_changes_name)
             .map_or(Ok(()), |first| self.quarantine_file(first, "the file was modified"))
     }
 
@@ -289,7 +289,7 @@ impl ControlAuditFiles {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 // The file's records can be backfilled from other members.
                 tracing::error!(%error, "an audit log file is damaged");
-                self.lose(&name(first))?;
+                self.lose(&changes_path(first))?;
                 Err(io::Error::new(io::ErrorKind::WouldBlock, error))
             }
             read => read,
@@ -302,18 +302,19 @@ impl ControlAuditFiles {
         file: AuditFileMetadata,
         from: u64,
     ) -> io::Result<Vec<AuditRecord>> {
-        let bytes = self.bytes(first, file_format::HEADER_BYTES as u64..file.bytes)?;
+        let bytes = self.bytes(first, change_format::HEADER_BYTES as u64..file.bytes)?;
         let damaged = |what| {
-            let what = format!("{}: {what}", name(first));
+            let what = format!("{}: {what}", changes_path(first));
             io::Error::new(io::ErrorKind::InvalidData, what)
         };
         let mut at = 0;
         for _ in first..from {
-            at += file_format::bytes_of(&bytes[at..]).ok_or_else(|| damaged(file_format::SHORT))?;
+            at += change_format::bytes_of(&bytes[at..])
+                .ok_or_else(|| damaged(change_format::SHORT))?;
         }
-        let (mut records, end) = (Vec::new(), (at + file_format::READ_BYTES).min(bytes.len()));
+        let (mut records, end) = (Vec::new(), (at + change_format::READ_BYTES).min(bytes.len()));
         while at < end {
-            let (record, length) = file_format::read_checked(&bytes[at..]).map_err(damaged)?;
+            let (record, length) = change_format::read_checked(&bytes[at..]).map_err(damaged)?;
             records.push(record);
             at += length;
         }
@@ -346,11 +347,11 @@ impl ControlAuditFiles {
             if file.first_ms >= search.before_ms {
                 continue;
             }
-            let bytes = self.bytes(*first, file_format::HEADER_BYTES as u64..file.bytes)?;
+            let bytes = self.bytes(*first, change_format::HEADER_BYTES as u64..file.bytes)?;
             let mut at = 0;
             while at < bytes.len() {
-                let Ok((record, length, _)) = file_format::read(&bytes[at..]) else {
-                    self.lose(&name(*first))?;
+                let Ok((record, length, _)) = change_format::read(&bytes[at..]) else {
+                    self.lose(&changes_path(*first))?;
                     break;
                 };
                 at += length;
@@ -363,7 +364,7 @@ impl ControlAuditFiles {
     }
 
     fn bytes(&self, first: u64, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let file = self.disk.open(&name(first), OpenMode::Existing)?;
+        let file = self.disk.open(&changes_path(first), OpenMode::Existing)?;
         let length = range.end.saturating_sub(range.start);
         let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
         file.read(range.start, &mut bytes)?;
@@ -373,11 +374,11 @@ impl ControlAuditFiles {
     /// Atomically and durably creates a file that holds `records`.
     fn create(&self, records: &[AuditRecord]) -> io::Result<Arc<dyn StorageBackend>> {
         let (first, last) = (&records[0], &records[records.len() - 1]);
-        let (name, unfinished) = (name(first.seq), unfinished(&name(first.seq)));
+        let (name, unfinished) = (changes_path(first.seq), unfinished(&changes_path(first.seq)));
         if self.disk.exists(&unfinished)? {
             self.disk.remove(&unfinished)?;
         }
-        let bytes = [file_format::header(), file_format::all(records)].concat();
+        let bytes = [change_format::header(), change_format::all(records)].concat();
         let file = self.disk.open(&unfinished, OpenMode::New)?;
         file.write(0, &bytes)?;
         self.synced(file.sync_data())?;
@@ -440,17 +441,17 @@ impl AuditFileMetadata {
 
 /// Builds a file's metadata from its first and last record. Returns `None` if either is unreadable.
 fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<AuditFileMetadata>> {
-    let file = disk.open(&name(first), OpenMode::Existing)?;
+    let file = disk.open(&changes_path(first), OpenMode::Existing)?;
     let length = file.len()?;
-    let start = length.min(file_format::READ_BYTES as u64);
+    let start = length.min(change_format::READ_BYTES as u64);
     let mut bytes = vec![0; usize::try_from(start).map_err(io::Error::other)?];
     file.read(0, &mut bytes)?;
-    let first_one = file_format::check_header(&bytes).ok().and_then(|()| {
-        file_format::read_checked(&bytes[file_format::HEADER_BYTES..])
+    let first_one = change_format::check_header(&bytes).ok().and_then(|()| {
+        change_format::read_checked(&bytes[change_format::HEADER_BYTES..])
             .ok()
             .map(|(record, _)| record)
     });
-    let last_one = file_format::read_last(&*file, length)?;
+    let last_one = read_last(&*file, length)?;
     let both = first_one.zip(last_one).filter(|(one, last)| one.seq == first && last.seq >= first);
     Ok(both.map(|(one, last)| AuditFileMetadata::of(&one, &last, length)))
 }
@@ -460,18 +461,18 @@ fn recover_newest_file(
     disk: &dyn Disk,
     first: u64,
 ) -> io::Result<Option<(AuditFileMetadata, Arc<dyn StorageBackend>)>> {
-    let file = disk.open(&name(first), OpenMode::Existing)?;
+    let file = disk.open(&changes_path(first), OpenMode::Existing)?;
     let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
     file.read(0, &mut bytes)?;
-    let (mut chain, mut ends) = (file_format::AuditChainReader::new(&bytes, first, None), None);
-    while let Ok(Some(record)) = chain.next() {
+    let (mut chain, mut ends) = (change_format::AuditChainReader::new(&bytes, first, None), None);
+    while let Ok(Some(record)) = chain.next_record() {
         let one = ends.map_or_else(|| record.clone(), |(one, _)| one);
         ends = Some((one, record));
     }
     let (Some((one, last)), whole) = (ends, chain.whole) else { return Ok(None) };
     if whole < bytes.len() {
         tracing::warn!(
-            file = name(first),
+            file = changes_path(first),
             whole,
             cut_off = bytes.len() - whole,
             "truncated the incomplete end of an audit log file; its records will be copied again from the state"
@@ -484,7 +485,7 @@ fn recover_newest_file(
 
 /// Renames a file to `.aside`, so that the node ignores it but an operator can still inspect it.
 fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
-    let name = name(first);
+    let name = changes_path(first);
     if disk.exists(&name)? {
         tracing::error!(
             file = name,
@@ -496,12 +497,17 @@ fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
     disk.sync_dir(AUDIT_DIRECTORY)
 }
 
-/// Returns the path of the file whose first record has sequence number `first`.
-fn name(first: u64) -> String {
-    format!("{AUDIT_DIRECTORY}/changes-{first:012}")
-}
-
-fn parse(name: &str) -> Option<u64> {
-    let first = name.strip_prefix("changes-")?.parse().ok()?;
-    (self::name(first).strip_prefix(AUDIT_DIRECTORY)?.strip_prefix('/')? == name).then_some(first)
+/// Reads the last record of a file.
+fn read_last(file: &dyn StorageBackend, bytes: u64) -> io::Result<Option<AuditRecord>> {
+    let mut length = [0; change_format::LENGTH_BYTES];
+    let Some(at) = bytes.checked_sub(change_format::LENGTH_BYTES as u64) else { return Ok(None) };
+    file.read(at, &mut length)?;
+    let all = u32::from_le_bytes(length) as usize + 2 * change_format::LENGTH_BYTES;
+    let Some(at) = bytes.checked_sub(all as u64).filter(|_| all <= change_format::MAX_RECORD_BYTES)
+    else {
+        return Ok(None);
+    };
+    let mut record = vec![0; all];
+    file.read(at, &mut record)?;
+    Ok(change_format::read_checked(&record).ok().map(|(record, _)| record))
 }

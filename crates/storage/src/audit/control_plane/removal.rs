@@ -1,7 +1,9 @@
 //! Replaces the change records of purged keys with placeholders; see [`conclave_core::audit::removal`].
 
-use super::{ControlAuditFiles, file_format, name};
+use super::ControlAuditFiles;
 use crate::disk::require_space;
+use conclave_audit_files::change_format;
+use conclave_audit_files::file_names::changes_path;
 use conclave_core::audit::AuditRecord;
 use conclave_core::audit::removal::RemovedRun;
 use std::io;
@@ -35,7 +37,7 @@ impl ControlAuditFiles {
             }
         }
         let Some(bytes) = self.files().all.get(&first).map(|file| file.bytes) else {
-            return Ok(name(first));
+            return Ok(changes_path(first));
         };
         require_space(&*self.disk, bytes)?;
         let file = self.create(&records)?;
@@ -43,15 +45,15 @@ impl ControlAuditFiles {
         if files.open.is_some() && files.all.keys().next_back() == Some(&first) {
             files.open = Some(file);
         }
-        Ok(name(first))
+        Ok(changes_path(first))
     }
 
     /// Reads and verifies a whole file. One that retention has deleted has no records.
     fn all_records(&self, first: u64) -> io::Result<Vec<AuditRecord>> {
         let Some(file) = self.files().all.get(&first).copied() else { return Ok(Vec::new()) };
         let bytes = self.bytes(first, 0..file.bytes)?;
-        let mut chain = file_format::AuditChainReader::new(&bytes, first, None);
-        let damaged = |what| io::Error::other(format!("{}: {what}", name(first)));
-        std::iter::from_fn(|| chain.next().map_err(damaged).transpose()).collect()
+        let mut chain = change_format::AuditChainReader::new(&bytes, first, None);
+        let damaged = |what| io::Error::other(format!("{}: {what}", changes_path(first)));
+        std::iter::from_fn(|| chain.next_record().map_err(damaged).transpose()).collect()
     }
 }

@@ -6,21 +6,23 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use conclave_audit_files::file_names::{
+    AUDIT_DIRECTORY, SegmentId, parse_segment_name, segment_path,
+};
 use conclave_core::audit::journal::HashChainPosition;
 use conclave_core::ports::platform::Clock;
 use redb::StorageBackend;
 
 use super::JournalConfig;
-use super::segment_format::{AuditSegmentHeader, AuditSegmentHeaderError, FORMAT, HEADER_BYTES};
 use crate::audit::ExpectedFileLength;
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_PER_WORKER, UNSYNCED_BYTES};
 use crate::redb_open::unfinished;
-
-/// Subdirectory of the data directory that holds the audit logs.
-pub const AUDIT_DIRECTORY: &str = "audit";
+use conclave_audit_files::segment_format::{
+    AuditSegmentHeader, AuditSegmentHeaderError, FORMAT, HEADER_BYTES,
+};
 
 /// Number of the journal for backups and snapshots. It is separate so that a request flood cannot evict its records.
 pub(super) const COPIES: u32 = 99;
@@ -29,9 +31,6 @@ pub(super) const COPIES: u32 = 99;
 pub const REFUSED: u32 = 0;
 /// Segments of refused requests may use `1 / REFUSED_QUOTA_DIVISOR` of the size limit.
 const REFUSED_QUOTA_DIVISOR: u64 = 4;
-
-/// Identifies a segment: the worker's number, and the segment's number within that worker's journal.
-pub(crate) type SegmentId = (u32, u64);
 
 /// State shared by all of a node's journals: the disk, the configuration and the index of closed segments.
 pub(super) struct SegmentDirectory {
@@ -76,7 +75,7 @@ impl SegmentDirectory {
             if name.ends_with(&unfinished("")) {
                 self.disk.remove(&format!("{AUDIT_DIRECTORY}/{name}"))?;
             }
-            found.extend(parse(&name));
+            found.extend(parse_segment_name(&name));
         }
         found.sort_unstable();
         Ok(found)
@@ -84,7 +83,7 @@ impl SegmentDirectory {
 
     /// Opens an existing segment file.
     pub(super) fn open(&self, id: SegmentId) -> io::Result<Box<dyn StorageBackend>> {
-        self.disk.open(&name(id), OpenMode::Existing)
+        self.disk.open(&segment_path(id), OpenMode::Existing)
     }
 
     /// Opens a segment and returns its handle and entire contents.
@@ -92,7 +91,7 @@ impl SegmentDirectory {
         &self,
         id: SegmentId,
     ) -> Result<(Box<dyn StorageBackend>, Vec<u8>), OpenError> {
-        let name = name(id);
+        let name = segment_path(id);
         let read = || -> io::Result<_> {
             let file = self.open(id)?;
             let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
@@ -104,7 +103,7 @@ impl SegmentDirectory {
 
     /// Adds an existing segment to the index of closed segments. One with an unreadable header counts as oldest.
     pub(super) fn note_closed(&self, id: SegmentId) -> Result<(), OpenError> {
-        let name = name(id);
+        let name = segment_path(id);
         let look = || -> io::Result<_> {
             let file = self.open(id)?;
             let bytes = file.len()?;
@@ -156,7 +155,7 @@ impl SegmentDirectory {
         id: SegmentId,
         bytes: &[u8],
     ) -> io::Result<Arc<dyn StorageBackend>> {
-        let (name, unfinished) = (name(id), unfinished(&name(id)));
+        let (name, unfinished) = (segment_path(id), unfinished(&segment_path(id)));
         if self.disk.exists(&unfinished)? {
             self.disk.remove(&unfinished)?;
         }
@@ -193,13 +192,13 @@ impl SegmentDirectory {
         let closed = self.closed.lock();
         closed
             .iter()
-            .map(|(id, segment)| (name(*id), ExpectedFileLength::Exactly(segment.bytes)))
+            .map(|(id, segment)| (segment_path(*id), ExpectedFileLength::Exactly(segment.bytes)))
             .collect()
     }
 
     /// Updates the index to match a closed segment that was deleted or modified externally.
     pub(super) fn has_changed(&self, changed: &str) -> io::Result<()> {
-        let id = self.closed.lock().keys().copied().find(|id| name(*id) == changed);
+        let id = self.closed.lock().keys().copied().find(|id| segment_path(*id) == changed);
         let Some(id) = id else { return Ok(()) };
         let length = match self.open(id) {
             Ok(file) => Some(file.len()?),
@@ -246,14 +245,14 @@ impl SegmentDirectory {
                 return;
             };
             closed.remove(&id);
-            match self.disk.remove(&name(id)) {
+            match self.disk.remove(&segment_path(id)) {
                 Ok(()) => tracing::info!(
-                    segment = name(id),
+                    segment = segment_path(id),
                     keep_bytes = self.config.keep_bytes,
                     "removed the oldest segment of use records: audit.keep_mib was reached"
                 ),
                 Err(error) => tracing::warn!(
-                    segment = name(id), %error,
+                    segment = segment_path(id), %error,
                     "cannot remove the oldest segment of use records"
                 ),
             }
@@ -275,18 +274,7 @@ fn oldest(closed: &BTreeMap<SegmentId, ClosedAuditSegment>, for_refused: u64) ->
     all.min_by_key(|(_, segment)| segment.begun_ms).map(|(id, _)| *id)
 }
 
-/// Returns the path of a segment's file.
-pub(super) fn name((worker, number): SegmentId) -> String {
-    format!("{AUDIT_DIRECTORY}/uses-{worker:02}-{number:010}")
-}
-
-pub(super) fn parse(name: &str) -> Option<SegmentId> {
-    let (worker, number) = name.strip_prefix("uses-")?.split_once('-')?;
-    let id = (worker.parse().ok()?, number.parse().ok()?);
-    (self::name(id).strip_prefix(AUDIT_DIRECTORY)?.strip_prefix('/')? == name).then_some(id)
-}
-
 /// Returns the error for a segment written by a newer release.
 pub(super) fn newer(id: SegmentId, found: u32) -> OpenError {
-    OpenError::NewerFormat { file: name(id), found, known: super::segment_format::FORMAT }
+    OpenError::NewerFormat { file: segment_path(id), found, known: FORMAT }
 }

@@ -1,8 +1,8 @@
 //! The data-plane audit log on disk: one journal per worker, a hash chain stored in segment files in `audit/`.
 //!
 //! A record is written (not synced) before its response is sent, so killing the process loses none. Records are synced
-//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`WorkerAuditJournal`] and [`AuditJournals`]; `segment` defines the file format,
-//! `open` handles recovery at startup, and `directory` enforces the size limit.
+//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`WorkerAuditJournal`] and [`AuditJournals`]; `conclave-audit-files` defines
+//! the file format, `recovery` handles recovery at startup, and `directory` enforces the size limit.
 //!
 //! Out of scope: interpreting records, authorizing readers, and exporting records.
 
@@ -11,8 +11,6 @@ mod read;
 mod recovery;
 mod removal;
 mod search;
-mod segment_format;
-pub mod verify;
 mod worker_journal;
 
 use parking_lot::Mutex;
@@ -33,11 +31,9 @@ use crate::limits::AUDIT_SYNC_INTERVAL;
 
 use directory::{COPIES, SegmentDirectory};
 
-pub use directory::{AUDIT_DIRECTORY, REFUSED};
-pub use verify::{
-    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
-};
-pub(crate) use verify::{AuditFileSource, verify_in};
+pub use conclave_audit_files::file_names::AUDIT_DIRECTORY;
+pub use conclave_audit_files::{Anchor, Anchors, AuditVerifyError, verify};
+pub use directory::REFUSED;
 pub use worker_journal::WorkerAuditJournal;
 
 /// Configuration of the data-plane audit log: the identity written to segment headers, and retention.

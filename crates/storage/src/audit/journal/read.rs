@@ -10,9 +10,9 @@ use conclave_core::audit::journal::search::{
 use conclave_core::audit::journal::{LINK_BYTES, MAX_JOURNAL_FRAME_BYTES, read_frame};
 
 use super::AuditJournals;
-use super::directory::SegmentId;
 use super::search::SLACK_MS;
-use super::segment_format::{HEADER_BYTES, next_good};
+use conclave_audit_files::file_names::SegmentId;
+use conclave_audit_files::segment_format::{HEADER_BYTES, next_good};
 
 /// Maximum number of records read from one worker's journal in one batch.
 const READ_BATCH_RECORDS: usize = 1_000;

@@ -1,14 +1,15 @@
 //! Startup recovery of the data-plane audit log: finds where each worker's hash chain resumes.
 
 use super::JournalConfig;
-use super::directory::{COPIES, SegmentDirectory, SegmentId, name, newer};
-use super::segment_format::{
-    self, AuditSegmentHeader, AuditSegmentHeaderError, AuditSegmentScanResult,
-};
+use super::directory::{COPIES, SegmentDirectory, newer};
 use super::worker_journal::{ActiveAuditSegment, WorkerAuditJournal};
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
+use conclave_audit_files::file_names::{SegmentId, segment_path};
+use conclave_audit_files::segment_format::{
+    self, AuditSegmentHeader, AuditSegmentHeaderError, AuditSegmentScanResult,
+};
 use conclave_core::audit::journal::{HashChainPosition, JournalFrameError};
 use conclave_core::ports::platform::Clock;
 use std::collections::BTreeMap;
@@ -131,16 +132,16 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
             return Ok(JournalResumePoint::After(rest.beyond.unwrap_or(position)));
         }
         tracing::warn!(
-            segment = name(id),
+            segment = segment_path(id),
             whole,
             cut_off = bytes.len() - whole,
             "discarded an incomplete last write of use records; either its responses were never sent, or the \
              machine crashed"
         );
-        file.set_len(whole as u64).map_err(OpenError::file(&name(id), "truncate it"))?;
+        file.set_len(whole as u64).map_err(OpenError::file(&segment_path(id), "truncate it"))?;
     }
     // A killed process may have left records that are written but not synced.
-    file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
+    file.sync_data().map_err(OpenError::file(&segment_path(id), "sync it"))?;
     if header.member != directory.config.member || header.format != segment_format::FORMAT {
         // The header fixes the segment's member and format, so a change of either needs a new segment.
         return Ok(JournalResumePoint::After(position));
@@ -160,7 +161,7 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
 /// is left untouched for inspection.
 fn damaged(id: SegmentId, offset: usize, what: &str) {
     tracing::error!(
-        segment = name(id),
+        segment = segment_path(id),
         offset,
         what,
         "a segment of use records is damaged; if the machine crashed, only the most recent records are lost. The \
@@ -176,7 +177,7 @@ fn begin(
 ) -> Result<ActiveAuditSegment, OpenError> {
     let number = last.unwrap_or(0) + 1;
     let made = directory.create((worker, number), position, 0);
-    let made = made.map_err(OpenError::file(&name((worker, number)), "create it"))?;
+    let made = made.map_err(OpenError::file(&segment_path((worker, number)), "create it"))?;
     Ok(ActiveAuditSegment {
         number,
         begun_ms: made.begun_ms,

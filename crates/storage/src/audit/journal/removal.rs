@@ -1,9 +1,9 @@
 //! Replaces the use records of purged keys with placeholders; see [`conclave_core::audit::removal`].
 
 use super::AuditJournals;
-use super::directory::{SegmentId, name};
-use super::segment_format::{HEADER_BYTES, next_good};
 use crate::disk::require_space;
+use conclave_audit_files::file_names::{SegmentId, segment_path};
+use conclave_audit_files::segment_format::{HEADER_BYTES, next_good};
 use conclave_core::audit::journal::search::JournalId;
 use conclave_core::audit::journal::{
     DecodedDataAuditRecord, LINK_BYTES, empty_frame, parse_frame, read_frame,
@@ -51,23 +51,23 @@ impl AuditJournals {
         let listed = frames(&segment).filter(|(_, frame)| is_listed(frame.seq));
         let listed: Vec<_> = listed.map(|(at, frame)| at - LINK_BYTES..at + frame.bytes).collect();
         if listed.is_empty() {
-            return Ok(name(id));
+            return Ok(segment_path(id));
         }
         listed.into_iter().for_each(|chained| empty_frame(&mut segment[chained]));
         require_space(&*self.directory.disk, segment.len() as u64)?;
         self.directory.replace(id, &segment)?;
         // Retention may have deleted the segment in the meantime.
-        if !self.begun().contains_key(&id) && self.directory.disk.exists(&name(id))? {
-            self.directory.disk.remove(&name(id))?;
+        if !self.begun().contains_key(&id) && self.directory.disk.exists(&segment_path(id))? {
+            self.directory.disk.remove(&segment_path(id))?;
         }
-        Ok(name(id))
+        Ok(segment_path(id))
     }
 
     /// Reads a whole segment. One that retention has deleted is empty.
     fn contents(&self, id: SegmentId) -> io::Result<Vec<u8>> {
         match self.directory.read(id) {
             Ok((_, segment)) => Ok(segment),
-            Err(_) if !self.directory.disk.exists(&name(id))? => Ok(Vec::new()),
+            Err(_) if !self.directory.disk.exists(&segment_path(id))? => Ok(Vec::new()),
             Err(error) => Err(io::Error::other(error)),
         }
     }

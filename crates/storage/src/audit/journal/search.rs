@@ -11,9 +11,9 @@ use conclave_core::audit::journal::search::{
 use conclave_core::audit::journal::{LINK_BYTES, parse_frame, read_frame};
 
 use super::AuditJournals;
-use super::directory::{SegmentId, name};
-use super::segment_format::{HEADER_BYTES, next_good};
 use crate::limits::AUDIT_SEARCHED_BYTES;
+use conclave_audit_files::file_names::{SegmentId, segment_path};
+use conclave_audit_files::segment_format::{HEADER_BYTES, next_good};
 
 /// Tolerance when estimating record times from a segment's creation time: the first record can predate its segment, and
 /// the wall clock can be adjusted.
@@ -62,7 +62,7 @@ impl AuditJournals {
                 None => match self.directory.read(id) {
                     Ok((_, segment)) => segment,
                     // Retention deleted the segment in the meantime.
-                    Err(_) if !self.directory.disk.exists(&name(id))? => continue,
+                    Err(_) if !self.directory.disk.exists(&segment_path(id))? => continue,
                     Err(error) => return Err(io::Error::other(error)),
                 },
             };

@@ -1,10 +1,11 @@
 //! One worker's data-plane audit journal: appending records and rotating segments.
 
 use super::JournalConfig;
-use super::directory::{ClosedAuditSegment, SegmentDirectory, SegmentId, name};
-use super::segment_format::{self, AuditSegmentHeader};
+use super::directory::{ClosedAuditSegment, SegmentDirectory};
 use crate::audit::ExpectedFileLength;
 use crate::limits::AUDIT_PROBE_BYTES;
+use conclave_audit_files::file_names::{SegmentId, segment_path};
+use conclave_audit_files::segment_format::{self, AuditSegmentHeader};
 use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::search::AuditLogCursor;
 use conclave_core::audit::journal::{
@@ -85,7 +86,7 @@ impl WorkerAuditJournal {
     /// Returns the active segment's file name and minimum length.
     pub(super) fn length(&self) -> (String, ExpectedFileLength) {
         let active = self.active.lock();
-        (name((self.worker, active.number)), ExpectedFileLength::AtLeast(active.bytes))
+        (segment_path((self.worker, active.number)), ExpectedFileLength::AtLeast(active.bytes))
     }
 
     /// If `changed` is the active segment, recreates its file from the open handle, which survives deletion. If the
@@ -93,7 +94,7 @@ impl WorkerAuditJournal {
     pub(super) fn put_back(&self, changed: &str) -> io::Result<()> {
         let mut active = self.active.lock();
         let id = (self.worker, active.number);
-        if name(id) != changed {
+        if segment_path(id) != changed {
             return Ok(());
         }
         let mut bytes = vec![0; usize::try_from(active.file.len()?).map_err(io::Error::other)?];
@@ -217,7 +218,7 @@ impl WorkerAuditJournal {
     /// Updates the blocked flag from the result of a write, and logs only when the flag changes.
     fn told(&self, active: &ActiveAuditSegment, result: &io::Result<()>) {
         let was_blocked = self.blocked.swap(result.is_err(), Ordering::AcqRel);
-        let segment = || name((self.worker, active.number));
+        let segment = || segment_path((self.worker, active.number));
         match result {
             Err(error) if !was_blocked => tracing::error!(
                 segment = segment(), %error,

@@ -1,6 +1,5 @@
 //! Verifies the hash chains of both audit logs, in `audit/` or in a copy of it.
 
-use crate::audit::control_plane;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
@@ -10,10 +9,11 @@ use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
 use conclave_core::audit::removal_check::{CheckedRemoval, RemovalCheck};
 use conclave_core::audit::{AuditRecord, WorkerAuditLogHead};
 
-use super::directory::{SegmentId, parse};
-use super::segment_format::{
+use crate::file_names::{SegmentId, parse_segment_name};
+use crate::segment_format::{
     AuditSegmentHeader, AuditSegmentHeaderError, HEADER_BYTES, last_beyond,
 };
+use crate::verify_changes;
 
 /// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
 pub type Anchors = BTreeMap<(Option<JournalId>, u64), Anchor>;
@@ -141,16 +141,22 @@ pub fn verify(directory: &Path, anchors: &Anchors) -> Result<AuditVerifySummary,
 }
 
 /// The audit files to verify: their names, and a function that reads one.
-pub(crate) struct AuditFileSource<'a> {
-    pub(crate) names: Vec<String>,
-    pub(crate) read: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
+pub struct AuditFileSource<'a> {
+    /// The names of all files in the directory.
+    pub names: Vec<String>,
+    /// Reads the whole file with one of those names.
+    pub read: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
 }
 
-pub(crate) fn verify_in(
+/// Like [`verify`], for files from any source.
+///
+/// # Errors
+/// The first break in a hash chain.
+pub fn verify_in(
     folder: &AuditFileSource<'_>,
     anchors: &Anchors,
 ) -> Result<AuditVerifySummary, AuditVerifyError> {
-    let mut changes = control_plane::check(folder, anchors)?;
+    let mut changes = verify_changes::check(folder, anchors)?;
     let mut checked = AuditVerifySummary {
         files: changes.files,
         changes: changes.records,
@@ -163,7 +169,7 @@ pub(crate) fn verify_in(
     }
     let names = folder.names.iter();
     let segments: BTreeMap<SegmentId, String> =
-        names.filter_map(|name| parse(name).map(|id| (id, name.clone()))).collect();
+        names.filter_map(|name| parse_segment_name(name).map(|id| (id, name.clone()))).collect();
     if segments.is_empty() && changes.files == 0 {
         let none = "the directory contains no `changes-…` or `uses-…` files";
         return Err(io::Error::new(io::ErrorKind::NotFound, none).into());

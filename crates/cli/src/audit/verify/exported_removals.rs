@@ -1,8 +1,8 @@
 //! Decides which placeholders of an export the cluster is known to have made.
 
+use conclave_audit_files::{Anchors, AuditVerifyError, AuditVerifySummary};
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::audit::removal_check::{CheckedRemoval, RemovalCheck};
-use conclave_storage::audit::journal::{Anchors, AuditVerifyError, AuditVerifySummary};
 
 const UNDOCUMENTED: &str = "no DropHistory record documents its removal, as happens between a purge that drops a key's \
     history and the next erasure pass; save anchors and export again after that pass, and treat the log as altered if \

@@ -1,11 +1,20 @@
 //! `conclave audit verify`: checks a copy of a node's audit log files, or the output of `conclave audit export`.
 
+mod anchored_members;
+mod exported_lines;
+mod exported_removals;
+mod lost_anchors;
+mod report_verdict;
+
 use conclave_formats::text::{InputError, InputText, Syntax};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::ParseIntError;
 use std::path::Path;
 
-use conclave_cli::offline::OfflineResult;
+use crate::offline::OfflineResult;
+use conclave_audit_files::{
+    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
+};
 use conclave_client::{Error, Reason};
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
@@ -13,20 +22,16 @@ use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
 use conclave_core::audit::removal_check::RemovalCheck;
 use conclave_core::audit::{WorkerAuditLogHead, key_facts};
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
-use conclave_storage::audit::journal::{
-    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
-};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
 
-use super::anchored_members::AnchoredMembers;
-use super::exported_lines::for_each_line;
-use super::exported_removals::ExportedRemovals;
-use super::lost_anchors;
-use super::report_verdict::{self, ReportVerdict};
+use anchored_members::AnchoredMembers;
 use conclave_formats::values::counted;
+use exported_lines::for_each_line;
+use exported_removals::ExportedRemovals;
+use report_verdict::ReportVerdict;
 
 /// The name of the manifest file in an audit export.
 const EXPORT_MANIFEST_FILE: &str = "export.json";

@@ -1,7 +1,8 @@
 //! `conclave audit verify --report`: decides whether an export confirms a report, and says what was not checked.
 
 use super::exported_removals::ExportedRemovals;
-use conclave_cli::offline::OfflineResult;
+use crate::offline::OfflineResult;
+use conclave_audit_files::Anchors;
 use conclave_client::{Error, Reason};
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_formats::text::is_dash;
@@ -9,7 +10,6 @@ use conclave_formats::values::counted;
 use conclave_report::check::{CheckError, CheckSummary, ReportCheck};
 use conclave_report::history::Selection;
 use conclave_report::output::{Report, ReportError, Section, read_saved};
-use conclave_storage::audit::journal::Anchors;
 use serde_json::json;
 use std::fs::File;
 use std::io;
@@ -22,7 +22,7 @@ pub(super) fn read(path: &Path) -> Result<Report, ReportError> {
     }
 
     // A page is read twice, which stdin does not allow.
-    let mut copy = tempfile::tempfile()?;
+    let mut copy = conclave_platform::temporary::unnamed()?;
     io::copy(&mut io::stdin(), &mut copy)?;
     read_saved(copy)
 }

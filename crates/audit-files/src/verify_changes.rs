@@ -1,7 +1,8 @@
 //! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
 
-use super::{file_format, parse};
-use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
+use crate::change_format::AuditChainReader;
+use crate::file_names::parse_changes_name;
+use crate::verify::{Anchors, AuditFileSource, AuditVerifyError};
 use conclave_core::audit::removal::DROP_HISTORY;
 use conclave_core::audit::removal_check::RemovalCheck;
 use conclave_core::audit::{AuditRecord, WorkerAuditLogHead, key_facts};
@@ -34,8 +35,9 @@ pub(crate) fn check(
     anchors: &Anchors,
 ) -> Result<ControlAuditSummary, AuditVerifyError> {
     let names = folder.names.iter();
-    let mut files: Vec<_> =
-        names.filter_map(|name| parse(name).map(|first| (first, name.clone()))).collect();
+    let mut files: Vec<_> = names
+        .filter_map(|name| parse_changes_name(name).map(|first| (first, name.clone())))
+        .collect();
     files.sort_unstable();
     let (mut changes, mut end) = (ControlAuditSummary::default(), None);
     changes.is_trimmed = files.first().is_some_and(|(first, _)| *first > 0);
@@ -49,10 +51,9 @@ pub(crate) fn check(
             return Err(broken(next, format!("the records before {first} are missing")));
         }
         let bytes = (folder.read)(name)?;
-        let mut chain =
-            file_format::AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
+        let mut chain = AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
         loop {
-            let record = match chain.next() {
+            let record = match chain.next_record() {
                 Ok(Some(record)) => record,
                 Ok(None) => break,
                 // A torn last record: the node was still writing. Only an anchor can reveal truncation here.

@@ -1,8 +1,6 @@
 //! File format of the control-plane audit log: a header, then records. Each record has its length both before and after
 //! it, so a file can also be read from the end. All integers are little endian.
 
-use std::io;
-
 use conclave_core::audit::AuditRecord;
 use conclave_core::codec;
 
@@ -11,25 +9,25 @@ const MAGIC: &[u8; 8] = b"CNCLCHGS";
 /// The format that this release writes and reads.
 const FORMAT: u32 = 1;
 /// Size of the file header, which precedes the first record.
-pub(super) const HEADER_BYTES: usize = 12;
+pub const HEADER_BYTES: usize = 12;
 /// Size of a record's length field.
-pub(super) const LENGTH_BYTES: usize = 4;
+pub const LENGTH_BYTES: usize = 4;
 /// Size of a record's hash.
 const HASH_BYTES: usize = 32;
 /// A larger record length indicates corruption: a record holds at most a few dozen journal checkpoints.
-const MAX_RECORD_BYTES: usize = 64 * 1024;
+pub const MAX_RECORD_BYTES: usize = 64 * 1024;
 /// Bytes read per batch in a sequential read: a few thousand records.
-pub(super) const READ_BYTES: usize = 1024 * 1024;
+pub const READ_BYTES: usize = 1024 * 1024;
 /// Error message for a truncated file.
-pub(super) const SHORT: &str = "the file ends in the middle of a record";
+pub const SHORT: &str = "the file ends in the middle of a record";
 
 /// Returns the encoded file header.
-pub(super) fn header() -> Vec<u8> {
+pub fn header() -> Vec<u8> {
     [&MAGIC[..], &FORMAT.to_le_bytes()].concat()
 }
 
 /// Checks the magic bytes and the format version. The error describes the mismatch.
-pub(super) fn check_header(bytes: &[u8]) -> Result<(), String> {
+pub fn check_header(bytes: &[u8]) -> Result<(), String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.first_chunk()) {
         Some(format) if u32::from_le_bytes(*format) == FORMAT => Ok(()),
         Some(format) => Err(format!(
@@ -41,7 +39,7 @@ pub(super) fn check_header(bytes: &[u8]) -> Result<(), String> {
 }
 
 /// Encodes records as consecutive frames.
-pub(super) fn all(records: &[AuditRecord]) -> Vec<u8> {
+pub fn all(records: &[AuditRecord]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for record in records {
         let body = codec::encode(record);
@@ -55,7 +53,7 @@ pub(super) fn all(records: &[AuditRecord]) -> Vec<u8> {
 }
 
 /// Returns the size of the first frame in `bytes`, including both length fields; `None` if it is invalid.
-pub(super) fn bytes_of(bytes: &[u8]) -> Option<usize> {
+pub fn bytes_of(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
     (length <= MAX_RECORD_BYTES)
         .then_some(length + 2 * LENGTH_BYTES)
@@ -63,7 +61,7 @@ pub(super) fn bytes_of(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Decodes the first record in `bytes`. Also returns its frame size and its stored hash, unverified.
-pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'static str> {
+pub fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'static str> {
     let all = bytes_of(bytes).ok_or(SHORT)?;
     let (content, behind) = bytes[LENGTH_BYTES..all].split_at(all - 2 * LENGTH_BYTES);
     if behind != &bytes[..LENGTH_BYTES] {
@@ -76,7 +74,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'sta
 }
 
 /// Decodes the first record in `bytes` and verifies its stored hash. Also returns its frame size.
-pub(super) fn read_checked(bytes: &[u8]) -> Result<(AuditRecord, usize), &'static str> {
+pub fn read_checked(bytes: &[u8]) -> Result<(AuditRecord, usize), &'static str> {
     let (record, all, hash) = read(bytes)?;
     if record.hash() != hash {
         return Err("a record's hash does not match");
@@ -84,41 +82,24 @@ pub(super) fn read_checked(bytes: &[u8]) -> Result<(AuditRecord, usize), &'stati
     Ok((record, all))
 }
 
-/// Reads the last record of a file.
-pub(super) fn read_last(
-    file: &dyn redb::StorageBackend,
-    bytes: u64,
-) -> io::Result<Option<AuditRecord>> {
-    let mut length = [0; LENGTH_BYTES];
-    let Some(at) = bytes.checked_sub(LENGTH_BYTES as u64) else { return Ok(None) };
-    file.read(at, &mut length)?;
-    let all = u32::from_le_bytes(length) as usize + 2 * LENGTH_BYTES;
-    let Some(at) = bytes.checked_sub(all as u64).filter(|_| all <= MAX_RECORD_BYTES) else {
-        return Ok(None);
-    };
-    let mut record = vec![0; all];
-    file.read(at, &mut record)?;
-    Ok(read_checked(&record).ok().map(|(record, _)| record))
-}
-
 /// Reads a file's records from the start, checking that each one extends the hash chain.
-pub(super) struct AuditChainReader<'a> {
+pub struct AuditChainReader<'a> {
     bytes: &'a [u8],
     /// Length of the valid prefix read so far, including the header.
-    pub(super) whole: usize,
+    pub whole: usize,
     /// Expected sequence number of the next record.
-    pub(super) next: u64,
+    pub next: u64,
     head: Option<[u8; 32]>,
 }
 
 impl<'a> AuditChainReader<'a> {
     /// Starts reading a file whose first record is number `first`. `head` is the previous record's hash, if known.
-    pub(super) fn new(bytes: &'a [u8], first: u64, head: Option<[u8; 32]>) -> AuditChainReader<'a> {
+    pub fn new(bytes: &'a [u8], first: u64, head: Option<[u8; 32]>) -> AuditChainReader<'a> {
         AuditChainReader { bytes, whole: 0, next: first, head }
     }
 
     /// Returns whether the next record is a torn write: it is incomplete, and no valid record ends the file.
-    pub(super) fn is_cut_off(&self) -> bool {
+    pub fn is_cut_off(&self) -> bool {
         let length = self.bytes.last_chunk::<LENGTH_BYTES>().map(|it| u32::from_le_bytes(*it));
         let all = length.map_or(0, |length| length as usize + 2 * LENGTH_BYTES);
         let last = self.bytes.len().checked_sub(all).map(|at| &self.bytes[at..]);
@@ -127,7 +108,7 @@ impl<'a> AuditChainReader<'a> {
     }
 
     /// Returns the next record, or `None` at the end of the file.
-    pub(super) fn next(&mut self) -> Result<Option<AuditRecord>, String> {
+    pub fn next_record(&mut self) -> Result<Option<AuditRecord>, String> {
         if self.whole == 0 {
             check_header(self.bytes)?;
             self.whole = HEADER_BYTES;

@@ -11,7 +11,7 @@ const MAGIC: &[u8; 8] = b"CNCLUSES";
 
 /// The format that this release writes, and the newest that it reads. Format 2 has no optional fields in its records, and
 /// format 3 no credential or correlation ID.
-pub(super) const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 4;
 
 /// The format of release 05cb57e. Its records are the same, but its header ends with its own hash, which is part of the
 /// hash chain.
@@ -24,32 +24,37 @@ const CLUSTER_BYTES: usize = 64;
 const FIELDS_BYTES: usize = 8 + 4 + 4 + 4 + 8 + 8 + 8 + 8 + CLUSTER_BYTES;
 
 /// Size of a segment header.
-pub(super) const HEADER_BYTES: usize = FIELDS_BYTES + 2 * LINK_BYTES;
+pub const HEADER_BYTES: usize = FIELDS_BYTES + 2 * LINK_BYTES;
 
 /// Bytes searched for a valid record after a corrupt one: a few dozen typical records, or two of the largest.
 const RESYNC_WINDOW_BYTES: usize = 4_096;
 
 /// The decoded header of a data-plane audit segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AuditSegmentHeader {
-    pub(super) format: u32,
-    pub(super) node: u32,
-    pub(super) member: u64,
-    pub(super) cluster: String,
-    pub(super) worker: u32,
+pub struct AuditSegmentHeader {
+    /// The version of the format.
+    pub format: u32,
+    /// The ID of the node that wrote the segment.
+    pub node: u32,
+    /// That node's member ID.
+    pub member: u64,
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The number of the worker whose journal this is.
+    pub worker: u32,
     /// The segment's number within its worker's journal, starting at 1.
-    pub(super) number: u64,
+    pub number: u64,
     /// Wall-clock creation time, in milliseconds since the Unix epoch.
-    pub(super) begun_ms: u64,
+    pub begun_ms: u64,
     /// The position of the hash chain when the segment was created.
-    pub(super) position: HashChainPosition,
+    pub position: HashChainPosition,
     /// The header's own chain hash, in format 1 only.
-    pub(super) own_link: Option<[u8; LINK_BYTES]>,
+    pub own_link: Option<[u8; LINK_BYTES]>,
 }
 
 /// Why a segment header cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AuditSegmentHeaderError {
+pub enum AuditSegmentHeaderError {
     /// Written by a newer release, in this format.
     Newer(u32),
     /// The header is truncated or corrupt, or the file is not a segment.
@@ -58,33 +63,33 @@ pub(super) enum AuditSegmentHeaderError {
 
 /// The result of scanning a segment's records.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct AuditSegmentScanResult {
+pub struct AuditSegmentScanResult {
     /// Length of the segment's valid prefix, in bytes.
-    pub(super) whole: usize,
+    pub whole: usize,
     /// The position of the hash chain at the end of the valid prefix.
-    pub(super) position: HashChainPosition,
+    pub position: HashChainPosition,
     /// The invalid data after the valid prefix, if any.
-    pub(super) rest: Option<InvalidSegmentTail>,
+    pub rest: Option<InvalidSegmentTail>,
 }
 
 /// The remainder of a segment, starting at its first invalid record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct InvalidSegmentTail {
+pub struct InvalidSegmentTail {
     /// Why the record is invalid.
-    pub(super) error: JournalFrameError,
+    pub error: JournalFrameError,
     /// The chain position after the last valid record that follows the invalid one. If this is `None` and the file ends
     /// in the middle of a record, the cause is a torn write.
-    pub(super) beyond: Option<HashChainPosition>,
+    pub beyond: Option<HashChainPosition>,
 }
 
 impl AuditSegmentHeader {
     /// Returns the position of the hash chain before the segment's first record.
-    pub(super) fn start(&self) -> HashChainPosition {
+    pub fn start(&self) -> HashChainPosition {
         HashChainPosition { head: self.own_link.unwrap_or(self.position.head), ..self.position }
     }
 
     /// Encodes the header in the layout used since format 2.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         bytes.extend_from_slice(MAGIC);
         for number in [self.format, self.node, self.worker] {
@@ -102,7 +107,7 @@ impl AuditSegmentHeader {
     }
 
     /// Reads a header of any format up to [`FORMAT`].
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, AuditSegmentHeaderError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, AuditSegmentHeaderError> {
         let short = AuditSegmentHeaderError::Damaged("the header is truncated");
         let mut rest = bytes;
         let mut take = |count| {
@@ -149,7 +154,7 @@ fn check(fields: &[u8], head: &[u8; LINK_BYTES]) -> [u8; LINK_BYTES] {
 
 /// Scans the records after a segment's header, up to the first invalid one. `position` is the chain position after the
 /// header.
-pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> AuditSegmentScanResult {
+pub fn scan(bytes: &[u8], mut position: HashChainPosition) -> AuditSegmentScanResult {
     let mut whole = HEADER_BYTES;
     while whole < bytes.len() {
         match frame_at(bytes, whole) {
@@ -168,13 +173,13 @@ pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> AuditSegmen
 
 /// Returns the chain position after the last valid record that starts at any offset beyond `at`. A record's hash covers
 /// the 32 bytes before it, so the record can be validated without parsing earlier ones.
-pub(super) fn last_beyond(bytes: &[u8], at: usize) -> Option<HashChainPosition> {
+pub fn last_beyond(bytes: &[u8], at: usize) -> Option<HashChainPosition> {
     let last = bytes.len().checked_sub(MIN_JOURNAL_FRAME_BYTES)?;
     (at + 1..=last).rev().find_map(|start| Some(after(&frame_at(bytes, start).ok()?)))
 }
 
 /// Returns the offset of the next valid record after a corrupt one at `at`, so that a search can continue.
-pub(super) fn next_good(bytes: &[u8], at: usize) -> Option<usize> {
+pub fn next_good(bytes: &[u8], at: usize) -> Option<usize> {
     (at + 1..bytes.len().min(at + RESYNC_WINDOW_BYTES))
         .find(|start| frame_at(bytes, *start).is_ok())
 }
