@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use conclave_storage::LOG_DIRECTORY;
+use conclave_core::node_settings::LOG_DIRECTORY;
 
 use super::error::{ConfigError, ConfigErrors};
 use super::{AuditSinkAddress, AuditSinkConfig, Config, SmtpTls};

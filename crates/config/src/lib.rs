@@ -7,15 +7,19 @@
 //! [`values`] (their types), [`merge_sources`] (merges file and environment into one table), [`spelling`] (other spellings of values),
 //! [`cross_field_checks`] (cross-field rules), [`changes`] (what a reload applies).
 //!
+//! The client program links this crate for `setup check`, so it must not depend on the node's libraries or on Linux.
+//!
 //! Tests: `.ci/test config`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod bucket_location;
 mod changes;
 mod cross_field_checks;
 mod declare;
 mod error;
 mod merge_sources;
+mod remote_services;
 mod remote_unseal;
 mod schema;
 mod spelling;
@@ -24,12 +28,13 @@ mod values;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use conclave_formats::text::InputText;
+use conclave_formats::text::{InputText, redact};
 
+pub use bucket_location::{BucketLocation, BucketLocationError};
 use changes::AppliedBy;
 pub use changes::SettingChanges;
-use conclave_service::limits::{
-    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, WATCHES_PER_NODE_DEFAULT,
+use conclave_core::node_settings::{
+    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, STATE_CACHE_BYTES, WATCHES_PER_NODE_DEFAULT,
     WATCHES_PER_PRINCIPAL_DEFAULT,
 };
 use declare::settings;
@@ -368,7 +373,7 @@ settings! {
         /// one version take about 1 KiB together.
         pub records: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000) by Restart,
         /// The size of the state file's page cache, in MiB. A larger one saves reads when changes go to many keys.
-        pub state_mib: usize = conclave_storage::limits::STATE_CACHE_BYTES >> 20 => Number(1, 65_536) by Restart,
+        pub state_mib: usize = STATE_CACHE_BYTES >> 20 => Number(1, 65_536) by Restart,
     }
 
     /// The `[audit]` configuration section: audit log retention, durability and sinks.
@@ -491,12 +496,17 @@ impl Config {
         &self.file
     }
 
-    /// Parses the configuration of another host, to which this process's environment does not apply.
-    ///
-    /// # Errors
-    /// As for [`Config::load`].
-    pub fn of_text(text: &str) -> Result<Config, ConfigErrors> {
-        Config::parse(&text.into(), [])
+    /// Checks a configuration for another host, whose files and environment are not available. Describes each problem in a
+    /// sentence that names its setting or section first.
+    pub fn problems(text: &str) -> Vec<String> {
+        let redacted = |problem: &str| redact(problem).into_owned();
+        let config = match Config::parse(&text.into(), []) {
+            Ok(config) => config,
+            Err(errors) => return errors.messages().into_iter().map(redacted).collect(),
+        };
+
+        let checks = [config.auto_unseal.check_values(), config.offsite.check_values()];
+        checks.into_iter().filter_map(Result::err).map(|problem| redacted(&problem)).collect()
     }
 
     fn parse(

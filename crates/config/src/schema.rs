@@ -9,8 +9,8 @@ use std::time::Duration;
 use conclave_formats::limits::MAX_INITIAL_MEMBERS;
 use conclave_formats::values::duration;
 
+use conclave_formats::urls::is_safe_url;
 use conclave_formats::{names, nearest};
-use conclave_service::request::validate::is_safe_url;
 use toml::{Table, Value};
 
 use super::error::ConfigError;

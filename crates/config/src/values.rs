@@ -53,7 +53,7 @@ impl TryFrom<String> for AuditSinkAddress {
         if let Some(rest) = text.strip_prefix("syslog+tls://") {
             return server(rest).map(Self::Tls);
         }
-        match conclave_service::request::validate::is_safe_url(&text) {
+        match conclave_formats::urls::is_safe_url(&text) {
             true => Ok(Self::Web(text)),
             false if text.contains('@') => {
                 Err("a sink URL must not contain a login; use token_file")

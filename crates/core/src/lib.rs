@@ -29,6 +29,7 @@ pub mod machine;
 pub mod membership;
 pub mod mutants;
 mod named_enum;
+pub mod node_settings;
 pub mod ports;
 pub mod restore;
 pub mod seal;

@@ -31,6 +31,8 @@ pub mod stream;
 pub mod stream_chunks;
 pub mod text;
 pub mod token;
+#[cfg(feature = "urls")]
+pub mod urls;
 pub mod values;
 
 pub use algorithm::{Algorithm, AlgorithmSpec, ImportedLen, KeyKind};

@@ -1,11 +1,9 @@
-//! The checks of sections that `conclave-config` cannot judge alone, for `setup check`, `--check-config` and a reload.
+//! The checks of the sections that name remote services, for `--check-config` and a reload.
 
 use crate::auto_unseal::remote;
 use crate::exit_error::ExitError;
 use crate::offsite::settings::OffsiteSettings;
 use conclave_config::Config;
-use conclave_formats::text::redact;
-use conclave_service::config::ReloadError;
 
 struct SectionCheck {
     is_unchanged: fn(&Config, &Config) -> bool,
@@ -26,19 +24,6 @@ const SECTIONS: [SectionCheck; 2] = [
         files: |config| OffsiteSettings::check_files(&config.offsite),
     },
 ];
-
-/// Checks a configuration for another host, whose files and environment are not available. Describes each problem in a
-/// sentence that names its setting or section first.
-pub fn problems(text: &str) -> Vec<String> {
-    match Config::of_text(text) {
-        Ok(config) => SECTIONS
-            .iter()
-            .filter_map(|section| (section.values)(&config).err())
-            .map(|error| ReloadError::from(error).problem)
-            .collect(),
-        Err(errors) => errors.messages().iter().map(|text| redact(text).into_owned()).collect(),
-    }
-}
 
 /// Checks the values and reads the files that they name. Sends nothing.
 ///

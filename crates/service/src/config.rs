@@ -1,12 +1,12 @@
 //! The part of a node's configuration that the API services use.
 
-use crate::limits::{
-    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, WATCHES_PER_NODE_DEFAULT,
-    WATCHES_PER_PRINCIPAL_DEFAULT,
-};
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use conclave_core::membership::sites::SiteLayout;
+use conclave_core::node_settings::{
+    CACHE_ENTRIES_DEFAULT, DEFAULT_ERASURE_INTERVAL_S, WATCHES_PER_NODE_DEFAULT,
+    WATCHES_PER_PRINCIPAL_DEFAULT,
+};
 use conclave_core::ports::BoxFuture;
 use conclave_proto::v1;
 use std::collections::BTreeSet;

@@ -160,8 +160,6 @@ pub(crate) const JWT_EARLY_MS: u64 = 60_000;
 pub(crate) const SHARDS: usize = 64;
 /// Maximum number of keys with reserved uses in one shard.
 pub(crate) const RESERVATIONS_PER_SHARD: usize = 4_096;
-/// The default size of each data-path cache. A cache takes memory only for the entries that it holds.
-pub const CACHE_ENTRIES_DEFAULT: usize = 262_144;
 
 /// The interval between the checks of a `WatchKeys` stream. It leaves a client time to notice a silent node and to ask
 /// another within two seconds.
@@ -180,10 +178,6 @@ pub(crate) const KEY_CHANGES_KEPT: usize = 16_384;
 pub(crate) const WATCH_UNIT_ITEMS: usize = 250;
 /// The same for bytes of associated data, which the node holds in memory.
 pub(crate) const WATCH_UNIT_BYTES: usize = 16 * 1_024;
-/// The default limit on the streams of one principal at one node. It admits 100 processes that watch 10,000 items each.
-pub const WATCHES_PER_PRINCIPAL_DEFAULT: u32 = 4_096;
-/// The default limit on the streams at one node.
-pub const WATCHES_PER_NODE_DEFAULT: u32 = 8_192;
 /// The pairs of key and holder of a cached branch key that a node remembers, in about 15 MB.
 pub(crate) const CACHE_HOLDERS: usize = 100_000;
 /// The holders that an impact report lists.
@@ -201,6 +195,3 @@ pub const MAX_UNAUTHENTICATED_MESSAGE: usize = 64 * 1024;
 
 /// Stagger for background work that any unsealed node can do: each node waits this much longer than the previous one.
 pub const NODE_STAGGER_MS: u64 = 3_000;
-
-/// The default minimum time between two erasure passes, in seconds. Each pass copies the whole state file.
-pub const DEFAULT_ERASURE_INTERVAL_S: u64 = 600;

@@ -15,9 +15,7 @@ pub const LOG_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 /// Number of log entries cached in memory: about a second at full load. Older ones are read from disk.
 pub const LOG_IN_MEMORY: usize = 4_000;
 
-/// Page cache size of the state file; half of it holds dirty pages during a sync. Kept small because the memory is
-/// never released and allocator overhead nearly doubles it, while a miss only costs a read from the OS cache.
-pub const STATE_CACHE_BYTES: usize = 4 * 1024 * 1024;
+pub use conclave_core::node_settings::STATE_CACHE_BYTES;
 
 /// Maximum unsynced bytes in the state file or a snapshot before the writer syncs them. This is a few milliseconds of
 /// disk time, which bounds the delay for a concurrent sync of the Raft log.

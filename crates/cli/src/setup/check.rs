@@ -5,7 +5,6 @@ use super::{env_file, identity, summary};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::yes_no;
-use crate::offline::OfflineRunner;
 use clap::Args;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -21,8 +20,8 @@ pub struct CheckArgs {
     identity: Option<PathBuf>,
 }
 
-pub(super) async fn run(args: CheckArgs, offline: OfflineRunner) -> CliResult {
-    let file = ClusterFile::read_checked(&args.file, offline).await?;
+pub(super) fn run(args: CheckArgs) -> CliResult {
+    let file = ClusterFile::read_checked(&args.file)?;
     let caller = args.identity.map(|path| identity::person(&file, &path)).transpose()?;
     if caller.is_some() {
         env_file::check(&file)?;

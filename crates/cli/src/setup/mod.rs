@@ -13,7 +13,6 @@ pub(crate) mod plan_message;
 pub(crate) mod summary;
 
 use crate::io::output::{CliResult, CommandOutput};
-use crate::offline::OfflineRunner;
 use clap::Subcommand;
 use serde_json::json;
 
@@ -40,11 +39,11 @@ pub enum SetupSubcommand {
     Install(install::InstallArgs),
 }
 
-pub(crate) async fn run(command: SetupSubcommand, offline: OfflineRunner) -> CliResult {
+pub(crate) async fn run(command: SetupSubcommand) -> CliResult {
     match command {
         SetupSubcommand::Example => Ok(CommandOutput::new(json!({"text": EXAMPLE}), EXAMPLE)),
-        SetupSubcommand::Check(args) => check::run(args, offline).await,
-        SetupSubcommand::Bundle(args) => bundle::run(args, offline).await,
+        SetupSubcommand::Check(args) => check::run(args),
+        SetupSubcommand::Bundle(args) => bundle::run(args).await,
         SetupSubcommand::Install(args) => install::run(args).await,
     }
 }

@@ -1,14 +1,12 @@
 //! Turns the section `[offsite]` into what the uploader of `conclave-service` needs.
 
 use super::bucket::{Bucket, BucketSettings};
-use super::error::SettingsError;
 use crate::exit_error::ExitError;
 use conclave_config::OffsiteConfig;
 use conclave_crypto::seal::backup_encryption;
-use conclave_crypto::seal::share_encryption::{self, ShareEncryptionError};
+use conclave_crypto::seal::share_encryption::ShareEncryptionError;
 use conclave_service::offsite::bucket::{ObjectStore, StoreError};
 use conclave_service::offsite::{UploadHost, UploadSettings};
-use std::fmt::Display;
 use std::sync::Arc;
 
 const CORRECT_SETTINGS: &str =
@@ -37,54 +35,32 @@ impl OffsiteSettings {
             keep_s,
         } = config.clone();
 
-        match (bucket, endpoint, credentials_file, recipient) {
-            (None, None, None, None) => Ok(None),
-            (Some(url), Some(endpoint), Some(credentials_file), Some(recipient)) => {
-                check_recipient(&recipient)?;
-                let upload = UploadSettings {
-                    url: url.clone(),
-                    recipient,
-                    every_ms: every_s * 1_000,
-                    keep_ms: keep_s * 1_000,
-                };
-                let bucket =
-                    BucketSettings { url, endpoint, region, url_style, credentials_file, ca };
-                Ok(Some(Self { upload, host: Arc::new(bucket) }))
-            }
-            _ => {
-                Err(invalid("set all of bucket, endpoint, credentials_file and recipient, or none"))
-            }
-        }
-    }
-
-    /// Checks the section, apart from its files, which may be on another host.
-    pub fn check_values(config: &OffsiteConfig) -> Result<(), ExitError> {
-        Self::of(config)?;
-        Self::location_problem(config)
-            .map_or(Ok(()), |problem| Err(ExitError::usage(problem, CORRECT_SETTINGS)))
-    }
-
-    fn location_problem(config: &OffsiteConfig) -> Option<String> {
-        let OffsiteConfig { bucket, endpoint, region, url_style, credentials_file, ca, .. } =
-            config.clone();
-        let bucket = BucketSettings {
-            url: bucket?,
-            endpoint: endpoint?,
-            region,
-            url_style,
-            credentials_file: credentials_file?,
-            ca,
+        config.check_upload().map_err(unusable)?;
+        let (Some(url), Some(endpoint), Some(credentials_file), Some(recipient)) =
+            (bucket, endpoint, credentials_file, recipient)
+        else {
+            return Ok(None);
         };
-        Bucket::locate(&bucket).err().map(|error| match error {
-            SettingsError::InvalidUrl => format!("offsite.bucket: {error}"),
-            _ => format!("offsite.endpoint: {error}"),
-        })
+
+        let upload = UploadSettings {
+            url: url.clone(),
+            recipient,
+            every_ms: every_s * 1_000,
+            keep_ms: keep_s * 1_000,
+        };
+        let bucket = BucketSettings { url, endpoint, region, url_style, credentials_file, ca };
+        Ok(Some(Self { upload, host: Arc::new(bucket) }))
+    }
+
+    /// Checks the section, apart from its files.
+    pub fn check_values(config: &OffsiteConfig) -> Result<(), ExitError> {
+        config.check_values().map_err(unusable)
     }
 
     /// Reads the files that the section names. Sends nothing.
     pub fn check_files(config: &OffsiteConfig) -> Result<(), ExitError> {
         let Some(settings) = Self::of(config)? else { return Ok(()) };
-        settings.host.open_bucket().map(drop).map_err(invalid)
+        settings.host.open_bucket().map(drop).map_err(|error| unusable(format!("offsite: {error}")))
     }
 }
 
@@ -102,18 +78,6 @@ impl UploadHost for BucketSettings {
     }
 }
 
-fn check_recipient(recipient: &str) -> Result<(), ExitError> {
-    let refuse =
-        |problem: &str| ExitError::usage(format!("offsite.recipient: {problem}"), CORRECT_SETTINGS);
-    share_encryption::check_recipient(recipient).map_err(|error| refuse(&error.to_string()))?;
-
-    let lowercase = recipient.to_ascii_lowercase();
-    if lowercase.rsplit_once('1').is_some_and(|(kind, _)| kind.contains("1tag")) {
-        return Err(refuse("a restore cannot use a key in hardware; use one from age-keygen"));
-    }
-    Ok(())
-}
-
-fn invalid(problem: impl Display) -> ExitError {
-    ExitError::usage(format!("offsite: {problem}"), CORRECT_SETTINGS)
+fn unusable(problem: String) -> ExitError {
+    ExitError::usage(problem, CORRECT_SETTINGS)
 }

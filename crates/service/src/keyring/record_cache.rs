@@ -120,7 +120,7 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::CACHE_ENTRIES_DEFAULT;
+    use conclave_core::node_settings::CACHE_ENTRIES_DEFAULT;
     use uuid::Uuid;
 
     const A: KeyId = KeyId(Uuid::from_u128(1));

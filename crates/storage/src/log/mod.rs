@@ -24,8 +24,7 @@ use disk_reader::{DiskEntryReader, EntryReadRequest};
 use segments::LogSegments;
 use shared_state::{LogOperation, SharedLogState};
 
-/// Subdirectory of the data directory that holds the Raft log.
-pub const LOG_DIRECTORY: &str = "log";
+pub use conclave_core::node_settings::LOG_DIRECTORY;
 
 /// Options for opening the Raft log.
 #[derive(Clone, Copy, Debug)]

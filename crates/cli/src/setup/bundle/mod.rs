@@ -16,7 +16,6 @@ use super::managed_files;
 use crate::error::CliError;
 use crate::io::expiry::parse_days;
 use crate::io::output::CliResult;
-use crate::offline::OfflineRunner;
 use crate::pki;
 use clap::Args;
 use directory::PkiDirectory;
@@ -47,8 +46,8 @@ pub struct BundleArgs {
     days: Option<u32>,
 }
 
-pub(super) async fn run(args: BundleArgs, offline: OfflineRunner) -> CliResult {
-    let file = ClusterFile::read_checked(&args.file, offline).await?;
+pub(super) async fn run(args: BundleArgs) -> CliResult {
+    let file = ClusterFile::read_checked(&args.file)?;
     check(&args, &file)?;
 
     let mut directory = PkiDirectory::open(&file)?;

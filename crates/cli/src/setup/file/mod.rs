@@ -16,7 +16,6 @@ mod values;
 
 use crate::error::CliError;
 use crate::io::{output, text_file};
-use crate::offline::OfflineRunner;
 use conclave_core::seal::plan::SetupPlan;
 use findings::Findings;
 pub(crate) use hosts::Host;
@@ -58,12 +57,9 @@ impl ClusterFile {
     }
 
     /// Like [`Self::read`], but also checks each host's configuration as its node would, and prints the warnings.
-    pub(crate) async fn read_checked(
-        path: &Path,
-        offline: OfflineRunner,
-    ) -> Result<Self, CliError> {
+    pub(crate) fn read_checked(path: &Path) -> Result<Self, CliError> {
         let (mut file, findings) = Self::parse(path)?;
-        node_config::check(&file, &findings, offline).await?;
+        node_config::check(&file, &findings);
 
         file.warnings = findings.conclude(path)?;
         for warning in &file.warnings {

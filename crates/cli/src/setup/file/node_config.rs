@@ -3,8 +3,6 @@
 use super::findings::Findings;
 use super::lines::{ancestors, child};
 use super::{ClusterFile, Host, settings};
-use crate::error::CliError;
-use crate::offline::{OfflineRunner, OfflineTask};
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use toml::{Table, Value};
 
@@ -51,18 +49,13 @@ impl ClusterFile {
 }
 
 /// Adds the problems that each node would find in its configuration.
-pub(super) async fn check(
-    file: &ClusterFile,
-    findings: &Findings,
-    offline: OfflineRunner,
-) -> Result<(), CliError> {
+pub(super) fn check(file: &ClusterFile, findings: &Findings) {
     let mut found = Vec::new();
 
     for host in &file.hosts {
         let text = file.node_config(host).to_string();
-        let (problems, _) = offline(OfflineTask::CheckConfig { text }).await?;
 
-        for problem in problems.as_array().into_iter().flatten().filter_map(|text| text.as_str()) {
+        for problem in &conclave_config::Config::problems(&text) {
             if repeats_mistake(problem, findings) {
                 continue;
             }
@@ -76,7 +69,6 @@ pub(super) async fn check(
     for (place, problem) in found {
         findings.mistake(&place, &problem);
     }
-    Ok(())
 }
 
 /// Whether `problem` is about a setting that was derived from a field whose mistake has been reported.

@@ -59,7 +59,7 @@ impl Cause {
         }
     }
 
-    fn next_step(self) -> &'static str {
+    pub(super) fn next_step(self) -> &'static str {
         match self {
             Self::Settings => {
                 "correct the section [auto_unseal] of the node's configuration, or the file that it names, and reload the node"

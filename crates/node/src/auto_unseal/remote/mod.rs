@@ -60,13 +60,7 @@ impl RemoteDevices {
 
 /// Checks the endpoints, without resolving their names.
 pub(crate) fn check_values(config: &AutoUnsealConfig) -> Result<(), ExitError> {
-    for (name, url) in [("endpoint", &config.endpoint), ("sts_endpoint", &config.sts_endpoint)] {
-        if let Some(Err(error)) = url.as_deref().map(connection::parse_url) {
-            let DeviceError { problem, next } = error.into();
-            return Err(ExitError::usage(format!("auto_unseal.{name}: {problem}"), next));
-        }
-    }
-    Ok(())
+    config.check_values().map_err(|problem| ExitError::usage(problem, Cause::Settings.next_step()))
 }
 
 /// Reads the certificates. Sends nothing.

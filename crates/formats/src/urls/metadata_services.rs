@@ -1,4 +1,4 @@
-//! Classifies the destinations of outbound connections. Nothing here opens a socket.
+//! Recognizes the instance metadata services of clouds, which hand out a host's credentials.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
