@@ -19,6 +19,8 @@ from harness.processes import spawn, stop, wait
 from harness.scale import FULL as FULL
 
 CONCLAVE = os.environ["CONCLAVE_BIN"]
+# The client program of the same build.
+CLIENT = Path(CONCLAVE).with_name("conclave-cli")
 # No process of a test inherits a proxy or a cluster from the machine.
 ENVIRONMENT = {"PATH": os.environ["PATH"]}
 # The scripts have deadlines of their own, so this one only ends a script that hangs.

@@ -13,7 +13,7 @@
 mod audit;
 mod auto_unseal;
 mod backup;
-pub mod config_check;
+mod config_check;
 mod events;
 pub mod exit;
 mod exit_error;
@@ -34,7 +34,7 @@ pub use exit_error::ExitError;
 pub use node::{command, data_dir, repair};
 pub use tls::{NodeTls, copier as tls_copier, files as tls_files};
 
-use process::allocator::ZeroizingAllocator;
+use conclave_platform::allocator::ZeroizingAllocator;
 
 // Here and not in the binary's crate, which is not optimised.
 #[global_allocator]

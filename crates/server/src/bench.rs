@@ -11,7 +11,7 @@ use indicatif::ProgressBar;
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns the command for [`conclave_cli::run()`]. Its report names `build`.
+/// Returns the command for [`conclave_cli::program::CommandContext::run`]. Its report names `build`.
 pub(crate) fn invocation(args: BenchArgs, build: Build) -> Invocation {
     Invocation::Extension(Box::new(move |globals| Box::pin(run(args, globals, build))))
 }

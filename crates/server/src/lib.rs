@@ -10,7 +10,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod assess;
-mod audit;
 mod bench;
 mod dev;
 pub mod fuzzing;
@@ -24,26 +23,16 @@ mod reference;
 mod rejoin;
 mod restore;
 
-use conclave_cli::manual::{self, ManualArgs, ManualFiles};
-use conclave_cli::{CliCommand, GlobalArgs, Invocation};
+use conclave_cli::manual::{ManualArgs, ManualFiles};
+use conclave_cli::program::{self, CommandContext, block_on};
+use conclave_cli::{CliCommand, Invocation};
 use conclave_node::command::{self, ServerArgs};
 use conclave_node::process::logging;
 use conclave_node::{ExitError, tls_copier, unseal_helper};
 use conclave_version::Build;
 use dev::DevArgs;
-use std::future::Future;
 
-use clap::{CommandFactory, Parser, Subcommand};
-
-/// Distributed key management: a replicated cluster whose root key is split into shares.
-#[derive(Parser)]
-#[command(name = "conclave")]
-struct ConclaveArgs {
-    #[command(flatten)]
-    globals: GlobalArgs,
-    #[command(subcommand)]
-    command: TopLevelCommand,
-}
+use clap::Subcommand;
 
 #[derive(Subcommand)]
 enum TopLevelCommand {
@@ -77,82 +66,44 @@ enum TopLevelCommand {
 
 /// Runs the command line, and ends the process with its exit code.
 pub fn main(build: Build, pages: ManualFiles) -> ! {
-    conclave_node::process::hardening::abort_on_panic();
-    conclave_formats::text::remember_pipes();
-    let code = match conclave_cli::parse(|| command_line(build)) {
-        Ok((ConclaveArgs { mut globals, command }, arguments)) => {
-            conclave_cli::options::review(&mut globals, &arguments);
-            run(globals, command, arguments, build, pages)
-        }
-        Err(error) => conclave_cli::usage_error(&error),
-    };
+    let code = program::main(build, |command, context| {
+        run(command, context, build, pages).unwrap_or_else(|failure| {
+            logging::print(&format!("{failure}\n"));
+            failure.code
+        })
+    });
     logging::flush();
-    // Exit explicitly instead of returning: another thread may be blocked reading the terminal.
     std::process::exit(code.into())
 }
 
-fn command_line(build: Build) -> clap::Command {
-    let short = build.short_version().leak();
-    let long = build.long_version().leak();
-    let mut command = ConclaveArgs::command().version(&*short).long_version(&*long);
-
-    // Completions and man pages list these after `bench`. `mut_subcommand` moves a subcommand to the end.
-    for name in ["migrate", "completions", "man-pages"] {
-        command = command.mut_subcommand(name, |subcommand| subcommand);
-    }
-    let mut positions = 0..;
-    command.mut_subcommands(|subcommand| subcommand.display_order(positions.next().unwrap_or(0)))
-}
-
 fn run(
-    globals: GlobalArgs,
     command: TopLevelCommand,
-    arguments: clap::ArgMatches,
+    context: CommandContext,
     build: Build,
     pages: ManualFiles,
-) -> u8 {
-    let run_client = |invocation, globals| {
-        let define = Box::new(move || command_line(build));
-        block_on(conclave_cli::run(invocation, globals, define, arguments))
-    };
-
-    if !matches!(command, TopLevelCommand::Verb(_) | TopLevelCommand::Bench(_)) {
-        conclave_cli::warn_if_reason_unrecorded(&globals);
+) -> Result<u8, ExitError> {
+    if !matches!(
+        command,
+        TopLevelCommand::Verb(_) | TopLevelCommand::Bench(_) | TopLevelCommand::Manual(_)
+    ) {
+        conclave_cli::warn_if_reason_unrecorded(&context.globals);
     }
 
-    let outcome = match command {
+    match command {
         TopLevelCommand::Server(args) => command::run(&args, build),
-        TopLevelCommand::Dev(args) => block_on(dev::run(args, build)).and_then(|code| code),
-        TopLevelCommand::KmsPlugin(args) => {
-            block_on(kms_plugin::run(args, &globals)).and_then(|code| code)
-        }
-        TopLevelCommand::Manual(args) => {
-            Ok(manual::run(&args, pages, globals.output, &|| command_line(build)))
-        }
+        TopLevelCommand::Dev(args) => block_on(dev::run(args, build))?,
+        TopLevelCommand::KmsPlugin(args) => block_on(kms_plugin::run(args, &context.globals))?,
+        TopLevelCommand::Manual(args) => Ok(context.show_manual(&args, pages)),
         TopLevelCommand::UnsealHelper(args) => unseal_helper::run(&args),
-        TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args)).and_then(|code| code),
-        TopLevelCommand::Verb(verb) => run_client(Invocation::BuiltIn(verb, offline::run), globals),
-        TopLevelCommand::Bench(args) => run_client(bench::invocation(args, build), globals),
-    };
-    outcome.unwrap_or_else(|failure| {
-        logging::print(&format!("{failure}\n"));
-        failure.code
-    })
+        TopLevelCommand::CopyTls(args) => block_on(tls_copier::run(&args))?,
+        TopLevelCommand::Verb(verb) => Ok(context.run(Invocation::BuiltIn(verb, offline::run))),
+        TopLevelCommand::Bench(args) => Ok(context.run(bench::invocation(args, build))),
+    }
 }
 
-/// Runs a future to completion on a new single-threaded runtime.
-fn block_on<T>(future: impl Future<Output = T>) -> Result<T, ExitError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| {
-        ExitError::refused(
-            format!("cannot start the runtime: {error}"),
-            "free memory or file descriptors",
-        )
-    })?;
-    let output = runtime.block_on(future);
-    // Dropping the runtime would wait for a thread that is blocked on a pipe, even after Ctrl-C.
-    runtime.shutdown_background();
-    Ok(output)
+#[cfg(test)]
+fn command_line(build: Build) -> clap::Command {
+    program::command_line::<TopLevelCommand>(build)
 }
 
 #[cfg(test)]
@@ -185,6 +136,33 @@ mod tests {
             "{names:?}"
         );
         assert!(command.get_subcommands().is_sorted_by_key(clap::Command::get_display_order));
+    }
+
+    #[test]
+    fn the_client_has_the_same_commands() {
+        let full = command_line(Build::default());
+        let client = program::client::command_line(Build::default());
+
+        // Only nodes and their pods start these two.
+        let typed = || {
+            full.get_subcommands()
+                .filter(|command| !["unseal-helper", "copy-tls"].contains(&command.get_name()))
+        };
+        assert_eq!(
+            typed().map(clap::Command::get_name).collect::<Vec<_>>(),
+            client.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>()
+        );
+
+        for (full, client) in typed().zip(client.get_subcommands()) {
+            if ["server", "dev", "kms-plugin", "bench"].contains(&full.get_name()) {
+                let expected = format!("{} (needs the Linux package)", full.get_about().unwrap());
+                assert_eq!(client.get_about().unwrap().to_string(), expected);
+            } else {
+                let definition =
+                    |command: &clap::Command| format!("{:?}", command.clone().display_order(0));
+                assert!(definition(full) == definition(client), "{full} differs");
+            }
+        }
     }
 
     /// Returns the first subcommand or option of `line` that does not exist. Values and placeholders are not checked.

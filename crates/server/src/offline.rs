@@ -1,18 +1,13 @@
 //! Dispatches the commands that need no running cluster.
 
-use crate::audit::verify;
 use crate::restore::{
     bucket_backup, inspect, node_config, recover, restore, retirement, verify, write_ledger,
 };
 use conclave_cli::offline::{OfflineResult, OfflineTask};
-use conclave_client::{Error, Reason};
-use conclave_crypto::seal::commitment::sign;
-use conclave_crypto::seal::share::Share;
-use data_encoding::BASE64;
 use std::future::Future;
 use std::pin::Pin;
 
-/// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
+/// Runs a CLI operation that needs no running cluster, such as a restore or the check of a backup.
 pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
     Box::pin(async move {
         match work {
@@ -24,27 +19,9 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                 bucket_backup::describe(&bucket, &identity, verifies).await
             }
             OfflineTask::ReadConfig { file } => node_config::node_files(&file),
-            OfflineTask::CheckConfig { text } => {
-                Ok((conclave_node::config_check::problems(&text).into(), String::new()))
-            }
             OfflineTask::Restore(asked) => restore(&asked).await,
             OfflineTask::Retire(asked) => retirement::retire(&asked).await,
             OfflineTask::Drill(drill) => crate::restore::drill::run(drill).await,
-            OfflineTask::VerifyAudit { folder, anchors, report } => {
-                verify::check(&folder, anchors.as_deref(), report.as_deref())
-            }
-            OfflineTask::Sign { share, keyspace, message } => {
-                let epoch = share.header().epoch;
-                let share = Share::from_text(&share).map_err(|error| {
-                    Error::new(
-                        Reason::ShareDamaged,
-                        error.to_string(),
-                        "compare the share with the original",
-                    )
-                })?;
-                let signature = sign(keyspace, epoch, &share, &message);
-                Ok((BASE64.encode(&signature).into(), String::new()))
-            }
             OfflineTask::RecoverQuorum(asked) => recover(&asked).await,
             OfflineTask::CheckRejoin(request) => crate::rejoin::check(request).await,
             OfflineTask::Rejoin(request) => crate::rejoin::run(request).await,

@@ -11,10 +11,10 @@ use clap::{ArgMatches, Command, FromArgMatches};
 use crate::help::with_help;
 
 /// Parses the command line of the process as `C`, whose definition `define` returns. Also returns the arguments by name,
-/// for [`crate::run()`].
+/// for [`crate::run::run`].
 ///
 /// # Errors
-/// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::usage_error`].
+/// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::run::usage_error`].
 pub fn parse<C: FromArgMatches>(
     define: impl Fn() -> Command,
 ) -> Result<(C, ArgMatches), clap::Error> {

@@ -7,7 +7,6 @@ use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
-use crate::offline::OfflineRunner;
 use crate::status::auto_unseal::{self, DEFAULT_KEY, DEFAULT_PCRS, device_of, wire_device};
 use crate::status::custodians::Roster;
 use clap::{ArgGroup, Args, Subcommand};
@@ -19,7 +18,6 @@ use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_formats::share_text::ShareText;
 use serde_json::{Value, json};
-use std::rc::Rc;
 use std::time::Duration;
 
 /// The least time that a vote gets. Each node uses the device twice, which can take many seconds with a TPM.
@@ -113,22 +111,18 @@ impl EnableArgs {
     }
 }
 
-pub(super) async fn run(
-    verb: AutoUnsealSubcommand,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
+pub(super) async fn run(verb: AutoUnsealSubcommand, globals: &GlobalArgs) -> CliResult {
     match verb {
-        AutoUnsealSubcommand::Enable(args) => enable(*args, globals, offline).await,
+        AutoUnsealSubcommand::Enable(args) => enable(*args, globals).await,
         AutoUnsealSubcommand::Status => Ok(report(&globals.client()?.status(None).await?, None)),
         AutoUnsealSubcommand::Disable => disable(globals).await,
     }
 }
 
-async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
+async fn enable(args: EnableArgs, globals: &GlobalArgs) -> CliResult {
     let device = args.device()?;
     args.given.check()?;
-    let custodian = CustodianClient::new(globals, offline)?;
+    let custodian = CustodianClient::new(globals)?;
     let who = match device.is_remote() {
         true => "has a copy of a node's disk and a credential for that key",
         false => "controls a node's host and that device",
@@ -154,13 +148,12 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
     let mut trials = Vec::new();
     let mut holders = Vec::new();
     let submit = async |share: ShareText| {
-        let share = Rc::new(share);
         let intent = Some(CustodianIntent::EnableAutoUnseal(device.clone()));
         let send = async |proof| {
             let request = v1::VoteAutoUnsealRequest { proof: Some(proof), ..request.clone() };
             vote(&patient, request, replaced.is_some()).await
         };
-        let answer = custodian.sign_and(share.clone(), intent, send).await?;
+        let answer = custodian.sign_and(&share, intent, send).await?;
         holders = custodian.seal_for(&share).await.unwrap_or_default().holders;
         output::note(&format!("share {} has voted", answer.index));
         trials = answer.trials;

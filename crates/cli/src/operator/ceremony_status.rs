@@ -9,7 +9,6 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::output::CliResult;
-use crate::offline::OfflineRunner;
 
 /// Arguments of `operator status`.
 #[derive(Debug, Args)]
@@ -39,7 +38,6 @@ enum Ceremony {
 pub(super) async fn run(
     CeremonyStatusArgs { ceremony, wait, recovery }: CeremonyStatusArgs,
     globals: &GlobalArgs,
-    offline: OfflineRunner,
 ) -> CliResult {
     if wait && !matches!(ceremony, Ceremony::Rekey | Ceremony::RotateWrappingKey) {
         let problem = "--wait applies only to rekey and rotate-wrapping-key";
@@ -52,18 +50,14 @@ pub(super) async fn run(
 
     let renewal = rekey_and_rotate::StatusArgs { wait };
     match ceremony {
-        Ceremony::Rekey => {
-            rekey_and_rotate::rekey(RekeySubcommand::Status(renewal), globals, offline).await
-        }
+        Ceremony::Rekey => rekey_and_rotate::rekey(RekeySubcommand::Status(renewal), globals).await,
         Ceremony::RotateWrappingKey => {
             let status = RotateWrappingKeySubcommand::Status(renewal);
-            rekey_and_rotate::rotate(status, globals, offline).await
+            rekey_and_rotate::rotate(status, globals).await
         }
         Ceremony::Recover => {
-            custodian_recovery::run(RecoverSubcommand::Status(recovery), globals, offline).await
+            custodian_recovery::run(RecoverSubcommand::Status(recovery), globals).await
         }
-        Ceremony::AutoUnseal => {
-            auto_unseal::run(AutoUnsealSubcommand::Status, globals, offline).await
-        }
+        Ceremony::AutoUnseal => auto_unseal::run(AutoUnsealSubcommand::Status, globals).await,
     }
 }

@@ -1,7 +1,5 @@
 //! Shows custodians what they are about to agree to, and asks them before their share counts.
 
-use std::rc::Rc;
-
 use super::custodian::CustodianClient;
 use super::share_input::ShareInputArgs;
 use crate::error::CliError;
@@ -37,11 +35,10 @@ impl ConsentArgs {
         decision: Decision,
         subject: ReviewSubject,
         excluded: &[u32],
-        mut submit: impl AsyncFnMut(Rc<ShareText>) -> Result<bool, CliError>,
+        mut submit: impl AsyncFnMut(ShareText) -> Result<bool, CliError>,
     ) -> Result<(), CliError> {
         let mut has_agreed = false;
         let agree_and_submit = async |share: ShareText| {
-            let share = Rc::new(share);
             if !has_agreed {
                 let is_excluded = excluded.contains(&share.header().index.into());
                 let review =

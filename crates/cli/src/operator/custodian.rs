@@ -1,13 +1,11 @@
 //! Helpers for custodian commands: reading the seal status, and signing with a share that stays on this machine.
 
 use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output;
-use crate::offline::{OfflineRunner, OfflineTask};
 use crate::status::auto_unseal::wire_device;
 use conclave_client::v1::review_ceremony_request::Subject;
 use conclave_client::v1::submit_proof_request::Intent as Wire;
@@ -17,8 +15,9 @@ use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofCha
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_core::seal::review_proof::{ReviewProof, ReviewSubject};
+use conclave_crypto::seal::commitment;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::{ShareHeader, ShareText};
-use data_encoding::BASE64;
 
 /// Maximum attempts to sign a challenge: one address may front several nodes, and each knows only its own.
 const ATTEMPTS: u32 = 5;
@@ -33,15 +32,14 @@ pub(super) struct CustodianClient {
     pub(super) client: Client,
     /// `--yes` was given.
     pub(super) yes: bool,
-    offline: OfflineRunner,
     /// The last review, with the names that the public status lacks.
     reviewed: RefCell<v1::ReviewCeremonyAnswer>,
 }
 
 impl CustodianClient {
-    pub(super) fn new(globals: &GlobalArgs, offline: OfflineRunner) -> Result<Self, CliError> {
+    pub(super) fn new(globals: &GlobalArgs) -> Result<Self, CliError> {
         let client = globals.client_without_login()?;
-        Ok(Self { client, yes: globals.yes, offline, reviewed: RefCell::default() })
+        Ok(Self { client, yes: globals.yes, reviewed: RefCell::default() })
     }
 
     /// Returns the seal status. After a review, it has the custodians' names.
@@ -54,14 +52,14 @@ impl CustodianClient {
     }
 
     /// Proves `share` to read who the custodians are. A failure is left for the use of the share to report.
-    pub(super) async fn seal_for(&self, share: &Rc<ShareText>) -> Option<v1::SealStatus> {
+    pub(super) async fn seal_for(&self, share: &ShareText) -> Option<v1::SealStatus> {
         self.request_review(share, ReviewSubject::Shares).await.ok()?.seal
     }
 
     /// Proves `share` to read what `subject` would do. Warns and returns `None` if this address or share cannot show it.
     pub(super) async fn review(
         &self,
-        share: &Rc<ShareText>,
+        share: &ShareText,
         subject: ReviewSubject,
     ) -> Result<Option<v1::CeremonyReview>, CliError> {
         let failure = match self.request_review(share, subject).await {
@@ -120,7 +118,7 @@ impl CustodianClient {
     /// Also warns, once, about people who hold several of the current shares.
     async fn request_review(
         &self,
-        share: &Rc<ShareText>,
+        share: &ShareText,
         subject: ReviewSubject,
     ) -> Result<v1::ReviewCeremonyAnswer, CliError> {
         let ShareHeader { epoch, index, .. } = *share.header();
@@ -145,7 +143,7 @@ impl CustodianClient {
     /// Signs a node's challenge with `share` and submits the proof for `intent`. Without an intent, this is a drill.
     pub(super) async fn sign(
         &self,
-        share: impl Into<Rc<ShareText>>,
+        share: &ShareText,
         intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillAnswer, CliError> {
         let submit = async |proof| {
@@ -163,23 +161,22 @@ impl CustodianClient {
     /// Like [`Self::sign`], for a proof that `submit` sends.
     pub(super) async fn sign_and<T>(
         &self,
-        share: impl Into<Rc<ShareText>>,
+        share: &ShareText,
         intent: Option<CustodianIntent>,
         submit: impl AsyncFn(v1::DrillRequest) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
-        let share: Rc<ShareText> = share.into();
         let ShareHeader { epoch, index, .. } = *share.header();
         let message = |keyspace, challenge| {
             ProveShare { epoch, index, challenge, intent: intent.clone(), signature: [0; 64] }
                 .message(keyspace)
         };
 
-        self.prove_and(&share, &message, submit).await
+        self.prove_and(share, &message, submit).await
     }
 
     async fn prove_and<T>(
         &self,
-        share: &Rc<ShareText>,
+        share: &ShareText,
         message: &MessageBuilder<'_>,
         submit: impl AsyncFn(v1::DrillRequest) -> Result<T, CliError>,
     ) -> Result<T, CliError> {
@@ -195,7 +192,7 @@ impl CustodianClient {
 
     async fn prove(
         &self,
-        share: &Rc<ShareText>,
+        share: &ShareText,
         message: &MessageBuilder<'_>,
     ) -> Result<v1::DrillRequest, CliError> {
         let header = share.header();
@@ -205,14 +202,15 @@ impl CustodianClient {
             ShareProofChallenge::from_bytes(&asked.challenge).ok_or_else(not_understood)?;
 
         let message = message(KeyspaceId(keyspace), challenge);
-        let (signature, _) =
-            (self.offline)(OfflineTask::Sign { share: share.clone(), keyspace, message }).await?;
-        let signature = signature.as_str().and_then(|text| BASE64.decode(text.as_bytes()).ok());
+        let share = Share::from_text(share).map_err(|error| {
+            let next = "compare the share with the original";
+            Error::new(Reason::ShareDamaged, error.to_string(), next)
+        })?;
         Ok(v1::DrillRequest {
             epoch: header.epoch,
             index: header.index.into(),
             challenge: asked.challenge,
-            signature: signature.unwrap_or_default(),
+            signature: commitment::sign(keyspace, header.epoch, &share, &message).to_vec(),
         })
     }
 }

@@ -1,7 +1,6 @@
 //! `conclave operator recover …`.
 
 use std::path::PathBuf;
-use std::rc::Rc;
 
 use super::appointment::{self, AppointmentArgs};
 use super::consent::{self, ConsentArgs, Decision};
@@ -12,7 +11,6 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
-use crate::offline::OfflineRunner;
 use crate::status::seal;
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason, v1};
@@ -21,6 +19,7 @@ use conclave_core::machine::command::CustodianIntent;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::seal::recovery_summary::RecoverySummary;
 use conclave_core::seal::review_proof::ReviewSubject;
+use conclave_formats::share_text::ShareText;
 use serde_json::json;
 use uuid::Uuid;
 
@@ -113,12 +112,8 @@ pub struct StopArgs {
     with_share: bool,
 }
 
-pub(super) async fn run(
-    verb: RecoverSubcommand,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
-    let custodian = CustodianClient::new(globals, offline)?;
+pub(super) async fn run(verb: RecoverSubcommand, globals: &GlobalArgs) -> CliResult {
+    let custodian = CustodianClient::new(globals)?;
     let is_status = matches!(verb, RecoverSubcommand::Status(_));
     let (mut json, mut text) = match verb {
         RecoverSubcommand::Start(args) => start(&custodian, &args, globals).await?,
@@ -168,7 +163,7 @@ async fn details(custodian: &CustodianClient, args: StatusArgs) -> Result<String
     let id = custodian::id(&chosen(custodian.seal().await?, args.id)?.id)?;
     let share_files = Vec::from_iter(args.share_file);
     let share = ShareInputArgs { share_files, identity: args.identity }.read_one().await?;
-    let review = custodian.review(&Rc::new(share), ReviewSubject::Ceremony(id)).await?;
+    let review = custodian.review(&share, ReviewSubject::Ceremony(id)).await?;
     Ok(review.as_ref().map(consent::to_text).unwrap_or_default())
 }
 
@@ -196,7 +191,7 @@ async fn start(
         }
     };
 
-    let share = Rc::new(args.given.shares.read_one().await?);
+    let share = args.given.shares.read_one().await?;
     let review = if let RecoveryGoal::Approval(id) = goal {
         custodian.review(&share, ReviewSubject::Approval(id)).await?
     } else {
@@ -216,10 +211,11 @@ async fn start(
 
     match appointment {
         Some(new) => {
-            let signed = custodian.sign(share, Some(CustodianIntent::Appoint(Box::new(new)))).await;
+            let signed =
+                custodian.sign(&share, Some(CustodianIntent::Appoint(Box::new(new)))).await;
             signed.map_err(|failure| failure.with_next(appointment::advice))?
         }
-        None => custodian.sign(share, Some(CustodianIntent::StartRecovery(goal))).await?,
+        None => custodian.sign(&share, Some(CustodianIntent::StartRecovery(goal))).await?,
     };
 
     let path =
@@ -262,8 +258,8 @@ async fn sign(
     };
     output::note(&format!("You are signing {word} {}", seal::goal(&recovery)));
     let mut count = have;
-    let submit = async |share| {
-        let index = custodian.sign(share, Some(intent.clone())).await?.index;
+    let submit = async |share: ShareText| {
+        let index = custodian.sign(&share, Some(intent.clone())).await?.index;
         output::note(&format!("signed with share {index}; the share did not leave this machine"));
         count += 1;
         Ok(count >= needed)

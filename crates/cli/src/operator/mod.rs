@@ -158,15 +158,15 @@ pub(crate) async fn run(
 ) -> CliResult {
     match verb {
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
-        OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
-        OperatorSubcommand::AutoUnseal(verb) => auto_unseal::run(verb, globals, offline).await,
-        OperatorSubcommand::Status(args) => ceremony_status::run(args, globals, offline).await,
+        OperatorSubcommand::Unseal(args) => unseal::run(&args, globals).await,
+        OperatorSubcommand::AutoUnseal(verb) => auto_unseal::run(verb, globals).await,
+        OperatorSubcommand::Status(args) => ceremony_status::run(args, globals).await,
         OperatorSubcommand::Drill(args) => site_drill::run(args, globals, offline).await,
-        OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
+        OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals).await,
         OperatorSubcommand::RotateWrappingKey(verb) => {
-            rekey_and_rotate::rotate(verb, globals, offline).await
+            rekey_and_rotate::rotate(verb, globals).await
         }
-        OperatorSubcommand::Recover(verb) => custodian_recovery::run(verb, globals, offline).await,
+        OperatorSubcommand::Recover(verb) => custodian_recovery::run(verb, globals).await,
         OperatorSubcommand::Seal => seal::run(globals).await,
         OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,

@@ -11,7 +11,6 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::offline::OfflineRunner;
 use crate::status::seal::{self, REKEY, ROTATE};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
@@ -20,7 +19,6 @@ use conclave_core::seal::review_proof::ReviewSubject;
 use conclave_formats::limits::MAX_SHARES;
 use conclave_formats::share_text::ShareText;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -152,12 +150,8 @@ pub struct CancelArgs {
     by_approval: bool,
 }
 
-pub(super) async fn rekey(
-    verb: RekeySubcommand,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
-    let custodian = CustodianClient::new(globals, offline)?;
+pub(super) async fn rekey(verb: RekeySubcommand, globals: &GlobalArgs) -> CliResult {
+    let custodian = CustodianClient::new(globals)?;
     let at = RenewalCeremonyRunner { kind: REKEY, globals, custodian };
     match verb {
         RekeySubcommand::Start(args) => at.start_rekey(args).await,
@@ -172,12 +166,8 @@ pub(super) async fn rekey(
     }
 }
 
-pub(super) async fn rotate(
-    verb: RotateWrappingKeySubcommand,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
-    let custodian = CustodianClient::new(globals, offline)?;
+pub(super) async fn rotate(verb: RotateWrappingKeySubcommand, globals: &GlobalArgs) -> CliResult {
+    let custodian = CustodianClient::new(globals)?;
     let at = RenewalCeremonyRunner { kind: ROTATE, globals, custodian };
     match verb {
         RotateWrappingKeySubcommand::Start => {
@@ -294,8 +284,8 @@ impl RenewalCeremonyRunner<'_> {
         let id = custodian::id(&self.proving().await?.id)?;
         let intent = CustodianIntent::NewShare(id);
         let mut proven = Vec::new();
-        let submit = async |share| {
-            let index = self.custodian.sign(share, Some(intent.clone())).await?.index;
+        let submit = async |share: ShareText| {
+            let index = self.custodian.sign(&share, Some(intent.clone())).await?.index;
             output::note(&format!(
                 "new share {index} verified; the share did not leave this machine"
             ));
@@ -314,7 +304,7 @@ impl RenewalCeremonyRunner<'_> {
             return self.end(renewal.id, 0).await;
         }
         let intent = CustodianIntent::Cancel(custodian::id(&renewal.id)?);
-        self.custodian.sign(args.given.read_one().await?, Some(intent)).await?;
+        self.custodian.sign(&args.given.read_one().await?, Some(intent)).await?;
         let mut text = "cancelled; the existing shares remain valid\n".to_owned();
         if renewal.epoch != 0 {
             text.push_str(&format!("next: destroy the new shares (epoch {})\n", renewal.epoch));
@@ -401,7 +391,7 @@ async fn give(
 ) -> Result<v1::SubmitShareAnswer, CliError> {
     output::note(&format!("You are submitting your share for {}", seal::plan(renewal)));
     let mut answer = v1::SubmitShareAnswer::default();
-    let submit = async |share: Rc<ShareText>| {
+    let submit = async |share: ShareText| {
         answer = client.submit_share_for(renewal.id.clone(), share.encode().to_string()).await?;
         report(&answer);
         Ok(answer.have >= answer.needed)

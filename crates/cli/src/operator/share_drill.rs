@@ -1,7 +1,5 @@
 //! `conclave operator drill`.
 
-use std::rc::Rc;
-
 use conclave_client::{Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_formats::names::custodian_label;
@@ -12,7 +10,6 @@ use super::share_input::ShareInputArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::offline::OfflineRunner;
 use crate::status::custodians::holder_of;
 
 /// Proves a share. With a `name`, the proof also states who holds the share.
@@ -20,12 +17,11 @@ pub(super) async fn run(
     given: ShareInputArgs,
     name: Option<String>,
     globals: &GlobalArgs,
-    offline: OfflineRunner,
 ) -> CliResult {
-    let custodian = CustodianClient::new(globals, offline)?;
-    let share = Rc::new(given.read_one().await?);
+    let custodian = CustodianClient::new(globals)?;
+    let share = given.read_one().await?;
 
-    let signed = custodian.sign(share.clone(), name.map(CustodianIntent::Acknowledge)).await;
+    let signed = custodian.sign(&share, name.map(CustodianIntent::Acknowledge)).await;
     let v1::DrillAnswer { index, epoch, .. } = signed.map_err(explain_unknown_intent)?;
 
     let seal = custodian.seal_for(&share).await.unwrap_or_default();

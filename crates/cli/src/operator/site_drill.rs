@@ -57,7 +57,7 @@ pub(super) async fn run(
     }
     if args.without_site.is_none() && args.bucket.is_none() {
         let given = ShareInputArgs { share_files: args.share_file, identity: args.identity };
-        return share_drill::run(given, args.custodian, globals, offline).await;
+        return share_drill::run(given, args.custodian, globals).await;
     }
     let client = globals.client()?;
     let status = status_after_first_uploads(&client).await?;

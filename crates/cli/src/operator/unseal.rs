@@ -8,7 +8,6 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::value_formats::counted;
-use crate::offline::OfflineRunner;
 use crate::status::custodians::Roster;
 use crate::status::seal::{ceremony_text, running_unseal, seal_text};
 use clap::Args;
@@ -16,7 +15,6 @@ use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_formats::share_text::ShareText;
 use serde_json::json;
-use std::rc::Rc;
 
 /// Arguments of `operator unseal`.
 #[derive(Debug, Args)]
@@ -34,15 +32,11 @@ pub struct UnsealArgs {
     cancel: bool,
 }
 
-pub(super) async fn run(
-    args: &UnsealArgs,
-    globals: &GlobalArgs,
-    offline: OfflineRunner,
-) -> CliResult {
+pub(super) async fn run(args: &UnsealArgs, globals: &GlobalArgs) -> CliResult {
     args.given.check()?;
     let plan = args.plan.read(globals)?;
     let globals = plan.as_ref().map_or(globals, |plan| &plan.globals);
-    let custodian = CustodianClient::new(globals, offline)?;
+    let custodian = CustodianClient::new(globals)?;
     let client = &custodian.client;
     if args.given.share_files.is_empty() {
         show_progress(client).await;
@@ -68,7 +62,7 @@ pub(super) async fn run(
 
         // With a plan, the shares beyond the threshold are proved too.
         let is_done = plan_hash.is_none() && (!answer.accepted || answer.have >= answer.needed);
-        last = Some((answer, Rc::new(share)));
+        last = Some((answer, share));
         Ok(is_done)
     };
     share_input::submit_each(shares, submit).await?;
@@ -119,7 +113,7 @@ async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResul
     let none = || Error::new(Reason::NotFound, "no unseal is in progress", "no action is needed");
     let id = &running_unseal(&seal).ok_or_else(none)?.id;
     custodian
-        .sign(given.read_one().await?, Some(CustodianIntent::Cancel(custodian::id(id)?)))
+        .sign(&given.read_one().await?, Some(CustodianIntent::Cancel(custodian::id(id)?)))
         .await?;
     let text = "unseal cancelled; the submitted shares were discarded\nnext: to start over, each custodian runs: conclave operator unseal\n";
     Ok(CommandOutput::new(json!({"cancelled": id}), text))

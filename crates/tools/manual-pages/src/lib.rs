@@ -21,7 +21,9 @@ pub fn pages(folder: TokenStream) -> TokenStream {
     let folder = package.join(folder.to_string().trim_matches('"'));
     let entry = |file: &PathBuf| {
         let path = file.strip_prefix(&folder).unwrap_or(file);
-        format!("({:?}, include_str!({:?})),", path.to_string_lossy(), file.to_string_lossy())
+        // Links and page names have slashes, also in a program that is built on Windows.
+        let path = path.to_string_lossy().replace(std::path::MAIN_SEPARATOR, "/");
+        format!("({path:?}, include_str!({:?})),", file.to_string_lossy())
     };
     let code = match markdown_files(&folder) {
         Ok(files) => format!("&[{}]", files.iter().map(entry).collect::<String>()),

@@ -1,0 +1,12 @@
+//! The client program for Linux, macOS and Windows, which is shipped under the name `conclave`.
+
+use conclave_platform::allocator::ZeroizingAllocator;
+use std::alloc::System;
+
+#[global_allocator]
+static ALLOCATOR: ZeroizingAllocator<System> = ZeroizingAllocator(System);
+
+fn main() {
+    let build = conclave_version::Build::new(conclave_git_commit::commit!());
+    conclave_cli::program::client::main(build, conclave_manual_pages::pages!("../../docs"))
+}
