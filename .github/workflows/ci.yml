@@ -1,4 +1,5 @@
-# Runs .ci/run for every change. For a tag, it also builds, signs and publishes the release; see RELEASING.md.
+# Runs .ci/run and the tests of the other platforms for every change.
+# For a tag, it also builds, signs and publishes the release; see RELEASING.md.
 name: CI
 
 on:
@@ -46,10 +47,90 @@ jobs:
           rustup component add clippy rustfmt
       - run: .ci/run
 
-  # Dependencies run code in this job, so it has no secret and cannot write to the repository.
+  # .ci/run is written for x86-64, so this job runs only the Rust tests, which start real nodes.
+  test-arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    container:
+      image: *image
+      options: --init
+    steps:
+      - uses: *checkout
+        with:
+          persist-credentials: false
+      - run: chown -R root:root .
+      - run: cargo test --workspace --locked
+
+  # Dependencies run code in this job and the next, so they have no secret and cannot write to the repository.
+  client:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - runner: ubuntu-24.04
+            image: *image
+          - runner: ubuntu-24.04-arm
+            image: *image
+          - runner: macos-15
+          - runner: macos-15-intel
+          - runner: windows-2025
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    container: ${{ matrix.image }}
+    env:
+      # Windows has no assembler.
+      AWS_LC_SYS_PREBUILT_NASM: 1
+    steps:
+      - uses: *checkout
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Prepare the container
+        if: matrix.image
+        run: |
+          chown -R root: .
+          apt-get update
+          apt-get install -y --no-install-recommends python3-venv
+          python3 -m venv /opt/python
+          echo /opt/python/bin >>"$GITHUB_PATH"
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        if: ${{ !matrix.image }}
+        with:
+          python-version: "3.13"
+      - name: Install the Rust version of the container
+        if: ${{ !matrix.image }}
+        run: rustup default 1.95
+      - name: Build the client and its archive
+        env:
+          TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
+        run: python deploy/package/client.py ${TAG:+--tag "$TAG"}
+      # Before the tests, whose Python packages could change the archive.
+      - uses: &upload actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: client-${{ matrix.runner }}
+          path: target/clients/
+          if-no-files-found: error
+      - name: Test the Rust SDK
+        run: |
+          cargo test --locked --package conclave-platform --all-features
+          cargo test --locked --package conclave-client
+      - name: Test the client and the Python SDK
+        env:
+          CONCLAVE_CLIENT: target/release/conclave-cli${{ runner.os == 'Windows' && '.exe' || '' }}
+        run: |
+          python -m pip install --prefer-binary './sdk/python[testing]'
+          python -m pytest tests/targets/test_offline.py tests/targets/test_python_platform.py
+
   build:
     if: github.ref_type == 'tag'
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - runner: ubuntu-24.04
+          # The other artifacts are the same for both processors.
+          - runner: ubuntu-24.04-arm
+            selection: --only tarball --only deb --only rpm --only image --only sbom
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     container:
       image: *image
@@ -68,16 +149,16 @@ jobs:
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}
         run: >-
-          deploy/package/build.py --tag "$GITHUB_REF_NAME"
+          deploy/package/build.py --tag "$GITHUB_REF_NAME" ${{ matrix.selection }}
           --homepage "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --maintainer "$MAINTAINER"
-      - uses: &upload actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+      - uses: *upload
         with:
-          name: artifacts
-          path: target/dist/
+          name: node-${{ matrix.runner }}
+          path: target/dist/conclave*
           if-no-files-found: error
 
   sign:
-    needs: [test, build]
+    needs: [test, test-arm64, client, build]
     runs-on: ${{ vars.SIGNING_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 10
     environment: release
@@ -87,8 +168,11 @@ jobs:
           persist-credentials: false
       - uses: &download actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          name: artifacts
           path: dist
+          merge-multiple: true
+      - name: List the checksums of all platforms
+        working-directory: dist
+        run: sha256sum conclave* >SHA256SUMS
       # The runner empties RUNNER_TEMP after the job. printf is built into the shell, so no process gets the token.
       - name: Write the credentials to files
         env:
@@ -107,12 +191,12 @@ jobs:
           CONCLAVE_TOKEN_FILE: ${{ runner.temp }}/token
           KEY: ${{ vars.SIGNING_KEY || 'releases' }}
         run: |
-          tar -xzf dist/conclave-*.tar.gz --strip-components 1 -C "$RUNNER_TEMP"
+          tar -xzf dist/conclave-*-linux-amd64.tar.gz --strip-components 1 -C "$RUNNER_TEMP"
           PATH="$RUNNER_TEMP/bin:$PATH" deploy/package/sign.py dist --key "$KEY" --public-key "$RUNNER_TEMP/releases.pem"
       - uses: *upload
         with:
           name: signature
-          path: dist/SHA256SUMS.sig
+          path: dist/SHA256SUMS*
           if-no-files-found: error
 
   # The only job that can write to the repository. It runs none of the project's code.

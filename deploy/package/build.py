@@ -24,7 +24,8 @@ import rpm  # noqa: E402
 import tag  # noqa: E402
 import tarball  # noqa: E402
 from dependencies import licenses, sbom  # noqa: E402
-from release import MODULE, ROOT, WORKSPACE, Program, Release, commit_time, metadata  # noqa: E402
+from release import MODULE, ROOT, WORKSPACE, Program, Release, release_directory, source_time  # noqa: E402
+from targets import target_of  # noqa: E402
 
 DEFAULT_OUT = ROOT / "target/dist"
 DEFAULT_MAINTAINER = "The Conclave project <conclave@example.org>"
@@ -101,21 +102,34 @@ def describe(options: argparse.Namespace, work: Path) -> Release:
     is_tagged = options.tag is not None
     if is_tagged:
         tag.check_checkout(options.tag)
+    if options.bin:
+        check_platform(options.bin.resolve(), options.only)
+
     program = Program.at(options.bin.resolve() if options.bin else compile_program())
-    if program.is_debug and not options.allow_debug:
-        advice = "omit --bin to build a release, or pass --allow-debug for a test"
-        raise SystemExit(f"error: {program.path} is a debug build, which is not for production; {advice}")
-    if is_tagged:
-        tag.check_program(program)
-    program = program.stripped(work)
-    seconds = int(os.environ.get("SOURCE_DATE_EPOCH") or commit_time())
-    return Release(program, is_tagged, options.revision, options.homepage.rstrip("/"), options.maintainer, seconds)
+    tag.check_program(program, is_tagged, options.allow_debug)
+    homepage = options.homepage.rstrip("/")
+    return Release(program.stripped(work), is_tagged, options.revision, homepage, options.maintainer, source_time())
+
+
+def check_platform(program: Path, kinds: list[str]) -> None:
+    """Exits unless this machine can make these artifacts of the program."""
+    target = target_of(program)
+    if target.system != "linux":
+        raise SystemExit(f"error: {program} is for {target.name}, but nodes run only on Linux; use client.py")
+
+    module = program.with_name(MODULE)
+    if module.exists() and target_of(module) != target:
+        raise SystemExit(f"error: {module} is not for {target.name}, as the program is; build both for one target")
+
+    if "image" in kinds and not target.is_native:
+        advice = f"build it on {target.name}, or choose other artifacts with --only"
+        raise SystemExit(f"error: the image takes its libraries from this machine; {advice}")
 
 
 def compile_program() -> Path:
     """Builds the release program and the module beside it, and returns the program's path."""
     subprocess.run(["cargo", "build", "--release", "--locked", "--bin", "conclave", "--lib"], cwd=ROOT, check=True)
-    return Path(metadata()["target_directory"], "release/conclave")
+    return release_directory() / "conclave"
 
 
 def publish(files: list[Path], out: Path) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import book
 from dependencies import license_text
-from release import MODULE, ROOT, Release, run, set_version, write
+from release import MODULE, ROOT, Release, set_version, write
 
 UNITS = ["conclave.service", "conclave-unseal.socket", "conclave-unseal@.service", "conclave-kms-plugin.service"]
 COMPLETIONS = {
@@ -36,16 +36,16 @@ MANUAL_PAGE = re.compile(r"`conclave manual ([\w/-]+)[#`]")
 
 def install(release: Release, directory: Path, prefix: str) -> None:
     """Writes the files that belong under `prefix`, such as `/usr`, to `directory`."""
-    program = release.program.path
-    write(directory / "bin/conclave", program.read_bytes(), 0o755)
+    program = release.program
+    write(directory / "bin/conclave", program.path.read_bytes(), 0o755)
     write(directory / "lib/conclave" / MODULE, release.program.module.read_bytes())
     for unit in UNITS:
         text = (ROOT / "deploy/systemd" / unit).read_text().replace("/usr/local/bin/", f"{prefix}/bin/")
         write(directory / "lib/systemd/system" / unit, with_documentation(text, prefix))
     write(directory / "lib/sysusers.d/conclave.conf", (ROOT / "deploy/systemd/conclave.sysusers").read_text())
     for shell, path in COMPLETIONS.items():
-        write(directory / path, run(program, "completions", shell))
-    run(program, "manual", "--man-pages", directory / "share/man/man1")
+        write(directory / path, program.output("completions", shell))
+    program.output("manual", "--man-pages", directory / "share/man/man1")
     for page in list((directory / "share/man/man1").iterdir()):
         # groff cannot justify a synopsis with many long options, and warns.
         roff = re.sub(rb"(?m)^\.TH .*", rb"\g<0>\n.ad l", page.read_bytes())
@@ -53,7 +53,7 @@ def install(release: Release, directory: Path, prefix: str) -> None:
         page.unlink()
     # Not under doc/, which minimal systems leave out.
     install_shared(release, directory / "share/conclave")
-    write(directory / "share/doc/conclave/copyright", license_text())
+    write(directory / "share/doc/conclave/copyright", license_text(program.target))
 
 
 def with_documentation(unit: str, prefix: str) -> str:

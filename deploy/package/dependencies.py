@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import quote
 
 from release import ROOT, VERSION, Release, metadata, run, sha256, write
+from targets import Target
 
 # The Debian packages from which the image takes files.
 IMAGE_PACKAGES = ["libc6", "libgcc-s1", "ca-certificates"]
@@ -20,13 +21,15 @@ LICENSE_FILE = re.compile(r"(un)?licen[cs]e|copying|notice", re.IGNORECASE)
 RULE = "=" * 100
 # The program's reference in the bill of materials. That of every other component is its package URL.
 PROGRAM = "conclave"
+SERVER = "conclave-server"
 
 
 @functools.cache
-def crate_graph() -> dict[str, set[str]]:
+def crate_graph(target: Target, package: str) -> dict[str, set[str]]:
     """Returns the direct dependencies of the program and of each crate in it. The project's crates are the program."""
-    tree = run("cargo", "tree", "--locked", "-p", "conclave-server", "--edges=normal,no-proc-macro", "--prefix=depth")
-    foreign = {(it["name"], it["version"]): crate_url(it) for it in metadata()["packages"] if it["source"]}
+    selection = ["--package", package, "--target", target.triple]
+    tree = run("cargo", "tree", "--locked", *selection, "--edges=normal,no-proc-macro", "--prefix=depth")
+    foreign = {(it["name"], it["version"]): crate_url(it) for it in metadata(target)["packages"] if it["source"]}
     graph: dict[str, set[str]] = {}
     path: list[str] = []
     for depth, name, version in re.findall(r"^(\d+)(\S+) v(\S+)", tree, re.MULTILINE):
@@ -44,21 +47,21 @@ def crate_url(crate: dict[str, Any]) -> str:
 
 
 @functools.cache
-def crates() -> list[dict[str, Any]]:
+def crates(target: Target, package: str = SERVER) -> list[dict[str, Any]]:
     """Returns Cargo's description of each crate that is linked into the program, other than the project's own."""
-    found = [it for it in metadata()["packages"] if crate_url(it) in crate_graph()]
+    found = [it for it in metadata(target)["packages"] if crate_url(it) in crate_graph(target, package)]
     return sorted(found, key=lambda it: (it["name"], it["version"]))
 
 
 @functools.cache
-def license_text() -> str:
+def license_text(target: Target, package: str = SERVER) -> str:
     """Returns the project's license, and then each license text of the crates once, with the crates that it covers."""
     covered: dict[str, list[str]] = defaultdict(list)
-    for crate in crates():
+    for crate in crates(target, package):
         # Crates that bundle a C library keep its license in a subdirectory.
         paths = sorted(Path(crate["manifest_path"]).parent.rglob("*"))
         files = [it for it in paths if it.is_file() and LICENSE_FILE.match(it.name) and it.suffix != ".rs"]
-        texts = [file.read_text(errors="replace").strip() for file in files]
+        texts = [file.read_text("utf-8", errors="replace").strip() for file in files]
         for text in dict.fromkeys(texts or [f"The crate has no license file. Authors: {', '.join(crate['authors'])}"]):
             covered[text].append(f"{crate['name']} {crate['version']} ({crate['license']})")
     sections = [f"Conclave\n\n{(ROOT / 'LICENSE').read_text().strip()}"]
@@ -68,7 +71,7 @@ def license_text() -> str:
 
 def licenses(release: Release, work: Path) -> Path:
     """Writes the licenses to a file."""
-    return write(work / f"{release.name}-licenses.txt", license_text())
+    return write(work / f"{release.name}-licenses.txt", license_text(release.program.target))
 
 
 def sbom(release: Release, work: Path) -> Path:
@@ -81,22 +84,24 @@ def sbom(release: Release, work: Path) -> Path:
         "licenses": [{"expression": "Apache-2.0"}],
         "hashes": [{"alg": "SHA-256", "content": sha256(release.program.path)}],
     }
-    packages = image_components(release) if shutil.which("dpkg-query") else []
-    graph = crate_graph() | {PROGRAM: crate_graph()[PROGRAM] | {it["bom-ref"] for it in packages}}
+    target = release.program.target
+    packages = image_components(release) if target.is_native and shutil.which("dpkg-query") else []
+    graph = crate_graph(target, SERVER)
+    graph = graph | {PROGRAM: graph[PROGRAM] | {it["bom-ref"] for it in packages}}
     document = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
         "metadata": {"timestamp": release.timestamp, "component": program},
-        "components": [*crate_components(), *packages],
+        "components": [*crate_components(target), *packages],
         "dependencies": [{"ref": name, "dependsOn": sorted(graph[name])} for name in sorted(graph)],
     }
     # Derived from the content, so that a repeated build gives the same file, and any other build another number.
     document["serialNumber"] = uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(document)).urn
-    return write(work / f"{release.name}.cdx.json", json.dumps(document, indent=2) + "\n")
+    return write(work / f"{release.name}-{target.name}.cdx.json", json.dumps(document, indent=2) + "\n")
 
 
-def crate_components() -> list[dict[str, object]]:
+def crate_components(target: Target) -> list[dict[str, object]]:
     """Describes the crates, with the checksums of their sources."""
     locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
     checksums = {(it["name"], it["version"]): it.get("checksum") for it in locked}
@@ -111,7 +116,7 @@ def crate_components() -> list[dict[str, object]]:
             "licenses": [{"expression": re.sub(r" */ *", " OR ", crate["license"])}],
             "hashes": [{"alg": "SHA-256", "content": checksums[crate["name"], crate["version"]]}],
         }
-        for crate in crates()
+        for crate in crates(target)
     ]
 
 

@@ -52,7 +52,7 @@ def fill(release: Release, root: Path) -> None:
     write(root / "etc/passwd", f"root:x:0:0::/:/sbin/nologin\nconclave:x:{USER}:{USER}::/{STATE}:/sbin/nologin\n")
     write(root / "etc/group", f"root:x:0:\nconclave:x:{USER}:\n")
     write(root / "etc/nsswitch.conf", "hosts: files dns\n")
-    write(root / "usr/share/doc/conclave/copyright", license_text())
+    write(root / "usr/share/doc/conclave/copyright", license_text(release.program.target))
     # The packages' notices refer to the texts in common-licenses.
     notices = [Path("/usr/share/doc", package, "copyright") for package in IMAGE_PACKAGES]
     texts = [Path("/usr/share/common-licenses", name) for name in ("GPL-2", "GPL-3", "LGPL-2.1", "MPL-2.0")]

@@ -5,7 +5,6 @@ import gzip
 import hashlib
 import json
 import os
-import platform
 import re
 import shutil
 import subprocess
@@ -16,8 +15,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from targets import Target, target_of
+
 ROOT = Path(__file__).resolve().parents[2]
-WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]
+WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["workspace"]["package"]
 VERSION: str = WORKSPACE["version"]
 SUMMARY = "Distributed key management service"
 MODULE = "libconclave_pkcs11.so"
@@ -39,10 +40,19 @@ class Program:
         """The PKCS #11 module of the same build. Only some artifacts need it to exist."""
         return self.path.with_name(MODULE)
 
+    @functools.cached_property
+    def target(self) -> Target:
+        """The platform for which the program was built."""
+        return target_of(self.path)
+
+    def output(self, *arguments: str | Path) -> str:
+        """Runs the program, in an emulator if it is for another processor."""
+        return run(*self.target.runner(), self.path, *arguments)
+
     @classmethod
     def at(cls, path: Path) -> "Program":
         """Describes the program. It must have the checkout's version, because the other files come from there."""
-        first, *others = run(path, "--version").splitlines() or [""]
+        first, *others = run(*target_of(path).runner(), path, "--version").splitlines() or [""]
         found = re.fullmatch(rf"conclave {re.escape(VERSION)}(?: \(([0-9a-f]{{12}})\))?", first)
         if not found:
             raise SystemExit(f"error: {path} reports {first!r}, but Cargo.toml has {VERSION}; build it again")
@@ -50,17 +60,20 @@ class Program:
 
     def stripped(self, directory: Path) -> "Program":
         """Returns a copy in `directory` without symbols. A debug build keeps them, for the backtraces of tests."""
-        if self.is_debug:
+        # For macOS and Windows, client.py has the compiler leave them out.
+        if self.is_debug or self.target.system != "linux":
             return self
         copy = replace(self, path=directory / "conclave")
         for source, target in (self.path, copy.path), (self.module, copy.module):
             if source.exists():
-                run("strip", "--remove-section=.comment", "-o", target, source)
+                run(self.target.strip(), "--remove-section=.comment", "-o", target, source)
         return copy
 
     @functools.cached_property
     def libraries(self) -> list[Path]:
-        """The shared libraries that the program loads."""
+        """The shared libraries that the program loads from this machine."""
+        if not self.target.is_native:
+            return []
         return [Path(it) for it in re.findall(r"(/\S+) \(0x", run("ldd", self.path))]
 
     @property
@@ -121,7 +134,7 @@ class Release:
     @property
     def architecture(self) -> str:
         """The processor, as Debian and OCI name it."""
-        return {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+        return self.program.target.architecture
 
     @property
     def zstd_level(self) -> int:
@@ -147,14 +160,21 @@ class Release:
 
 
 @functools.cache
-def metadata() -> dict[str, Any]:
-    """Returns Cargo's description of the workspace and its dependencies on this platform."""
-    host = run("rustc", "--print", "host-tuple").strip()
-    return dict(json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host)))
+def metadata(target: Target) -> dict[str, Any]:
+    """Returns Cargo's description of the workspace and its dependencies on a platform."""
+    text = run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", target.triple)
+    return dict(json.loads(text))
 
 
-def commit_time() -> int:
-    """Returns the time of the last commit, or outside a repository that of the lock file."""
+def release_directory() -> Path:
+    """Returns the directory in which Cargo puts optimized programs."""
+    return Path(json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1"))["target_directory"], "release")
+
+
+def source_time() -> int:
+    """Returns SOURCE_DATE_EPOCH, the time of the last commit, or outside a repository that of the lock file."""
+    if seconds := os.environ.get("SOURCE_DATE_EPOCH"):
+        return int(seconds)
     if is_repository():
         return int(run("git", "log", "-1", "--format=%ct"))
     return int((ROOT / "Cargo.lock").stat().st_mtime)
@@ -168,7 +188,7 @@ def is_repository() -> bool:
 def run(*command: str | Path) -> str:
     """Runs a command in the checkout, and returns its output. The user's Conclave variables do not apply."""
     variables = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE_")}
-    return subprocess.run(command, cwd=ROOT, env=variables, check=True, stdout=subprocess.PIPE, text=True).stdout
+    return subprocess.run(command, cwd=ROOT, env=variables, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
 
 
 def sha256(path: Path) -> str:

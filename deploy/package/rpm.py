@@ -55,5 +55,6 @@ cp -a '{root}/.' %{{buildroot}}
     macros = MACROS | {"_topdir": str(work), "_dbpath": str(work / "database")}
     macros["_binary_payload"] = f"w{release.zstd_level}.zstdio"
     definitions = [f"--define={name} {value}" for name, value in macros.items()]
-    run("rpmbuild", "--quiet", "-bb", *definitions, write(work / "conclave.spec", spec))
+    target = f"--target={release.program.target.processor}-linux"
+    run("rpmbuild", "--quiet", "-bb", target, *definitions, write(work / "conclave.spec", spec))
     return next(work.glob("RPMS/*/*.rpm"))
