@@ -186,6 +186,18 @@ def test_another_cluster_cannot_silently_take_a_name_or_a_client(kms: Site, lapt
     assert code == 2 and "same login client as your profile test" in shown
 
 
+@pytest.mark.parametrize("borrowed", ["address", "ca"])
+def test_one_known_address_or_ca_does_not_identify_a_cluster(kms: Site, admin: Laptop, borrowed: str) -> None:
+    real, other = kms.directory / "pki/ca.pem", kms.directory / "other/ca.pem"
+    address, _ = other_server(kms, "other", {"cluster": "test", "ca": other.read_text() + real.read_text(), "issuers": []})
+    arguments = {
+        "address": f"{address},{kms.ip(1)}:7400 --ca-fingerprint {fingerprint(other)}",
+        "ca": f"{address} --ca-fingerprint {fingerprint(other)},{fingerprint(real)}",
+    }
+
+    assert "belongs to another cluster" in admin.run(f"login {arguments[borrowed]} --profile prod", 2)
+
+
 def test_a_node_without_login_settings_needs_the_ca_file(kms: Site, laptop: Laptop) -> None:
     address, _ = other_server(kms, "pki", None)
     ca = kms.directory / "pki/ca.pem"

@@ -57,8 +57,12 @@ impl VerifiedCluster {
 
     /// Whether `profile` was saved for this cluster, whose addresses or CA may have changed since.
     pub(super) fn is_that_of(&self, profile: &Profile) -> bool {
-        self.addresses.iter().any(|address| profile.has_address(address))
-            || self.name == profile.record.cluster && self.cas.iter().any(|der| profile.trusts(der))
+        let is_known = |address: &String| profile.has_address(address);
+        let is_similar = self.name == profile.record.cluster || self.addresses.iter().any(is_known);
+
+        // Another cluster's invitation can list an address or a CA of the profile beside its own, so one match proves nothing.
+        self.addresses.iter().all(is_known)
+            || is_similar && self.cas.iter().all(|der| profile.trusts(der))
     }
 
     pub(super) fn ca_pem(&self) -> String {
