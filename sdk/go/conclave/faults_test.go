@@ -62,6 +62,21 @@ func TestACanceledChangeIsUnknownOnlyIfItWasSent(t *testing.T) {
 	}
 }
 
+func TestADeadlineWithACauseIsStillADeadline(t *testing.T) {
+	client := connectToFakes(t, func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/ListKeys") {
+			hang(w, r)
+		}
+		respondWith("{}")(w, r)
+	})
+	// The deadline must not pass during the handshake.
+	must(client.Keys.GetKey(t.Context(), nil))
+
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 200*time.Millisecond, errors.New("too slow"))
+	defer cancel()
+	wantReason(t, conclaveerr.DeadlineExceeded, errorOf(client.Keys.ListKeys(ctx, nil)))
+}
+
 func TestACallEndsAtTheDeadlineOfItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()

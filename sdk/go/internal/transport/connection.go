@@ -93,6 +93,10 @@ func (c *connection) open(r request) (*http.Response, error) {
 
 // causeOr returns why the context has ended, which explains any error of a connection that it has closed.
 func causeOr(ctx context.Context, err error) error {
+	// The cause that an application gives its deadline would make a timeout look like a network failure.
+	if ctx.Err() == context.DeadlineExceeded {
+		return ctx.Err()
+	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
