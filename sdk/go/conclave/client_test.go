@@ -59,6 +59,23 @@ func TestAnEmptySettingDoesNotSelectADefault(t *testing.T) {
 	wantReason(t, conclaveerr.InvalidArgument, errorOf(connect(t).InInstance("").Keys.ListKeys(t.Context(), nil)))
 }
 
+func TestAnEmptyPlaintextIsNotNil(t *testing.T) {
+	ctx := t.Context()
+	client := connect(t)
+	local := must(client.Local("orders"))
+	ciphertext := must(client.Encrypt(ctx, "orders", []byte{}, nil))
+
+	for position, plaintext := range [][]byte{
+		must(client.Decrypt(ctx, "orders", ciphertext, nil)),
+		must(local.Decrypt(ctx, ciphertext, nil, nil)),
+		must(local.DecryptMany(ctx, []conclave.Record{{Ciphertext: ciphertext}}))[0],
+	} {
+		if plaintext == nil || len(plaintext) > 0 {
+			t.Errorf("%d: got %#v", position, plaintext)
+		}
+	}
+}
+
 func TestVerifyAcceptsOnlyTheSignedMessage(t *testing.T) {
 	client := connect(t)
 	signature := must(client.Sign(t.Context(), "web", []byte("v1")))
@@ -115,7 +132,7 @@ func TestWaitingForAnApprovalEndsWithItsDecisionOrTheContext(t *testing.T) {
 	name := "approver-" + key
 	must(admin.Access.CreatePrincipal(ctx, &v1.CreatePrincipalRequest{Name: name}))
 	must(admin.Access.BindRole(ctx, &v1.BindRoleRequest{Role: "Manager", Principal: &name, Scope: "key:" + key}))
-	token := must(admin.Access.CreateToken(ctx, &v1.CreateTokenRequest{Principal: name})).Secret
+	token := must(admin.Access.CreateToken(ctx, &v1.CreateTokenRequest{Principal: name})).Secret.Reveal()
 	policy := &v1.SetApprovalPolicyRequest{Scope: "key:" + key, Actions: []string{"RotateKey"}, Approvers: 2}
 	must(admin.Approvals.SetApprovalPolicy(ctx, policy))
 
@@ -145,25 +162,20 @@ func TestFormattingAndLoggingShowNoSecret(t *testing.T) {
 	const secret = "very-secret-text"
 	option := conclave.WithToken(secret)
 	client := connect(t, option)
-	item := v1.EncryptRequest{Key: "orders", Plaintext: []byte(secret)}
-	messages := []any{item, &item, &v1.BatchEncryptRequest{Items: []*v1.EncryptRequest{&item}}, &v1.CreateTokenAnswer{Secret: secret}}
+	item := v1.EncryptRequest{Key: "orders", Plaintext: v1.NewSecret([]byte(secret))}
+	messages := []any{item, &item, &v1.BatchEncryptRequest{Items: []*v1.EncryptRequest{&item}}, &v1.CreateTokenAnswer{Secret: v1.NewSecretText(secret)}}
 	others := []any{option, client, *client, client.Keys, struct{ hidden any }{client}, errorOf(conclave.New(conclave.WithTokenFile(secret)))}
 
 	var output bytes.Buffer
 	for _, value := range slices.Concat(messages, others) {
-		for _, verb := range strings.Fields("%v %+v %#v %s %q %x %d %c %t %e") {
+		for _, verb := range strings.Fields("%v %+v %#v %s %q %x %d %c %t %e %p %w") {
 			fmt.Fprintf(&output, verb+verb+"\n", value, []any{value})
 		}
 		slog.New(slog.NewTextHandler(&output, nil)).Info("", "value", value)
 		slog.New(slog.NewJSONHandler(&output, nil)).Info("", "value", value)
 	}
-	for _, value := range others {
-		for _, verb := range []string{"%p", "%w"} {
-			fmt.Fprintf(&output, verb, value)
-		}
-	}
 
-	for _, spelling := range []string{secret, fmt.Sprintf("%x", secret), fmt.Sprint(item.Plaintext), base64.StdEncoding.EncodeToString(item.Plaintext)} {
+	for _, spelling := range []string{secret, fmt.Sprintf("%x", secret), fmt.Sprint([]byte(secret)), base64.StdEncoding.EncodeToString([]byte(secret))} {
 		if strings.Contains(output.String(), spelling) {
 			t.Errorf("the output contains %s", spelling)
 		}

@@ -79,5 +79,5 @@ func (d *Decrypter) DecryptContext(ctx context.Context, ciphertext []byte, optio
 	if err != nil {
 		return nil, err
 	}
-	return answer.Plaintext, nil
+	return answer.Plaintext.Reveal(), nil
 }

@@ -14,7 +14,8 @@ import (
 // withdraws them. It is safe for concurrent use.
 //
 // The key must allow caching and have message format 2, and the caller must be allowed both to encrypt and to decrypt.
-// Otherwise each message takes a call. See `conclave manual clients/local-encryption`.
+// Otherwise each message takes a call, except that encrypting fails with [conclaveerr.KeyKind] if the key has format 1 and
+// allows no caching, as a new key does. See `conclave manual clients/local-encryption`.
 //
 // If one of several records fails, the error has its position in Details["record"], and there are no results.
 type LocalCipher struct {

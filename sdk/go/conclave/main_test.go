@@ -64,8 +64,8 @@ func importRSAKey(client *conclave.Client, alias, algorithm string) {
 	must(client.Keys.ImportKey(context.Background(), &v1.ImportKeyRequest{Alias: alias, Algorithm: algorithm, Plain: newRSAKey()}))
 }
 
-func newRSAKey() []byte {
-	return must(x509.MarshalPKCS8PrivateKey(must(rsa.GenerateKey(rand.Reader, 2048))))
+func newRSAKey() v1.Secret {
+	return v1.NewSecret(must(x509.MarshalPKCS8PrivateKey(must(rsa.GenerateKey(rand.Reader, 2048)))))
 }
 
 func must[Value any](value Value, err error) Value {

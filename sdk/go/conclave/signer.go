@@ -98,7 +98,7 @@ func ed25519Request(message []byte, options crypto.SignerOpts) (*v1.SignRequest,
 		problem := "Ed25519ph and Ed25519ctx are not supported"
 		return nil, conclaveerr.New(conclaveerr.InvalidArgument, problem, "pass the whole message, and crypto.Hash(0)")
 	}
-	return &v1.SignRequest{Message: message}, nil
+	return &v1.SignRequest{Message: v1.NewSecret(message)}, nil
 }
 
 func ecdsaRequest(digest []byte, hash crypto.Hash) (*v1.SignRequest, error) {

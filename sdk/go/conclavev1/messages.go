@@ -648,7 +648,7 @@ type CreateAccessKeyAnswer struct {
 	AccessKeyID string `json:"accessKeyId,omitzero"`
 
 	// The secret access key. Returned only once.
-	Secret string `json:"secret,omitzero" conclave:"secret"`
+	Secret SecretText `json:"secret,omitzero,omitempty" conclave:"secret"`
 
 	// Log index of the change, or of the state that was read.
 	LogIndex uint64 `json:"logIndex,omitzero"`
@@ -724,7 +724,7 @@ type CreateTokenAnswer struct {
 
 	// The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry, and to a call that repeats an
 	// open approval request.
-	Secret string `json:"secret,omitzero" conclave:"secret"`
+	Secret SecretText `json:"secret,omitzero,omitempty" conclave:"secret"`
 
 	// Log index of the change, or of the state that was read.
 	LogIndex uint64 `json:"logIndex,omitzero"`
@@ -819,10 +819,10 @@ type LogInAnswer struct {
 	Token *Token `json:"token,omitzero"`
 
 	// The bearer token (`cncls_…`), or the session token of AWS credentials.
-	Secret string `json:"secret,omitzero" conclave:"secret"`
+	Secret SecretText `json:"secret,omitzero,omitempty" conclave:"secret"`
 
 	// Set for AWS credentials, whose access key ID is in `token`.
-	SecretAccessKey string `json:"secretAccessKey,omitzero" conclave:"secret"`
+	SecretAccessKey SecretText `json:"secretAccessKey,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m LogInAnswer) Format(f fmt.State, _ rune) {
@@ -2722,7 +2722,7 @@ type ImportKeyRequest struct {
 
 	// Unwrapped key material, visible to anyone who can read the request. A retry of a successful import fails with
 	// REQUEST_ID_REUSED if its material differs.
-	Plain []byte `json:"plain,omitzero" conclave:"secret"`
+	Plain Secret `json:"plain,omitzero" conclave:"secret"`
 
 	// Key material that is wrapped under import parameters. If you import it into a key that is not exportable, you
 	// cannot import it into an exportable key under the same import parameters afterwards.
@@ -2736,7 +2736,7 @@ type ImportKeyRequest struct {
 	Options *KeyOptions `json:"options,omitzero"`
 
 	// For a transit key with `plain` material: the key of this version's HMACs. Default: derived from the material.
-	MACKey []byte `json:"macKey,omitempty" conclave:"secret"`
+	MACKey Secret `json:"macKey,omitzero,omitempty" conclave:"secret"`
 
 	// With `into`: the number that the new version must get. That is either the key's next number, which is the default,
 	// or the number of a version that a restore from a backup has lost. If the named version (by default the primary one)
@@ -2797,7 +2797,7 @@ type ImportPublicKeyRequest struct {
 	Options *KeyOptions `json:"options,omitzero"`
 
 	// For a transit key: the key of this version's HMACs. Default: a random one.
-	MACKey []byte `json:"macKey,omitempty" conclave:"secret"`
+	MACKey Secret `json:"macKey,omitzero,omitempty" conclave:"secret"`
 
 	// With `into`: the number that the new version must get.
 	Version uint32 `json:"version,omitzero"`
@@ -4100,7 +4100,7 @@ type ObjectAttribute struct {
 	TimeS *int64 `json:"timeS,omitzero"`
 
 	// Anything else.
-	Data []byte `json:"data,omitzero" conclave:"secret"`
+	Data Secret `json:"data,omitzero" conclave:"secret"`
 
 	// A number with which the client refines the value's type. Searches ignore it.
 	Format_ uint32 `json:"format,omitzero"`
@@ -4149,7 +4149,7 @@ type CreateObjectRequest struct {
 	Ring string `json:"ring,omitzero"`
 
 	// The bytes themselves, at most 7500.
-	Material []byte `json:"material,omitzero" conclave:"secret"`
+	Material Secret `json:"material,omitzero" conclave:"secret"`
 
 	// Generates this many random bytes, from 16 to 128.
 	RandomBytes *uint32 `json:"randomBytes,omitzero"`
@@ -5070,7 +5070,7 @@ type EncryptRequest struct {
 	Key string `json:"key,omitzero"`
 
 	// The data to encrypt, at most 64 KiB.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB.
 	AssociatedData []byte `json:"associatedData,omitempty" conclave:"secret"`
@@ -5138,7 +5138,7 @@ func (m DecryptRequest) LogValue() slog.Value {
 
 type DecryptAnswer struct {
 	// The decrypted data.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the key.
 	KeyID string `json:"keyId,omitzero"`
@@ -5220,7 +5220,7 @@ func (m ExportKeyRequest) LogValue() slog.Value {
 
 type ExportKeyAnswer struct {
 	// The raw key or, for a key pair, the private key as PKCS #8 in DER.
-	Material []byte `json:"material,omitempty" conclave:"secret"`
+	Material Secret `json:"material,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the key.
 	KeyID string `json:"keyId,omitzero"`
@@ -5264,7 +5264,7 @@ func (m GenerateDataKeyRequest) LogValue() slog.Value {
 
 type GenerateDataKeyAnswer struct {
 	// The data key. Use it, then discard it; store only `wrapped`.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The encrypted data key, as a ciphertext. Pass it to `Decrypt` to recover the plaintext.
 	Wrapped []byte `json:"wrapped,omitempty" conclave:"secret"`
@@ -5302,7 +5302,7 @@ func (m RandomRequest) LogValue() slog.Value {
 
 type RandomAnswer struct {
 	// The random bytes.
-	Bytes []byte `json:"bytes,omitempty" conclave:"secret"`
+	Bytes Secret `json:"bytes,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m RandomAnswer) Format(f fmt.State, _ rune) {
@@ -5402,7 +5402,7 @@ type SignRequest struct {
 	Key string `json:"key,omitzero"`
 
 	// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
-	Message []byte `json:"message,omitempty" conclave:"secret"`
+	Message Secret `json:"message,omitzero,omitempty" conclave:"secret"`
 
 	// The digest of the message, for ECDSA and RSA. In JSON it is in base64, like all bytes, and not in hex.
 	Digest []byte `json:"digest,omitzero" conclave:"secret"`
@@ -5488,7 +5488,7 @@ func (m SignJwtRequest) LogValue() slog.Value {
 
 type SignJwtAnswer struct {
 	// The token, in the compact serialization.
-	JWT string `json:"jwt,omitzero" conclave:"secret"`
+	JWT SecretText `json:"jwt,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the key.
 	KeyID string `json:"keyId,omitzero"`
@@ -5565,7 +5565,7 @@ type VerifyRequest struct {
 	Key string `json:"key,omitzero"`
 
 	// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
-	Message []byte `json:"message,omitempty" conclave:"secret"`
+	Message Secret `json:"message,omitzero,omitempty" conclave:"secret"`
 
 	// The digest of the message, for ECDSA and RSA. In JSON it is in base64, like all bytes, and not in hex.
 	Digest []byte `json:"digest,omitzero" conclave:"secret"`
@@ -5625,7 +5625,7 @@ type MacRequest struct {
 	Key string `json:"key,omitzero"`
 
 	// The message, at most 512 KiB.
-	Message []byte `json:"message,omitempty" conclave:"secret"`
+	Message Secret `json:"message,omitzero,omitempty" conclave:"secret"`
 
 	// The key version. Default: the primary version.
 	Version uint32 `json:"version,omitzero"`
@@ -5774,7 +5774,7 @@ func (m DecapsulateRequest) LogValue() slog.Value {
 
 type SecretAnswer struct {
 	// The plaintext or the shared secret.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the key.
 	KeyID string `json:"keyId,omitzero"`
@@ -5806,7 +5806,7 @@ func (m EncapsulateRequest) LogValue() slog.Value {
 
 type EncapsulateAnswer struct {
 	// The shared secret. Use it, then discard it; store `ciphertext` and `version`.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The ML-KEM ciphertext. Pass it to `Decapsulate` to recover the secret.
 	Ciphertext []byte `json:"ciphertext,omitempty" conclave:"secret"`
@@ -5850,7 +5850,7 @@ func (m GenerateDataKeyPairRequest) LogValue() slog.Value {
 
 type GenerateDataKeyPairAnswer struct {
 	// The private key, as PKCS #8 in DER. Use it, then discard it.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The encrypted private key, as a ciphertext for `Decrypt`.
 	Wrapped []byte `json:"wrapped,omitempty" conclave:"secret"`
@@ -6064,7 +6064,7 @@ type TransitItem struct {
 	Version uint32 `json:"version,omitzero"`
 
 	// The plaintext, ciphertext or message, at most 512 KiB.
-	Data []byte `json:"data,omitempty" conclave:"secret"`
+	Data Secret `json:"data,omitzero,omitempty" conclave:"secret"`
 
 	// The context from which a derived key is derived. Required for such a key, and otherwise ignored.
 	Context []byte `json:"context,omitempty" conclave:"secret"`
@@ -6121,10 +6121,10 @@ type TransitOutput struct {
 	Version uint32 `json:"version,omitzero"`
 
 	// The ciphertext, signature or HMAC.
-	Data []byte `json:"data,omitempty" conclave:"secret"`
+	Data Secret `json:"data,omitzero,omitempty" conclave:"secret"`
 
 	// The decrypted data, the data key, or the material as `ExportKey` returns it.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// For a verification: true if the signature or HMAC matches.
 	Valid bool `json:"valid,omitzero"`
@@ -6133,7 +6133,7 @@ type TransitOutput struct {
 	PublicKey []byte `json:"publicKey,omitempty" conclave:"secret"`
 
 	// The exported key of the version's HMACs.
-	MACKey []byte `json:"macKey,omitempty" conclave:"secret"`
+	MACKey Secret `json:"macKey,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m TransitOutput) Format(f fmt.State, _ rune) {
@@ -6207,7 +6207,7 @@ func (m GenerateBranchKeyRequest) LogValue() slog.Value {
 
 type BranchKeyAnswer struct {
 	// The branch key, 32 bytes.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The branch key as a ciphertext, which each message carries. `DecryptBranchKey` leaves it empty.
 	Wrapped []byte `json:"wrapped,omitempty" conclave:"secret"`
@@ -6249,7 +6249,7 @@ func (m ExportObjectRequest) LogValue() slog.Value {
 
 type ExportObjectAnswer struct {
 	// The object's bytes.
-	Material []byte `json:"material,omitempty" conclave:"secret"`
+	Material Secret `json:"material,omitzero,omitempty" conclave:"secret"`
 
 	// The fixed attributes, which describe the bytes. Numbers are in decimal.
 	FixedAttributes map[string]string `json:"fixedAttributes,omitempty"`
@@ -6274,7 +6274,7 @@ type ObjectCipherRequest struct {
 	Mode CipherMode `json:"mode,omitzero"`
 
 	// A plaintext of at most 64 KiB, or its ciphertext.
-	Data []byte `json:"data,omitempty" conclave:"secret"`
+	Data Secret `json:"data,omitzero,omitempty" conclave:"secret"`
 
 	// The IV. If an encryption has none, the node generates it. Never encrypt twice with the same IV.
 	IV []byte `json:"iv,omitempty" conclave:"secret"`
@@ -6293,7 +6293,7 @@ func (m ObjectCipherRequest) LogValue() slog.Value {
 
 type ObjectCipherAnswer struct {
 	// The ciphertext or the plaintext.
-	Data []byte `json:"data,omitempty" conclave:"secret"`
+	Data Secret `json:"data,omitzero,omitempty" conclave:"secret"`
 
 	// The IV.
 	IV []byte `json:"iv,omitempty" conclave:"secret"`
@@ -6385,7 +6385,7 @@ func (m BranchKeyResult) LogValue() slog.Value {
 // A random branch key, which each message of format 1 carries in encrypted form.
 type WrappedBranchKey struct {
 	// The branch key, 32 bytes.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The branch key as a ciphertext. Empty if the request had it.
 	WrappedKey []byte `json:"wrappedKey,omitempty" conclave:"secret"`
@@ -6456,7 +6456,7 @@ type DerivedBranchKey struct {
 	Version uint32 `json:"version,omitzero"`
 
 	// The branch key, 32 bytes.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The milliseconds after the arrival of this response from which a writer may index under this version. A writer uses
 	// the newest version whose time has come. At least one version has 0.
@@ -6531,7 +6531,7 @@ func (m DecryptMessageKeyRequest) LogValue() slog.Value {
 
 type MessageKeyAnswer struct {
 	// The AES-256-GCM key of the message. Never encrypt twice with it.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 
 	// The nonce of the message, 12 bytes.
 	Nonce []byte `json:"nonce,omitempty" conclave:"secret"`
@@ -6577,7 +6577,7 @@ type ComputeIndexRequest struct {
 	Column string `json:"column,omitzero"`
 
 	// The value to index or to find, at most 64 KiB.
-	Plaintext []byte `json:"plaintext,omitempty" conclave:"secret"`
+	Plaintext Secret `json:"plaintext,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m ComputeIndexRequest) Format(f fmt.State, _ rune) {
@@ -6733,7 +6733,7 @@ type InitAnswer struct {
 	Shares []*DealtShare `json:"shares,omitempty"`
 
 	// The token of the principal "admin". Returned only once.
-	AdminToken string `json:"adminToken,omitzero" conclave:"secret"`
+	AdminToken SecretText `json:"adminToken,omitzero,omitempty" conclave:"secret"`
 
 	// When `admin_token` expires. Unset if it does not expire.
 	AdminExpiresAt time.Time `json:"adminExpiresAt,omitzero"`
@@ -6851,7 +6851,7 @@ type DealtShare struct {
 	Index uint32 `json:"index,omitzero"`
 
 	// The share in text form, or an age file that contains it.
-	Text string `json:"text,omitzero" conclave:"secret"`
+	Text SecretText `json:"text,omitzero,omitempty" conclave:"secret"`
 
 	// True if `text` is an age file.
 	Encrypted bool `json:"encrypted,omitzero"`
@@ -6867,7 +6867,7 @@ func (m DealtShare) LogValue() slog.Value {
 
 type SubmitShareRequest struct {
 	// The share in text form, with all its lines.
-	Share string `json:"share,omitzero" conclave:"secret"`
+	Share SecretText `json:"share,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the rekey or wrapping key rotation that the share is for. Empty to unseal. A rekey without recipients
 	// accepts shares only with the credential of the principal that started it.
@@ -7080,7 +7080,7 @@ type SubmitProofRequest struct {
 	Cancel *string `json:"cancel,omitzero"`
 
 	// Verifies a new share issued by the rekey with this ID.
-	NewShare *string `json:"newShare,omitzero" conclave:"secret"`
+	NewShare SecretText `json:"newShare,omitzero" conclave:"secret"`
 
 	// Starts a recovery that will give this token the Administrator role for one hour.
 	RecoverAdmin *RecoveryToken `json:"recoverAdmin,omitzero"`
@@ -7568,7 +7568,7 @@ type InviteMemberAnswer struct {
 
 	// The join token, one word that also names the cluster and its members' addresses. Save it in a file for
 	// `cluster.join_token_file` or `conclave operator rejoin`. Returned only once: empty in the response to a retry.
-	Token string `json:"token,omitzero" conclave:"secret"`
+	Token SecretText `json:"token,omitzero,omitempty" conclave:"secret"`
 
 	// When the join token expires.
 	ExpiresAt time.Time `json:"expiresAt,omitzero"`
@@ -7878,7 +7878,7 @@ type ReadBackupAnswer struct {
 	MadeAt time.Time `json:"madeAt,omitzero"`
 
 	// The next chunk of the backup, at most 1 MiB.
-	Data []byte `json:"data,omitempty" conclave:"secret"`
+	Data Secret `json:"data,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m ReadBackupAnswer) Format(f fmt.State, _ rune) {
@@ -9300,7 +9300,7 @@ type Statement struct {
 	Keyspace string `json:"keyspace,omitzero"`
 
 	// The command in CBOR, as stored in the Raft log.
-	Command []byte `json:"command,omitempty" conclave:"secret"`
+	Command Secret `json:"command,omitzero,omitempty" conclave:"secret"`
 
 	// ID of the requester.
 	RequestedBy string `json:"requestedBy,omitzero"`
@@ -10103,11 +10103,11 @@ func (m AddSubscriptionRequest) LogValue() slog.Value {
 
 type Webhook struct {
 	// An HTTPS URL that the nodes' configuration allows. HTTP is accepted only for loopback addresses.
-	URL string `json:"url,omitzero" conclave:"secret"`
+	URL SecretText `json:"url,omitzero,omitempty" conclave:"secret"`
 
 	// The signing secret: `whsec_` followed by 24 to 64 bytes in base64. Notifications are signed as specified by
 	// Standard Webhooks. Ignored when a retry is compared with the original request.
-	Secret string `json:"secret,omitzero" conclave:"secret"`
+	Secret SecretText `json:"secret,omitzero,omitempty" conclave:"secret"`
 }
 
 func (m Webhook) Format(f fmt.State, _ rune) {

@@ -4,7 +4,7 @@
 
 use crate::comments::{ENUMS, MESSAGES, PARTS, ProtoComments, SERVICES};
 use crate::rpc_types::{effect, message, of_api, snake};
-use crate::secrets::is_secret;
+use crate::secrets::{is_opaque, is_secret};
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
@@ -138,25 +138,30 @@ fn field_name(field: &FieldDescriptorProto) -> String {
 }
 
 fn field_type(field: &FieldDescriptorProto, parent: &DescriptorProto) -> String {
-    let single = value_type(field);
+    let single = value_type(field, parent);
     let entry =
         parent.nested_type.iter().find(|nested| nested.name() == message(field.type_name()));
-    let can_be_unset = matches!(field.r#type(), Type::Message | Type::Bytes);
+    let can_be_unset =
+        matches!(field.r#type(), Type::Message | Type::Bytes) || is_opaque(field, parent);
 
     match entry.map(|entry| &entry.field[..]) {
-        Some([key, value]) => format!("map[{}]{}", value_type(key), value_type(value)),
+        Some([key, value]) => {
+            format!("map[{}]{}", value_type(key, parent), value_type(value, parent))
+        }
         _ if field.label() == Label::Repeated => format!("[]{single}"),
         _ if field.oneof_index.is_some() && !can_be_unset => format!("*{single}"),
         _ => single,
     }
 }
 
-fn value_type(field: &FieldDescriptorProto) -> String {
+fn value_type(field: &FieldDescriptorProto, parent: &DescriptorProto) -> String {
     let name = match field.r#type() {
         Type::Message if field.type_name() == ".google.protobuf.Timestamp" => "time.Time",
         Type::Message | Type::Group => return format!("*{}", message(field.type_name())),
         Type::Enum => message(field.type_name()),
+        Type::String if is_opaque(field, parent) => "SecretText",
         Type::String => "string",
+        Type::Bytes if is_opaque(field, parent) => "Secret",
         Type::Bytes => "[]byte",
         Type::Bool => "bool",
         Type::Double => "float64",
@@ -171,9 +176,13 @@ fn value_type(field: &FieldDescriptorProto) -> String {
 
 /// Fields at their default are left out, so that earlier releases accept the message.
 fn tags(field: &FieldDescriptorProto, parent: &DescriptorProto) -> String {
-    let is_plain_bytes = field.r#type() == Type::Bytes && field.oneof_index.is_none();
-    let omit =
-        if is_plain_bytes || field.label() == Label::Repeated { "omitempty" } else { "omitzero" };
+    let omit = match field.r#type() {
+        _ if field.label() == Label::Repeated => "omitempty",
+        _ if field.oneof_index.is_some() => "omitzero",
+        _ if is_opaque(field, parent) => "omitzero,omitempty",
+        Type::Bytes => "omitempty",
+        _ => "omitzero",
+    };
     let secret = if is_secret(field, parent) { " conclave:\"secret\"" } else { "" };
 
     format!("json:\"{},{omit}\"{secret}", field.json_name())

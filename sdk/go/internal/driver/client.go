@@ -83,29 +83,29 @@ func clientOperation(ctx context.Context, client *conclave.Client, r *request) (
 func cryptoOperation(ctx context.Context, crypto conclave.CryptoService, r *request) (any, error) {
 	switch r.Op {
 	case "encrypt":
-		request := v1.EncryptRequest{Key: r.Key, Plaintext: r.Data, AssociatedData: r.AAD, Context: r.Context, Version: r.Version}
+		request := v1.EncryptRequest{Key: r.Key, Plaintext: v1.NewSecret(r.Data), AssociatedData: r.AAD, Context: r.Context, Version: r.Version}
 		answer, err := valueOf(crypto.Encrypt(ctx, &request))
 		return hexBytes(answer.Ciphertext), err
 	case "decrypt":
 		request := v1.DecryptRequest{Key: r.Key, Ciphertext: r.Data, AssociatedData: r.AAD, Context: r.Context}
 		answer, err := valueOf(crypto.Decrypt(ctx, &request))
-		return hexBytes(answer.Plaintext), err
+		return hexBytes(answer.Plaintext.Reveal()), err
 	case "sign":
-		request := v1.SignRequest{Key: r.Key, Message: r.Data, Version: r.Version, SaltLength: r.SaltLength, JWS: r.JWS}
+		request := v1.SignRequest{Key: r.Key, Message: v1.NewSecret(r.Data), Version: r.Version, SaltLength: r.SaltLength, JWS: r.JWS}
 		answer, err := valueOf(crypto.Sign(ctx, &request))
 		return hexBytes(answer.Signature), err
 	case "verify":
-		request := v1.VerifyRequest{Key: r.Key, Message: r.Data, Signature: r.Signature, Version: r.Version, SaltLength: r.SaltLength}
+		request := v1.VerifyRequest{Key: r.Key, Message: v1.NewSecret(r.Data), Signature: r.Signature, Version: r.Version, SaltLength: r.SaltLength}
 		answer, err := valueOf(crypto.Verify(ctx, &request))
 		return answer.Valid, err
 	case "decapsulate":
 		request := v1.DecapsulateRequest{Key: r.Key, Ciphertext: r.Data, Version: r.Version}
 		answer, err := valueOf(crypto.Decapsulate(ctx, &request))
-		return hexBytes(answer.Plaintext), err
+		return hexBytes(answer.Plaintext.Reveal()), err
 	case "derive_shared_secret":
 		request := v1.DeriveSharedSecretRequest{Key: r.Key, PeerPublicKey: r.Data, Version: r.Version}
 		answer, err := valueOf(crypto.DeriveSharedSecret(ctx, &request))
-		return hexBytes(answer.Plaintext), err
+		return hexBytes(answer.Plaintext.Reveal()), err
 	}
 	return nil, fmt.Errorf("unknown operation %q", r.Op)
 }
@@ -120,8 +120,12 @@ func call(ctx context.Context, client *conclave.Client, r *request) (any, error)
 	}
 
 	results := method.Call([]reflect.Value{reflect.ValueOf(ctx), message})
-	err, _ := results[1].Interface().(error)
-	return results[0].Interface(), err
+	if err, failed := results[1].Interface().(error); failed {
+		return nil, err
+	}
+
+	answer, err := wire.Marshal(results[0].Interface())
+	return json.RawMessage(answer), err
 }
 
 func valueOf[Answer any](answer *Answer, err error) (Answer, error) {

@@ -112,5 +112,5 @@ func (c *Cipher) encryptWith(ctx context.Context, keys *message.BranchKeys, need
 	if answer.BranchKeysAvailable && message.IsFormat2(answer.Header) {
 		c.cache.withheld.forget(need)
 	}
-	return message.Seal(answer.Header, answer.Plaintext, answer.Nonce, plaintext, recordID)
+	return message.Seal(answer.Header, answer.Plaintext.Reveal(), answer.Nonce, plaintext, recordID)
 }

@@ -54,7 +54,7 @@ func (c *Cipher) decryptRows(ctx context.Context, rows []row) ([][]byte, error) 
 			// A call of its own also yields the exact error.
 			plaintexts[offset], err = c.decryptUncached(ctx, row)
 		case envelope.err == nil:
-			plaintexts[offset] = envelope.decrypted.Plaintext
+			plaintexts[offset] = PlaintextOf(envelope.decrypted)
 		default:
 			err = envelope.err
 		}
@@ -156,7 +156,7 @@ func (c *Cipher) decryptMessage(ctx context.Context, key string, row row) ([]byt
 	if answer.BranchKeysAvailable && row.Kind() == message.Format2 {
 		c.cache.withheld.forget(need)
 	}
-	return message.Open(row.Ciphertext, answer.Plaintext, answer.Nonce, row.recordID)
+	return message.Open(row.Ciphertext, answer.Plaintext.Reveal(), answer.Nonce, row.recordID)
 }
 
 func (c *Cipher) decryptRemotely(ctx context.Context, key string, row row) ([]byte, error) {
@@ -168,7 +168,15 @@ func (c *Cipher) decryptRemotely(ctx context.Context, key string, row row) ([]by
 	if err != nil {
 		return nil, err
 	}
-	return answer.Plaintext, nil
+	return PlaintextOf(answer), nil
+}
+
+// PlaintextOf never returns nil, which database/sql would store as NULL. A response leaves out an empty plaintext.
+func PlaintextOf(answer *v1.DecryptAnswer) []byte {
+	if plaintext := answer.Plaintext.Reveal(); plaintext != nil {
+		return plaintext
+	}
+	return []byte{}
 }
 
 // checkBound guards a remote ciphertext. A wrapped branch key is one too, so accepting it in any row would reveal all others.

@@ -94,7 +94,7 @@ func (c *cache) fetch(ctx context.Context, caller transport.Caller, needs []need
 func (c *cache) store(need need, result *v1.BranchKeyResult, ticket ticket) (*message.BranchKeys, error) {
 	if result.Wrapped != nil {
 		// Format 1 derives its message keys with BLAKE3, which the standard library lacks.
-		clear(result.Wrapped.Plaintext)
+		clear(result.Wrapped.Plaintext.Reveal())
 	}
 	if result.Wrapped != nil || result.UseMessageKeys != nil {
 		c.withheld.keepFirst(need, struct{}{})

@@ -84,7 +84,7 @@ func (c *Cipher) computeIndex(ctx context.Context, need need, column string, val
 		Context:        []byte(need.context),
 		AssociatedData: []byte(need.associatedData),
 		Column:         column,
-		Plaintext:      value,
+		Plaintext:      v1.NewSecret(value),
 	})
 	if err == nil && answer.BranchKeysAvailable {
 		c.cache.withheld.forget(need)

@@ -1,7 +1,6 @@
 package local
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	v1 "example.org/conclave/sdk/go/conclavev1"
 	"example.org/conclave/sdk/go/internal/clock"
+	"example.org/conclave/sdk/go/internal/wire"
 )
 
 const (
@@ -49,7 +49,7 @@ const (
 )
 
 func newUse(result *v1.DerivedBranchKeys, asked clock.Instant) (*use, error) {
-	identity, err := json.Marshal(result.CachedUse)
+	identity, err := wire.Marshal(result.CachedUse)
 	if err != nil {
 		return nil, err
 	}

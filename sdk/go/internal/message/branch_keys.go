@@ -35,19 +35,19 @@ type BranchKeys struct {
 type branchKey struct {
 	version     uint32
 	indexesFrom clock.Instant
-	secret      func() []byte // No format verb looks into a function.
+	secret      v1.Secret
 }
 
 // NewBranchKeys checks the result of a node.
 func NewBranchKeys(result *v1.DerivedBranchKeys, arrived clock.Instant) (*BranchKeys, error) {
 	var versions []branchKey
 	for _, key := range result.Versions {
-		if key == nil || len(key.Plaintext) != keyBytes {
+		if key == nil || len(key.Plaintext.Reveal()) != keyBytes {
 			return nil, malformedKey()
 		}
 
 		indexesFrom := arrived + time.Duration(key.IndexAfterMs)*time.Millisecond
-		versions = append(versions, branchKey{key.Version, indexesFrom, func() []byte { return key.Plaintext }})
+		versions = append(versions, branchKey{key.Version, indexesFrom, key.Plaintext})
 	}
 
 	keyID, err := hex.DecodeString(strings.ReplaceAll(result.KeyID, "-", ""))
@@ -139,7 +139,7 @@ func (k *BranchKeys) keyOf(message Ciphertext) *branchKey {
 
 func (k *branchKey) messageKey(header []byte) (key, commitment []byte, err error) {
 	info := messageKeyLabel + string(header[:commitmentAt])
-	output, err := hkdf.Expand(sha256.New, k.secret(), info, keyBytes+commitmentBytes)
+	output, err := hkdf.Expand(sha256.New, k.secret.Reveal(), info, keyBytes+commitmentBytes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -147,7 +147,7 @@ func (k *branchKey) messageKey(header []byte) (key, commitment []byte, err error
 }
 
 func (k *branchKey) index(column string, value []byte) ([]byte, error) {
-	indexKey, err := hkdf.Expand(sha256.New, k.secret(), indexKeyLabel+column, keyBytes)
+	indexKey, err := hkdf.Expand(sha256.New, k.secret.Reveal(), indexKeyLabel+column, keyBytes)
 	if err != nil {
 		return nil, err
 	}

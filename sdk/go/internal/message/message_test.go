@@ -18,7 +18,7 @@ var secret = bytes.Repeat([]byte("Z"), keyBytes)
 func derivedKeys() *v1.DerivedBranchKeys {
 	return &v1.DerivedBranchKeys{
 		KeyID:          "01234567-89ab-4def-8123-456789abcdef",
-		Versions:       []*v1.DerivedBranchKey{{Version: 1, Plaintext: secret}},
+		Versions:       []*v1.DerivedBranchKey{{Version: 1, Plaintext: v1.NewSecret(secret)}},
 		PrimaryVersion: 1,
 		MessageFormat:  2,
 	}
@@ -37,7 +37,7 @@ func TestMalformedKeysAreRefused(t *testing.T) {
 		"short key ID":    func(keys *v1.DerivedBranchKeys) { keys.KeyID = "01" },
 		"no versions":     func(keys *v1.DerivedBranchKeys) { keys.Versions = nil },
 		"null version":    func(keys *v1.DerivedBranchKeys) { keys.Versions[0] = nil },
-		"empty secret":    func(keys *v1.DerivedBranchKeys) { keys.Versions[0].Plaintext = nil },
+		"empty secret":    func(keys *v1.DerivedBranchKeys) { keys.Versions[0].Plaintext = v1.Secret{} },
 		"missing primary": func(keys *v1.DerivedBranchKeys) { keys.PrimaryVersion = 2 },
 	} {
 		keys := derivedKeys()

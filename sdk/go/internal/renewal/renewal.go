@@ -86,7 +86,7 @@ func (r *Renewer) replaceSecret(ctx context.Context, file *tokenfile.Locked, tok
 		if err != nil {
 			return nil, err
 		}
-		successor = proposal.Secret
+		successor = proposal.Secret.Reveal()
 	}
 	if !credentials.IsSameToken(successor, token) || file.SaveSuccessor(successor) != nil {
 		return nil, nil

@@ -19,18 +19,6 @@ var (
 	errNotUTF8 = errors.New("a string is not valid UTF-8")
 )
 
-// Marshal returns a message in the JSON form of Protocol Buffers.
-func Marshal(message any) ([]byte, error) {
-	data, err := json.Marshal(message)
-
-	// encoding/json writes this escape only in place of invalid bytes, which would make different names equal.
-	replacement := []byte(`\ufffd`)
-	if bytes.Contains(data, replacement) && bytes.Contains(bytes.ReplaceAll(data, []byte(`\\`), nil), replacement) {
-		return nil, errNotUTF8
-	}
-	return data, err
-}
-
 // Unmarshal reads the JSON form of Protocol Buffers, and ignores unknown fields. encoding/json alone cannot read that
 // form, in which an integer or an enum is either a number or a string.
 func Unmarshal(data []byte, message any) error {
@@ -47,6 +35,9 @@ func Unmarshal(data []byte, message any) error {
 func assign(target reflect.Value, value any) error {
 	if value == nil {
 		return nil
+	}
+	if decode := secretDecoders[target.Type()]; decode != nil {
+		return decode(target, value)
 	}
 	if target.Kind() == reflect.Pointer {
 		target.Set(reflect.New(target.Type().Elem()))

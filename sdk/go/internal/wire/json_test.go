@@ -25,9 +25,23 @@ func TestUnmarshalKeepsLargeNumbersAndAcceptsALaterRelease(t *testing.T) {
 }
 
 func TestMarshalLeavesOutDefaultsButKeepsOptionalFields(t *testing.T) {
-	got, err := wire.Marshal(v1.SignRequest{Key: `\ufffd`, Message: []byte{}, Digest: []byte{}, SaltLength: new(uint32)})
-	if string(got) != `{"key":"\\ufffd","digest":"","saltLength":0}` {
+	got, err := wire.Marshal(v1.SignRequest{Key: `\ufffd`, Message: v1.NewSecret([]byte{}), Digest: []byte{}, SaltLength: new(uint32)})
+	if string(got) != `{"digest":"","key":"\\ufffd","saltLength":0}` {
 		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestSecretsKeepTheirContentAndPresence(t *testing.T) {
+	for want, message := range map[string]any{
+		`{"items":[{"plaintext":"YQ=="},{}]}`: &v1.BatchEncryptRequest{},
+		`{"secret":"a"}`:                      &v1.CreateTokenAnswer{},
+		`{"plain":""}`:                        &v1.ImportKeyRequest{},
+		`{"newShare":""}`:                     &v1.SubmitProofRequest{},
+	} {
+		err := wire.Unmarshal([]byte(want), message)
+		if got, _ := wire.Marshal(message); string(got) != want {
+			t.Errorf("%s became %s, %v", want, got, err)
+		}
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 	"strings"
 )
 
-const redacted = "<redacted>"
+// Redacted stands in for a secret.
+const Redacted = "<redacted>"
 
 // Format writes the fields that are set, without their secrets.
 func Format(w io.Writer, message any) {
 	var fields []string
 	for name, value := range printableFields(message) {
-		if text, ok := value.(string); ok && text != redacted {
+		if text, ok := value.(string); ok && text != Redacted {
 			value = fmt.Sprintf("%q", text)
 		}
 		fields = append(fields, fmt.Sprintf("%s:%v", name, value))
@@ -28,7 +29,7 @@ func Format(w io.Writer, message any) {
 func LogValue(message any) slog.Value {
 	var attributes []slog.Attr
 	for name, value := range printableFields(message) {
-		// A JSON handler would marshal the messages in a collection, including their secrets.
+		// A JSON handler would marshal the messages in a collection, including their bytes.
 		kind := reflect.TypeOf(value)
 		if (kind.Kind() == reflect.Slice || kind.Kind() == reflect.Map) && kind.Elem().Kind() == reflect.Pointer {
 			value = fmt.Sprint(value)
@@ -50,7 +51,7 @@ func printableFields(message any) iter.Seq2[string, any] {
 			declared := fields.Type().Field(i)
 			value := reflect.Indirect(fields.Field(i)).Interface()
 			if declared.Tag.Get("conclave") == "secret" {
-				value = redacted
+				value = Redacted
 			}
 			if !yield(declared.Name, value) {
 				return
