@@ -17,7 +17,7 @@ import pytest
 import remedies
 from cryptography import x509
 from remedies import Follower, commands, wait
-from support import FULL, LIBFAKETIME, Site
+from support import CONCLAVE, FULL, LIBFAKETIME, Site
 from wide_area import private_network
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -461,26 +461,58 @@ def test_the_advice_for_an_overdue_site_drill_records_one(site):
     assert follower.resolved == remedies.SITE_DRILL
 
 
-@pytest.mark.skipif(not FULL, reason="the alarm comes after a minute")
-def test_the_advice_for_a_lost_wrapping_key_completes_the_rekey(site):
+@pytest.mark.parametrize("interruption", ["seal", "restart"])
+def test_the_advice_for_a_lost_wrapping_key_completes_the_rekey(site, interruption):
     follower = Follower(site)
     site.cluster()
     site.run("encrypt", "orders", "--out=stored", input="order")
     run(site, "operator rekey start --yes")
     site.run("operator", "rekey", "share", *SHARES[:2], "--shares-dir=new-shares")
 
-    site.start()
+    if interruption == "seal":
+        run(site, "operator seal --yes")
+    else:
+        site.start()
     site.unseal_all()
     new_shares = [share.replace("=", "=new-") for share in SHARES]
     site.run("operator", "rekey", "prove", *new_shares)
 
-    alarm = wait("the alarm", lambda: follower.alarms().get("renewal_stuck"), seconds=180)
+    cause = "no reachable node has the new wrapping key"
+    waiting = wait_for_rekey_as_custodian(site, cause)
+    assert cause in site.run("operator", "status", "rekey").stderr
+
+    alarm = follower.alarm("renewal_stuck")
     follower.run(*commands(alarm["next"]), *new_shares[:2])
     follower.expect_cleared(alarm)
 
-    run(site, "operator status rekey --wait")
+    assert waiting.wait(timeout=60) == 0
     assert site.run("decrypt", "stored").stdout == "order"
     assert follower.resolved == remedies.LOST_KEY
+
+
+def test_a_rekey_that_switches_in_a_sealed_cluster_asks_for_the_new_shares(site):
+    site.cluster()
+    run(site, "operator rekey start --yes")
+    site.run("operator", "rekey", "share", *SHARES[:2], "--shares-dir=new-shares")
+    run(site, "operator seal --yes")
+
+    cause = "the cluster is sealed"
+    new_shares = [share.replace("=", "=new-") for share in SHARES]
+    assert cause in site.run("operator", "rekey", "prove", *new_shares).stderr
+    waiting = wait_for_rekey_as_custodian(site, cause)
+
+    site.run("operator", "unseal", *new_shares[:2])
+    assert waiting.wait(timeout=60) == 0
+
+
+def wait_for_rekey_as_custodian(site, cause):
+    """Starts `status rekey --wait` without a credential. Returns it once it has shown `cause` and the next step."""
+    anonymous = {name: value for name, value in site.environment.items() if "TOKEN" not in name}
+    waiting = site.spawn("waiting", CONCLAVE, "operator", "status", "rekey", "--wait", environment=anonymous)
+
+    advice = re.compile(rf"cannot continue: {cause}.*\n  next: .*shares of epoch 2.*conclave operator unseal")
+    wait("the advice", lambda: advice.search((site.directory / "waiting.log").read_text()), seconds=20)
+    return waiting
 
 
 @pytest.mark.skipif(not FULL, reason="needs three nodes")

@@ -217,9 +217,15 @@ impl CustodianClient {
 
 /// Returns the current seal status. Fails without a quorum, because the node's view could then be stale.
 pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
+    Ok(seal_and_cluster(client).await?.0)
+}
+
+/// Like [`seal`], but also returns the status of the cluster.
+pub(super) async fn seal_and_cluster(
+    client: &Client,
+) -> Result<(v1::SealStatus, v1::ClusterStatus), Error> {
     let status = client.status(None).await?;
-    let seal = status.seal.filter(|_| status.cluster.is_some_and(|cluster| cluster.quorum));
-    seal.ok_or_else(|| {
+    status.seal.zip(status.cluster.filter(|cluster| cluster.quorum)).ok_or_else(|| {
         Error::new(
             Reason::NoQuorum,
             "the cluster has no quorum",
@@ -231,12 +237,12 @@ pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
 /// Polls the seal status, printing `progress` until it is `None`; returns that status. Tolerates node outages.
 pub(super) async fn follow(
     client: &Client,
-    progress: impl Fn(&v1::SealStatus) -> Option<String>,
+    progress: impl Fn(&v1::SealStatus, &v1::ClusterStatus) -> Option<String>,
 ) -> Result<v1::SealStatus, CliError> {
     let mut shown = String::new();
     loop {
-        let line = match seal(client).await {
-            Ok(seal) => match progress(&seal) {
+        let line = match seal_and_cluster(client).await {
+            Ok((seal, cluster)) => match progress(&seal, &cluster) {
                 Some(line) => line,
                 None => return Ok(seal),
             },

@@ -325,12 +325,17 @@ impl RenewalCeremonyRunner<'_> {
             Some(client) if client.status(None).await.is_ok() => client,
             _ => self.custodian.client.clone(),
         };
-        let mut now = custodian::seal(&client).await?;
+        let (mut now, cluster) = custodian::seal_and_cluster(&client).await?;
         if waits {
-            now =
-                custodian::follow(&client, |now| Some(seal::progress(now, now.renewal.as_ref()?)))
-                    .await?;
+            now = custodian::follow(&client, |now, cluster| {
+                let renewal = now.renewal.as_ref()?;
+                Some(seal::obstacle(now, cluster).unwrap_or_else(|| seal::progress(now, renewal)))
+            })
+            .await?;
+        } else if let Some(obstacle) = seal::obstacle(&now, &cluster) {
+            output::warn(&obstacle);
         }
+
         let none = if now.renewal.is_none() {
             "no rekey or wrapping key rotation is in progress\n"
         } else {
@@ -378,7 +383,15 @@ impl RenewalCeremonyRunner<'_> {
 
     /// Builds the output of a completed step, followed by the ceremony's progress if a node can report it.
     async fn done(&self, json: Value, text: &str) -> CommandOutput {
-        seal::answer(self.custodian.seal().await.ok().as_ref(), json, text)
+        let now = self.custodian.seal().await.ok();
+        if now.is_some()
+            && let Ok((latest, cluster)) = custodian::seal_and_cluster(&self.custodian.client).await
+            && let Some(obstacle) = seal::obstacle(&latest, &cluster)
+        {
+            output::warn(&obstacle);
+        }
+
+        seal::answer(now.as_ref(), json, text)
     }
 }
 

@@ -135,7 +135,7 @@ async fn wait(
         }
     };
     let seal =
-        custodian::follow(client, |seal| running_unseal(seal).filter(has_it).map(text)).await?;
+        custodian::follow(client, |seal, _| running_unseal(seal).filter(has_it).map(text)).await?;
     let why = match running_unseal(&seal) {
         Some(it) if it.collector_lost => {
             format!(

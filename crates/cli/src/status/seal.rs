@@ -5,6 +5,8 @@ use crate::io::output::CommandOutput;
 use crate::io::value_formats::{counted, text_json, time_json, time_or_empty};
 use crate::operator::appointment;
 use conclave_client::v1;
+use conclave_conventions::advice::with_cli_names;
+use conclave_core::health::alarms::AlarmKind;
 use conclave_core::seal::repeated_holders::RepeatedHolders;
 use conclave_formats::names::escape_hidden_chars;
 use serde_json::{Value, json};
@@ -142,6 +144,24 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
     } else {
         nodes
     }
+}
+
+/// Returns the cause and the next step if the nodes cannot complete a rekey or a rotation by themselves.
+pub(crate) fn obstacle(seal: &v1::SealStatus, cluster: &v1::ClusterStatus) -> Option<String> {
+    let renewal = seal.renewal.as_ref().filter(|it| it.expires_at.is_none())?;
+    let name = if renewal.kind == REKEY { "rekey" } else { "rotation" };
+
+    let (cause, next) = if cluster.sealed {
+        let next = format!(
+            "a threshold of custodians must submit their shares of epoch {}: conclave operator unseal",
+            seal.epoch
+        );
+        ("the cluster is sealed", next)
+    } else {
+        let alarm = cluster.alarms.iter().find(|it| it.kind == AlarmKind::RenewalStuck.as_str())?;
+        (alarm.text.as_str(), with_cli_names(&alarm.next))
+    };
+    Some(format!("the {name} cannot continue: {cause}\n  next: {next}"))
 }
 
 fn next(renewal: &v1::Renewal) -> String {

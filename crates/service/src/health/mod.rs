@@ -135,7 +135,9 @@ impl ClusterHealth {
             found.extend(backup_alarm::missing(&State(&*state), reports, now_ms));
             found.extend(offsite_alarms::find(&State(&*state), reports));
         }
-        found.extend([self.recovery(), self.stuck()].into_iter().flatten());
+        found.extend(
+            [self.recovery(), self.lost_next_key().or_else(|| self.stuck())].into_iter().flatten(),
+        );
         found.extend(self.calendar(reports).alarms(self.ctx.local().now));
         found.extend(self.unconfirmed_restore());
         found.extend(deleted_objects::alarm(&State(&*self.ctx.replica().state())));
@@ -201,6 +203,26 @@ impl ClusterHealth {
         let next =
             "ask the custodians why; a Manager can stop an unwanted recovery: `StopRecovery`";
         Some((AlarmKind::Recovery, text, next.to_owned()))
+    }
+
+    /// Returns an alarm as soon as a renewal needs a key that no reachable node has. Its text is public.
+    ///
+    /// Old shares must not open a rekey's new key, so an unseal before the switch cannot bring it back.
+    fn lost_next_key(&self) -> Option<(AlarmKind, String, String)> {
+        let point = self.ctx.local();
+        let seal = point.view.seal()?;
+        let key = seal.renewal.as_ref().filter(|it| !it.waits_for_custodians())?.next_key()?;
+
+        self.key_use.seal.is_next_unavailable(key).then(|| {
+            let text = "no reachable node has the new wrapping key, which a seal or a restart erases from memory; \
+                 stored keys are not affected";
+            let next = format!(
+                "a threshold of custodians must submit their shares of epoch {}, even if no node is sealed: \
+                 `SubmitShare`",
+                seal.epoch
+            );
+            (AlarmKind::RenewalStuck, text.to_owned(), next)
+        })
     }
 
     fn stuck(&self) -> Option<(AlarmKind, String, String)> {

@@ -62,6 +62,8 @@ pub(crate) struct UnsealedWrappingKeys {
     keys: Vec<(WrappingKey, OnceLock<CommandSigner>)>,
     /// Pending wrapping keys of the current renewal, by public command key. A rekey may generate more than one.
     next: BTreeMap<[u8; 32], WrappingKey>,
+    /// The public command key of a pending wrapping key that this node has requested from the other members in vain.
+    unavailable_next: Option<[u8; 32]>,
     /// Kept here, so that a seal wipes them too.
     pub(crate) scoped_keys: ScopedKeys,
     pub(crate) logins: LoginKeys,
@@ -113,6 +115,7 @@ impl WrappingKeyStore {
             keyspace,
             keys,
             next: BTreeMap::new(),
+            unavailable_next: None,
             scoped_keys: ScopedKeys::default(),
             logins: LoginKeys::default(),
         };
@@ -138,6 +141,21 @@ impl WrappingKeyStore {
             opened.next.insert(which.command_key.public, key);
             self.changed.send_replace(());
         }
+    }
+
+    /// Records that no other member has supplied the pending wrapping key `which`.
+    pub(crate) fn mark_next_unavailable(&self, which: &NextWrappingKey) {
+        if let Some(opened) = &mut self.held.write().opened {
+            opened.unavailable_next = Some(which.command_key.public);
+        }
+    }
+
+    /// Returns whether this node still lacks the pending wrapping key `which` after asking the other members for it.
+    pub(crate) fn is_next_unavailable(&self, which: &NextWrappingKey) -> bool {
+        self.held.read().opened.as_ref().is_some_and(|opened| {
+            opened.unavailable_next == Some(which.command_key.public)
+                && opened.next(which).is_none()
+        })
     }
 
     /// Returns whether this node is unsealed but lacks the pending wrapping key of `seal`.

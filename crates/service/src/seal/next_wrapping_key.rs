@@ -47,6 +47,8 @@ impl CeremonyCoordinator {
                 return Ok(());
             }
         }
+
+        self.key_use.seal.mark_next_unavailable(next);
         Err(ApiError::no_quorum("no reachable node has the next wrapping key"))
     }
 

@@ -87,10 +87,18 @@ impl ClusterHealth {
         Some(render(seal, point, &reports))
     }
 
-    /// Custodians may have no credential, but must be able to tell a rehearsal from production.
+    /// Custodians may have no credential, but must be able to tell a rehearsal from production, and must learn that a
+    /// renewal needs their shares again.
     fn public_alarms(&self) -> Vec<v1::Alarm> {
         let alarms = self.alarm_monitor.last().into_iter();
-        alarms.filter(|(_, raised)| raised.kind == AlarmKind::Rehearsal).map(alarm).collect()
+        let rehearsal = alarms.filter(|(_, raised)| raised.kind == AlarmKind::Rehearsal);
+
+        // The monitor's last result may be too old for the custodian who has just verified the last share.
+        let lost_key = self.lost_next_key().and_then(|(kind, text, next)| {
+            let since_ms = self.ctx.local().view.seal()?.renewal.as_ref()?.moved_ms;
+            Some((0, Alarm { kind, since_ms, text, next }))
+        });
+        rehearsal.chain(lost_key).map(alarm).collect()
     }
 
     /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
