@@ -132,6 +132,16 @@ def test_a_failed_sign_in_saves_nothing(laptop: Laptop, login: str) -> None:
     assert not laptop.config.exists()
 
 
+def test_an_unregistered_user_learns_the_command_that_registers_them(laptop: Laptop, login: str) -> None:
+    for subject, argument in {"eve": "corp:eve", "auth0|7": "'corp:auth0|7'", "o'neil": "corp:SUBJECT"}.items():
+        assert f"credential add NAME --jwt-sub {argument}" in laptop.sign_in(f"{login} --browser", subject, 1)
+
+
+def test_guessed_commands_lead_to_login(laptop: Laptop) -> None:
+    assert "login --logout" in laptop.run("logout", 2)
+    assert "login --list" in laptop.run("profile list", 2)
+
+
 def test_a_blocked_device_flow_falls_back_to_the_browser(kms: Site, laptop: Laptop, login: str) -> None:
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(set_client, kms, "cli")

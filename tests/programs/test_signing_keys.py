@@ -100,6 +100,48 @@ def test_software_keys_sign_from_an_agent_or_without_openssh(site):
     assert answer["approval_request"]["state"] == "executed"
 
 
+def test_a_bulk_request_is_signed_through_an_agent(site):
+    approvers, keys = ("ann", "bob"), ("first", "second")
+    for name in approvers:
+        create_key(site, name, "ed25519")
+        add_approver(site, name)
+        move_to_agent(site, name)
+    site.run("instance", "create", "bulk")
+    site.run("policy", "set", "instance:bulk", "--operations=DisableKey", "--approvers=2", "--signed")
+    for key in keys:
+        site.run("key", "create", f"bulk/{key}", "--label=app=old")
+
+    disable = ["--token-file=ann.token", "--instance=bulk", "key", "disable", "--label=app=old", "--yes"]
+    [request_id] = {key["approval"] for key in site.json(*disable, check=False)["waiting"]}
+    request = site.json("approval", "show", request_id)["approval_request"]
+    assert request["signed"] and request["bulk"]["total"] == len(keys)
+
+    states = [site.json(*approve(request, name, f"{name}.pub"))["approval_request"]["state"] for name in approvers]
+    assert states == ["open", "executed"]
+    for key in keys:
+        assert "KEY_STATE" in refusal(site, "encrypt", f"bulk/{key}", input="text")
+
+
+@pytest.mark.parametrize(("option", "kind"), [("--signed", "signing key"), ("--security-keys", "security key")])
+def test_a_policy_without_enough_signers_asks_for_keys_first(site, option, kind):
+    command = ["policy", "set", "cluster", "--operations=DeleteKey", "--approvers=2", "--role=Administrator", option]
+    assert site.json(*command, check=False)["error"]["next"].startswith(f"register a {kind} for each approver")
+
+
+def test_approvers_see_the_ssh_fingerprint_of_a_new_key(tmp_path):
+    with contextlib.ExitStack() as cleanup:
+        site = Site(tmp_path, cleanup)
+        site.cluster()
+        site.run("principal", "create", "second", "--role=Manager@cluster", "--token-out=second.token")
+        site.run("policy", "set", "cluster", "--preset=dual-control")
+
+        for kind, command in {"ed25519": ["credential", "add", "second"], "ecdsa": ["create", "third"]}.items():
+            create_key(site, kind, kind)
+            fingerprint = site.execute("ssh-keygen", "-l", "-f", f"{kind}.pub").stdout.split()[1]
+            request = site.json("principal", *command, f"--signing-key={kind}.pub", check=False)["approval_request"]
+            assert fingerprint in site.run("approval", "show", request["id"]).stdout
+
+
 def test_other_keys_are_refused_with_the_kinds_that_work(site):
     create_key(site, "rsa", "rsa", "-b", "1024")
     create_key(site, "p384", "ecdsa", "-b", "384")

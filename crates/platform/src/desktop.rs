@@ -28,7 +28,7 @@ pub fn open_browser(url: &str) -> io::Result<()> {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is not a web address"));
     }
 
-    let mut child = browser()?
+    let mut child = browser(std::env::consts::OS, variable)?
         .arg(url)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -38,15 +38,18 @@ pub fn open_browser(url: &str) -> io::Result<()> {
     Ok(())
 }
 
-fn browser() -> io::Result<Command> {
+fn browser(os: &str, variable: impl Fn(&str) -> Option<OsString>) -> io::Result<Command> {
     if let Some(program) = variable("BROWSER") {
         Ok(Command::new(program))
-    } else if cfg!(windows) {
+    } else if matches!(os, "windows" | "macos") && variable("SSH_CONNECTION").is_some() {
+        // These systems would open the page on their own screen. Elsewhere, SSH can forward the display.
+        Err(io::Error::new(io::ErrorKind::NotFound, "an SSH session has no graphical display"))
+    } else if os == "windows" {
         // `cmd /c start` would interpret `&` and `%` in the address.
         let mut command = Command::new("rundll32.exe");
         command.arg("url.dll,FileProtocolHandler");
         Ok(command)
-    } else if cfg!(target_os = "macos") {
+    } else if os == "macos" {
         Ok(Command::new("/usr/bin/open"))
     } else if variable("DISPLAY").is_some() || variable("WAYLAND_DISPLAY").is_some() {
         Ok(Command::new("xdg-open"))
@@ -57,4 +60,22 @@ fn browser() -> io::Result<Command> {
 
 fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ssh_session_needs_a_named_browser_or_a_forwarded_display() {
+        let has_browser =
+            |os, set: &[&str]| browser(os, |name| set.contains(&name).then(|| "x".into())).is_ok();
+
+        for os in ["macos", "windows", "linux"] {
+            assert_eq!(has_browser(os, &[]), os != "linux");
+            assert!(!has_browser(os, &["SSH_CONNECTION"]));
+            assert!(has_browser(os, &["SSH_CONNECTION", "BROWSER"]));
+            assert_eq!(has_browser(os, &["SSH_CONNECTION", "DISPLAY"]), os == "linux");
+        }
+    }
 }

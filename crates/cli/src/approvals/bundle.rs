@@ -76,6 +76,17 @@ pub(super) fn command(statement: &ApprovalStatement) -> Option<String> {
         .map(|command| describe(&command, &OfflineNameResolver))
 }
 
+/// Returns the SSH fingerprints of the signing keys that the command registers. Uses only the signed bytes.
+pub(super) fn new_signing_keys(statement: &ApprovalStatement) -> Vec<String> {
+    let credentials = match codec::decode(&statement.command) {
+        Ok(Command::AddCredential(command)) => vec![command.credential],
+        Ok(Command::OnboardPrincipal(command)) => command.credentials,
+        _ => Vec::new(),
+    };
+
+    credentials.iter().filter_map(|new| Some(new.signing_key()?.ssh_fingerprint())).collect()
+}
+
 struct OfflineNameResolver;
 
 impl NameResolver for OfflineNameResolver {

@@ -377,7 +377,9 @@ fn text(approval: &v1::Approval) -> String {
         }
         (false, false) => "",
     };
-    let exactly = bundle::statement(approval).filter(|_| approval.signed);
+    let statement = bundle::statement(approval);
+    let new_keys = statement.as_ref().map(bundle::new_signing_keys).unwrap_or_default();
+    let exactly = statement.filter(|_| approval.signed);
     let granted = (approval.state == "granted").then(|| match approval.bulk {
         Some(_) => advice::next(approval),
         None => format!("{} can now run the same command again, once", approval.requested_by),
@@ -390,6 +392,7 @@ fn text(approval: &v1::Approval) -> String {
             if approval.security_keys { "a security key".to_owned() } else { String::new() },
         ),
         ("to sign", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
+        ("new key", new_keys.join(", ")),
         ("context", approval.context.join(" ")),
         ("requester", approval.requested_by.clone()),
         (

@@ -65,6 +65,7 @@ impl AgeIdentities {
     pub fn find(text: &str, prompts: PluginPrompts) -> Option<Self> {
         let mut found = Self { keys: Vec::new(), recipients: Vec::new(), plugins: Vec::new() };
 
+        // Release 0.2.0 accepts a private key even in a comment at the end of a line.
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
         for word in words.filter(|word| word.starts_with("AGE-SECRET-KEY-")) {
             if let Ok(key) = word.parse::<age::x25519::Identity>() {
@@ -76,8 +77,9 @@ impl AgeIdentities {
             }
         }
 
-        // The name of a plugin can contain punctuation.
-        for identity in text.split_whitespace().filter_map(|word| word.parse().ok()) {
+        // A comment must not start a program. The name of a plugin can contain punctuation, but no `#`.
+        let lines = text.split(['\n', '\r']).filter_map(|line| line.split('#').next());
+        for identity in lines.flat_map(str::split_whitespace).filter_map(|word| word.parse().ok()) {
             found.plugins.push(Arc::new(PluginIdentity {
                 identity,
                 prompts,
@@ -209,4 +211,30 @@ fn open(file: &[u8], identities: &[&dyn Identity]) -> Result<Vec<u8>, DecryptErr
     let mut bytes = Vec::with_capacity(file.len());
     reader.read_to_end(&mut bytes).map_err(|_| DecryptError::InvalidMac)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use age::secrecy::ExposeSecret;
+
+    const PLUGIN: &str =
+        "AGE-PLUGIN-TOKEN-15ZH7MMCYWW7LACAWYWVH8309QWSYLWPVRVYHQU32WSC2HE3R5E5SSZ7FKE";
+    const PROMPTS: PluginPrompts = PluginPrompts {
+        show: |_| (),
+        confirm: |_, _, _| None,
+        ask: |_| None,
+        ask_hidden: |_| None,
+    };
+
+    #[test]
+    fn a_comment_hides_a_plugin_but_not_a_private_key() {
+        let is_found = |text: String| AgeIdentities::find(&text, PROMPTS).is_some();
+
+        assert!(is_found(format!("# token\r\n{PLUGIN} # current")));
+        assert!(!is_found(format!("# {PLUGIN}\nold # {PLUGIN}")));
+
+        let key = age::pq::Identity::generate().to_string();
+        assert!(is_found(format!("old # {}", key.expose_secret())));
+    }
 }

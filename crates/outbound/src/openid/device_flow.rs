@@ -3,6 +3,7 @@
 use super::client::{OpenIdClient, error_code};
 use super::error::OpenIdError;
 use super::id_token::IdToken;
+use crate::error::OutboundError;
 use http::StatusCode;
 use serde_json::Value;
 use std::time::Duration;
@@ -95,8 +96,14 @@ fn next_interval(interval: Duration, error: OpenIdError) -> Result<Duration, Ope
             _ => Err(error),
         },
         OpenIdError::Timeout => Ok(interval * 2),
+        OpenIdError::Unreachable { cause, .. } if is_transient(cause) => Ok(interval * 2),
         _ => Err(error),
     }
+}
+
+fn is_transient(error: &OutboundError) -> bool {
+    use OutboundError::{Proxy, Request, Timeout, Transport};
+    matches!(error, Proxy { .. } | Request(_) | Timeout | Transport(_))
 }
 
 #[cfg(test)]
@@ -119,6 +126,17 @@ mod tests {
             let next = next_interval(Duration::from_secs(3), error).ok();
             assert_eq!(next, next_s.map(Duration::from_secs), "{status} {code}");
         }
+    }
+
+    #[test]
+    fn polling_survives_a_lost_connection_but_not_a_bad_certificate() {
+        let after = |cause| {
+            next_interval(INTERVAL_STEP, OpenIdError::Unreachable { url: String::new(), cause })
+                .ok()
+        };
+
+        assert_eq!(after(OutboundError::Transport("reset".into())), Some(INTERVAL_STEP * 2));
+        assert_eq!(after(OutboundError::Certificate(rustls::Error::NoCertificatesPresented)), None);
     }
 
     #[test]

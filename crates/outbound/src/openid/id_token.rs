@@ -24,14 +24,47 @@ impl IdToken {
         &self.text
     }
 
+    /// Checks the issuer, the audience and the authorized party (OpenID Connect Core 1.0, section 3.1.3.7).
+    ///
     /// A node verifies the signature, the audience and the times, but for whichever issuer the token names.
     pub(super) fn is_for(&self, issuer: &str, client_id: &str) -> bool {
-        let has_other_audiences = self.claims["aud"].as_array().is_some_and(|all| all.len() > 1);
-        let needs_party = has_other_audiences || !self.claims["azp"].is_null();
-        self.claims["iss"] == issuer && (!needs_party || self.claims["azp"] == client_id)
+        let audiences = match &self.claims["aud"] {
+            Value::Array(all) => all.as_slice(),
+            one => std::slice::from_ref(one),
+        };
+        let needs_party = audiences.len() > 1 || !self.claims["azp"].is_null();
+
+        self.claims["iss"] == issuer
+            && audiences.iter().any(|audience| audience == client_id)
+            && (!needs_party || self.claims["azp"] == client_id)
     }
 
     pub(super) fn has_nonce(&self, nonce: &str) -> bool {
         self.claims["nonce"] == nonce
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_client_must_be_an_audience() {
+        for (audience, party, is_accepted) in [
+            (json!("cli"), None, true),
+            (json!(["cli"]), None, true),
+            (json!(["api", "cli"]), Some("cli"), true),
+            (json!(["api", "cli"]), None, false),
+            (json!("cli"), Some("api"), false),
+            (json!("api"), None, false),
+            (json!(["api", "web"]), Some("cli"), false),
+            (json!([]), None, false),
+            (Value::Null, None, false),
+        ] {
+            let claims = json!({"iss": "corp", "aud": audience, "azp": party});
+            let token = IdToken { text: Zeroizing::default(), claims };
+            assert_eq!(token.is_for("corp", "cli"), is_accepted, "{}", token.claims);
+        }
     }
 }

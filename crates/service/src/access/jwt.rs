@@ -4,6 +4,7 @@ use super::credential::unauthenticated;
 use crate::error::ApiError;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_JWT;
+use conclave_formats::values::shell;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -134,6 +135,19 @@ fn missing(claim: &str) -> ApiError {
 /// Truncates an untrusted string to 200 characters for use in an error message.
 pub(super) fn shortened(text: &str) -> String {
     text.chars().take(200).collect()
+}
+
+/// Returns the next step for a verified subject that belongs to no principal.
+pub(super) fn registration_advice(issuer: &str, subject: &str) -> String {
+    // An Administrator pastes the command, and some providers let users choose their subject.
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/@=+|".contains(c);
+    let is_shown = subject.chars().all(is_plain) && shortened(subject) == subject;
+    let subject = if is_shown { subject } else { "SUBJECT" };
+
+    let option = shell::options([("jwt-sub", format!("{issuer}:{subject}"))]);
+    format!(
+        "ask an Administrator to add the credential to a principal: conclave principal credential add NAME{option}"
+    )
 }
 
 /// Parses a JSON Web Key Set. Skips the keys that it does not understand, as RFC 7517 asks.

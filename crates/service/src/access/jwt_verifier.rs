@@ -4,7 +4,7 @@
 //! never from a token.
 
 use super::credential::unauthenticated;
-use super::jwt::{Jwt, JwtClaims, parse_key_set, shortened};
+use super::jwt::{Jwt, JwtClaims, parse_key_set, registration_advice, shortened};
 use crate::error::ApiError;
 use crate::limits::{
     ISSUER_FETCH_MIN_INTERVAL, ISSUER_FETCH_PATIENCE, ISSUER_FETCH_TIMEOUT, ISSUER_KEYS_MAX_AGE,
@@ -244,9 +244,7 @@ impl JwtVerifier {
         let (principal, pattern) = owner.ok_or_else(|| {
             let id = subject_id(name, &claims.subject);
             unauthenticated(format!("no principal has the credential {}", shortened(&id)))
-                .with_next(
-                    "ask an Administrator to add the credential to a principal: `AddCredential`",
-                )
+                .with_next(registration_advice(name, &claims.subject))
         })?;
         let credential = CredentialRef::Subject {
             issuer: name.clone(),

@@ -10,7 +10,7 @@ use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
 use crate::io::{pagination, table};
 use crate::options::narrowing::InstanceFilter;
 use clap::{Args, Subcommand};
-use conclave_client::{Client, v1};
+use conclave_client::{Client, Error, Reason, v1};
 use serde_json::{Value, json};
 
 /// Verbs of `policy`. SCOPE is cluster, instance:I or key:K, by id or name.
@@ -185,7 +185,13 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
         security_keys: args.security_keys,
         existing_keys: args.existing_keys,
     };
-    let answer = client.set_approval_policy(request).await?;
+    let answer = client.set_approval_policy(request).await;
+    let answer = answer.map_err(|error| match (args.security_keys, args.signed) {
+        (true, _) => advise_keys(error, "security key"),
+        (false, true) => advise_keys(error, "signing key"),
+        (false, false) => error,
+    })?;
+
     for warning in answer.warning.lines().filter(|line| Some(*line) != early_warning) {
         crate::io::output::warn(warning);
     }
@@ -206,6 +212,19 @@ async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult 
     let mut json = json(&answer);
     json["uncovered_keys"] = answer.uncovered_keys.into();
     Ok(CommandOutput::new(json, text))
+}
+
+/// Puts the likeliest remedy first if a policy that requires this `kind` of key has too few approvers.
+fn advise_keys(mut error: Error, kind: &str) -> Error {
+    if error.reason == Reason::PolicyInvalid && error.metadata.contains_key("role") {
+        let next = format!(
+            "register a {kind} for each approver: `AddCredential` NAME --signing-key FILE; \
+             if too few principals have the role, bind it: `BindRole`; \
+             for an instance or a key, accept approvers who are newer than its policy: `AcceptApprovers`"
+        );
+        error.next = next.into();
+    }
+    error
 }
 
 /// Returns the warning that a policy needs in a scope with KMIP objects.

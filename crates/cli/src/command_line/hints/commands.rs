@@ -36,9 +36,11 @@ const SYNONYMS: [(&str, &str); 25] = [
 ];
 
 /// Tasks that no command is named after: the group, words for the task, and the form that does it.
-const TASKS: [(&str, &str, &str); 20] = [
+const TASKS: [(&str, &str, &str); 22] = [
     ("", "version", "conclave --version"),
     ("", "cert certificate", "conclave pki"),
+    ("", "logout logoff signout", "conclave login --logout"),
+    ("", "profile", "conclave login --list"),
     ("key", "label tag", "conclave key update KEY --label NAME=VALUE"),
     ("key", "rotation", "conclave key update KEY --rotate-every 90d"),
     ("key", "expire expiry", "conclave key update KEY --expires 90d"),

@@ -3,9 +3,10 @@
 use super::wire::{self, Malformed, Reader};
 use crate::codec::{hex, unhex};
 use crate::feature_levels;
+use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED, ED25519, ParsedPublicKey, UnparsedPublicKey};
 use conclave_formats::text::unwrap_fixed;
-use data_encoding::BASE64;
+use data_encoding::{BASE64, BASE64_NOPAD};
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use std::fmt;
 
@@ -128,6 +129,11 @@ impl SigningKey {
     /// The line of the key's `.pub` file, without a comment.
     pub fn to_openssh(&self) -> String {
         format!("{} {}", self.ssh_type(), BASE64.encode(&self.to_ssh()))
+    }
+
+    /// The fingerprint that `ssh-keygen -l` prints.
+    pub fn ssh_fingerprint(&self) -> String {
+        format!("SHA256:{}", BASE64_NOPAD.encode(digest(&SHA256, &self.to_ssh()).as_ref()))
     }
 
     /// The ID of the credential, such as `ed25519:HEX` or `p256-sk:HEX`. An application other than the default follows as
