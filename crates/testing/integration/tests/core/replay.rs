@@ -7,7 +7,7 @@ use crate::core::test_state_machine::TestStateMachine;
 use crate::core::{access_documents, bulk_requests, erasure, examples, late_approvals};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::machine::command::{
-    Command, CommandKind, CreateKey, DocumentKind, RemoveAccessDocument,
+    Command, CommandKind, CreateKey, DocumentKind, ObjectChange, RemoveAccessDocument,
 };
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -294,6 +294,10 @@ fn both_record_stores_agree_on_every_outcome() {
     logs.push(late_approvals::log());
     let same_name = ["one", "two"].map(|alias| super::object_names::create(alias, "disk")).to_vec();
     logs.push(TestLog::scripted("taken name", ScriptedCluster::unsealed(), same_name));
+    let revocation = update_object("disk", ObjectChange::Revoke(Default::default(), String::new()));
+    let revoked = vec![Command::CreateKey(create_object("disk", Default::default())), revocation];
+    logs.push(TestLog::scripted("revoked object", ScriptedCluster::unsealed(), revoked));
+    logs.push(super::security_keys::log());
     for log in logs.iter().chain(&*EVERY_COMMAND) {
         assert_stores_agree(log, usize::MAX, &mut seen);
     }

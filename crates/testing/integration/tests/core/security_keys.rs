@@ -6,6 +6,7 @@ use crate::core::approvals::{
 use crate::core::approver_removal::authenticated;
 use crate::core::restore::restored;
 use crate::core::script::*;
+use crate::core::test_log::TestLog;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::evidence::facts::ApprovalEvidence;
@@ -238,6 +239,15 @@ fn each_rule_is_stored_recorded_and_merged() {
         assert_eq!(policy.with(&strictest, SSH_SIGNATURES).signing, SigningRule::SecurityKey);
         assert_eq!(policy_fact::parse(&policy_fact::format(Some(&policy))), Some(Some(policy)));
     }
+}
+
+/// Returns a log in which a vote is refused for its ordinary key.
+pub fn log() -> TestLog {
+    let mut script = guarded(Scope::Cluster, ApprovalPreset::DualControl);
+    let id = waits(script.by("mary").delete("orders"));
+
+    let approval = signed(id, signature(&script, ADMIN_ORDINARY, id));
+    TestLog::scripted("security keys", script, vec![approval])
 }
 
 /// Returns `company` with a policy that requires security keys, and the key `orders`.
