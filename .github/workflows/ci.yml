@@ -116,7 +116,7 @@ jobs:
           cargo test --locked --package conclave-client
       - name: Test the client and the Python SDK
         env:
-          CONCLAVE_CLIENT: target/release/conclave-cli${{ runner.os == 'Windows' && '.exe' || '' }}
+          CONCLAVE_CLIENT: target/client/conclave-cli${{ runner.os == 'Windows' && '.exe' || '' }}
         run: |
           python -m pip install --prefer-binary './sdk/python[testing]'
           python -m pytest tests/targets/test_offline.py tests/targets/test_python_platform.py

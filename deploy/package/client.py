@@ -19,6 +19,7 @@ from dependencies import license_text  # noqa: E402
 from release import ROOT, Program, Release, release_directory, source_time, write  # noqa: E402
 
 PACKAGE = "conclave-cli"
+PROFILE = "client"
 MAX_PROGRAM_BYTES = 25_000_000
 # A ZIP file has no date before 1980.
 EARLIEST_TIME = (1980, 1, 1, 0, 0, 0)
@@ -40,7 +41,7 @@ def main() -> int:
         program = program.stripped(Path(work))
         size = program.path.stat().st_size
         if size > MAX_PROGRAM_BYTES and not program.is_debug:
-            advice = f"check that it is {PACKAGE}, and look for new dependencies with `cargo tree -p {PACKAGE}`"
+            advice = f"build it without --bin, and look for new dependencies with `cargo tree -p {PACKAGE}`"
             raise SystemExit(f"error: the program has {size:,} bytes, more than {MAX_PROGRAM_BYTES:,}; {advice}")
         print(f"the program has {size:,} bytes", file=sys.stderr)
 
@@ -76,9 +77,9 @@ def compile_program() -> Path:
         # The build then needs no assembler, and the program no Visual C++ runtime.
         variables |= {"AWS_LC_SYS_PREBUILT_NASM": "1", "RUSTFLAGS": "-C target-feature=+crt-static"}
 
-    command = ["cargo", "rustc", "--release", "--locked", "-p", PACKAGE, "--bin", PACKAGE, "--", "-C", "strip=symbols"]
-    subprocess.run(command, cwd=ROOT, env=os.environ | variables, check=True)
-    return release_directory() / (f"{PACKAGE}.exe" if is_windows else PACKAGE)
+    command = ["cargo", "rustc", "--profile", PROFILE, "--locked", "-p", PACKAGE, "--bin", PACKAGE]
+    subprocess.run([*command, "--", "-C", "strip=symbols"], cwd=ROOT, env=os.environ | variables, check=True)
+    return release_directory().with_name(PROFILE) / (f"{PACKAGE}.exe" if is_windows else PACKAGE)
 
 
 def archive(release: Release) -> bytes:

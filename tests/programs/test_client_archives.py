@@ -7,9 +7,11 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from support import CLIENT
+from support import CLIENT, FULL
 
 SCRIPT = Path(__file__).parents[2] / "deploy/package/client.py"
+# `.ci/run release` builds it with the profile that ships.
+OPTIMIZED_CLIENT = Path(__file__).parents[2] / "target/client/conclave-cli"
 MACOS_ARM64 = struct.pack("<II", 0xFEED_FACF, 0x0100_000C)
 WINDOWS = struct.pack("<60sI4sH", b"MZ", 64, b"PE", 0x8664)
 
@@ -31,7 +33,7 @@ def foreign_program(site, contents):
 
 def test_the_archive_has_a_working_client_and_only_its_licenses(site):
     """In the full run, the program is optimized, and so the script also checks its size."""
-    package(site, CLIENT, "--allow-debug")
+    package(site, OPTIMIZED_CLIENT if FULL else CLIENT, "--allow-debug")
 
     [path] = site.directory.glob("out/conclave-client-*-linux-*.zip")
     with zipfile.ZipFile(path) as archive:
