@@ -7,7 +7,10 @@ import pytest
 from builds import ARM64_NODE
 from support import Site, listens, node_configuration, wait
 
-EMULATED = ["qemu-aarch64", "-L", "/usr/aarch64-linux-gnu", ARM64_NODE]
+# Neoverse N1 is a common server processor.
+EMULATED = ["qemu-aarch64", "-cpu", "neoverse-n1", "-L", "/usr/aarch64-linux-gnu", ARM64_NODE]
+# On a busy machine, the emulated node would otherwise miss the deadlines of its peers.
+NICENESS = -10
 X86, ARM = 1, 3
 # AWS-LC has different assembly code for each processor.
 CIPHERS = ["aes-256-gcm-siv", "aes-256-gcm", "chacha20-poly1305", "aes-256-siv"]
@@ -17,7 +20,7 @@ SIGNATURES = ["ed25519", "ecdsa-p256", "ml-dsa-44"]
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     with contextlib.ExitStack() as cleanup:
-        site = Site(tmp_path_factory.mktemp("arm64"), cleanup)
+        site = Site(tmp_path_factory.mktemp("arm64"), cleanup, NICENESS)
         site.environment["CONCLAVE_TIMEOUT"] = "60s"
         site.cluster(2)
         site.principal("olga", "cluster", "Operator")
@@ -32,7 +35,7 @@ def join_arm64_node(site):
     text = node_configuration("test", {ARM: site.ip(ARM)}, ARM, site.directory / f"data-{ARM}", site.directory / "pki")
     joining = f'join = "{site.ip(X86)}:7400"\njoin_token_file = "{site.directory}/join.token"'
     (site.directory / f"{ARM}.toml").write_text(re.sub("initial_members = .*", joining, text))
-    site.spawn(f"node-{ARM}", *EMULATED, "server", "--config", f"{ARM}.toml")
+    site.spawn(f"node-{ARM}", "nice", f"--adjustment={NICENESS}", *EMULATED, "server", "--config", f"{ARM}.toml")
     wait("the arm64 node listens", lambda: listens(site.ip(ARM), 7400))
 
     members(site, "promote", ARM, "--wait", "100s")

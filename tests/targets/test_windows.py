@@ -6,6 +6,8 @@ import os
 import re
 import ssl
 import subprocess
+import termios
+import tty
 from pathlib import Path
 
 import pytest
@@ -76,6 +78,8 @@ def type_at_console(client, *arguments, prompt, reply):
     process = subprocess.Popen(command, cwd=client.directory, env=client.environment, **streams)
     try:
         wait("the prompt", lambda: prompt in read_screen())
+        # Until then, Linux would echo and translate the keys.
+        wait("Wine takes over the terminal", lambda: not termios.tcgetattr(device)[tty.LFLAG] & termios.ICANON)
         os.write(keyboard, reply + b"\r")
         wait("the command ends", lambda: read_screen() and process.poll() is not None)
         assert process.returncode == 0, output
