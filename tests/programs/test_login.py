@@ -199,7 +199,8 @@ def test_another_cluster_cannot_silently_take_a_name_or_a_client(kms: Site, lapt
 @pytest.mark.parametrize("borrowed", ["address", "ca"])
 def test_one_known_address_or_ca_does_not_identify_a_cluster(kms: Site, admin: Laptop, borrowed: str) -> None:
     real, other = kms.directory / "pki/ca.pem", kms.directory / "other/ca.pem"
-    address, _ = other_server(kms, "other", {"cluster": "test", "ca": other.read_text() + real.read_text(), "issuers": []})
+    settings = {"cluster": "test", "ca": other.read_text() + real.read_text(), "issuers": []}
+    address, _ = other_server(kms, "other", settings)
     arguments = {
         "address": f"{address},{kms.ip(1)}:7400 --ca-fingerprint {fingerprint(other)}",
         "ca": f"{address} --ca-fingerprint {fingerprint(other)},{fingerprint(real)}",
