@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
+
 /// What to measure, and where to write the report.
 #[derive(Debug, clap::Args)]
 pub struct BenchArgs {
@@ -10,8 +12,12 @@ pub struct BenchArgs {
     /// and enables CPU measurements
     #[arg(long, value_name = "DEVDIR")]
     pub dir: Option<PathBuf>,
-    /// Duration of each measurement in each of the five rounds, in seconds
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    /// Compare two `conclave` programs: start a development cluster with each, and measure the rows of --only in
+    /// alternating rounds
+    #[arg(long, num_args = 2, value_names = ["OLD", "NEW"], action = clap::ArgAction::Set, requires = "only", conflicts_with_all = ["dir", "keys"])]
+    pub compare: Vec<PathBuf>,
+    /// Duration of each measurement in each round, in seconds; with --compare, the default is 1
+    #[arg(long, value_name = "N", default_value_t = 5, default_value_if("compare", ArgPredicate::IsPresent, "1"), value_parser = clap::value_parser!(u64).range(1..=600))]
     pub seconds: u64,
     /// Writes to send to each cluster before writes are measured, so that its bounded queues are full
     #[arg(long, value_name = "N", default_value_t = 200_000)]
@@ -26,6 +32,28 @@ pub struct BenchArgs {
     /// Write the full report, including every round, to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
+}
+
+impl BenchArgs {
+    /// Returns the benchmark that the flags select.
+    pub fn kind(&self) -> BenchKind {
+        match (self.keys, &self.compare[..]) {
+            (Some(keys), _) => BenchKind::Scaling(keys),
+            (None, [old, new]) => BenchKind::Comparison([old.clone(), new.clone()]),
+            (None, _) => BenchKind::Baselines,
+        }
+    }
+}
+
+/// What a benchmark compares.
+#[derive(Debug)]
+pub enum BenchKind {
+    /// A running cluster with the baselines.
+    Baselines,
+    /// A running cluster that has this many keys with one that has few.
+    Scaling(u64),
+    /// The clusters of an old and a new program.
+    Comparison([PathBuf; 2]),
 }
 
 /// Selects the cluster to benchmark and the measurements to run.

@@ -15,11 +15,13 @@
 mod args;
 pub mod baseline;
 pub mod binding_cost;
+mod comparison;
 mod json;
 pub mod key_count_scaling;
 pub mod load;
 mod machine;
 pub mod plan;
+mod progress;
 pub mod report;
 mod resource_usage;
 mod rounds;
@@ -27,7 +29,8 @@ pub mod sigv4;
 pub mod target_cluster;
 pub mod workloads;
 
-pub use args::{BenchArgs, BenchOptions};
+pub use args::{BenchArgs, BenchKind, BenchOptions};
+pub use progress::log_steps;
 
 use report::text;
 
@@ -45,8 +48,8 @@ pub struct RenderedBenchReport {
     pub text: String,
 }
 
-/// Runs the benchmark, or with `keys` the growth benchmark. The report names `build`, that of the running
-/// program. `progress` is called with the name of each step.
+/// Runs a benchmark. The report names `build`, that of the running program. `progress` is called with the name of each
+/// step.
 ///
 /// The function is not generic and boxes its future, so that callers do not compile the benchmark again.
 ///
@@ -54,18 +57,26 @@ pub struct RenderedBenchReport {
 /// The cluster is unreachable or denies access, or a call failed during a measurement.
 pub fn measure<'a>(
     options: &'a BenchOptions,
-    keys: Option<u64>,
+    kind: BenchKind,
     build: Build,
     progress: &'a dyn Fn(&str),
 ) -> LocalBoxFuture<'a, Result<RenderedBenchReport, Error>> {
     Box::pin(async move {
-        if let Some(keys) = keys {
-            let growth = key_count_scaling::run(options, keys, build, progress).await?;
-            return Ok(RenderedBenchReport { json: json!(growth), text: text::of_growth(&growth) });
+        match kind {
+            BenchKind::Baselines => {
+                let measured = plan::chosen(&options.only)?;
+                let target = target_cluster::TargetCluster::find(options).await?;
+                let report = rounds::run(&target, &measured, options, build, progress).await?;
+                Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
+            }
+            BenchKind::Scaling(keys) => {
+                let growth = key_count_scaling::run(options, keys, build, progress).await?;
+                Ok(RenderedBenchReport { json: json!(growth), text: text::of_growth(&growth) })
+            }
+            BenchKind::Comparison(programs) => {
+                let report = comparison::run(&programs, options, build, progress).await?;
+                Ok(RenderedBenchReport { json: json!(report), text: text::of_comparison(&report) })
+            }
         }
-        let measured = plan::chosen(&options.only)?;
-        let target = target_cluster::TargetCluster::find(options).await?;
-        let report = rounds::run(&target, &measured, options, build, progress).await?;
-        Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
     })
 }

@@ -1,6 +1,6 @@
 //! `conclave-bench`: benchmarks a Conclave cluster against baselines.
 
-use std::io::{IsTerminal, Write, stderr, stdout};
+use std::io::{Write, stderr, stdout};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -64,6 +64,7 @@ fn parse(build: Build) -> Args {
 }
 
 async fn run(args: Args, build: Build) -> Result<String, Error> {
+    let kind = args.bench.kind();
     let options = BenchOptions {
         addrs: args.addr,
         dev: args.bench.dir,
@@ -79,12 +80,8 @@ async fn run(args: Args, build: Build) -> Result<String, Error> {
         file.map_err(|error| local(&path.display().to_string(), &error))
     });
     let file = file.transpose()?;
-    let step = |step: &str| {
-        if stderr().is_terminal() {
-            let _ = writeln!(stderr(), "{step}");
-        }
-    };
-    let results = conclave_bench::measure(&options, args.bench.keys, build, &step).await?;
+    let progress = conclave_bench::log_steps();
+    let results = conclave_bench::measure(&options, kind, build, &progress).await?;
     if let Some(mut file) = file {
         let json = format!("{:#}\n", results.json);
         file.write_all(json.as_bytes()).map_err(|error| local("the report", &error))?;

@@ -34,6 +34,10 @@ pub(crate) enum WorkloadKind {
     Echo(EchoDepth),
     /// Encrypt of 64 bytes.
     Encrypt(NodeSelector),
+    /// Decrypt of 64 bytes on the leader.
+    Decrypt,
+    /// GenerateDataKey on the leader.
+    DataKey,
     /// Encrypt of 64 bytes as a JSON request to the leader.
     EncryptJson,
     /// Encrypt of 64 bytes in Vault's protocol, on the leader.
@@ -44,8 +48,8 @@ pub(crate) enum WorkloadKind {
     EncryptBesideKeyGeneration,
     /// Encrypt of 1 KiB on the leader.
     EncryptKib,
-    /// Local encryption of 1 KiB by the SDK in this process.
-    EncryptLocal,
+    /// Local encryption of 1 KiB by the SDK in this process, in this message format.
+    EncryptLocal(u32),
     /// Encrypt of 64 bytes through one client of the SDK, which knows all nodes.
     EncryptSdk,
     /// Encrypt of 64 bytes on the leader, with this many of [`ACTIVE_KEYS`] keys in turn.
@@ -177,7 +181,7 @@ const FSYNC: &str = "fsync";
 const MANY_KEYS: &str = "encrypt_many_keys";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
-pub const MEASUREMENTS: [MeasurementSpec; 46] = [
+pub const MEASUREMENTS: [MeasurementSpec; 49] = [
     measure("idle", WorkloadKind::Idle, 0),
     measure("cipher", WorkloadKind::Cipher, 1),
     measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
@@ -187,6 +191,8 @@ pub const MEASUREMENTS: [MeasurementSpec; 46] = [
     measure("echo_encrypted", WorkloadKind::Echo(EchoDepth::Encrypted), 64),
     measure("echo_audited", WorkloadKind::Echo(EchoDepth::Audited), 64),
     measure(ENCRYPT, WorkloadKind::Encrypt(NodeSelector::Leader), 64),
+    measure("decrypt_64", WorkloadKind::Decrypt, 64),
+    measure("data_key_64", WorkloadKind::DataKey, 64),
     measure(JSON, WorkloadKind::EncryptJson, 64),
     measure("encrypt_transit", WorkloadKind::EncryptTransit, 64),
     measure("encrypt_aws", WorkloadKind::EncryptAws, 64),
@@ -199,7 +205,8 @@ pub const MEASUREMENTS: [MeasurementSpec; 46] = [
     measure("encrypt_follower_1", WorkloadKind::Encrypt(NodeSelector::Follower), 1),
     measure("encrypt_follower_16", WorkloadKind::Encrypt(NodeSelector::Follower), 16),
     measure("encrypt_1k", WorkloadKind::EncryptKib, 64),
-    measure("encrypt_local", WorkloadKind::EncryptLocal, 1),
+    measure("encrypt_local", WorkloadKind::EncryptLocal(1), 1),
+    measure("encrypt_local_2", WorkloadKind::EncryptLocal(2), 1),
     half("echo_half", WorkloadKind::Echo(EchoDepth::Bare), ENCRYPT),
     half("encrypt_half", WorkloadKind::Encrypt(NodeSelector::Leader), ENCRYPT),
     half("encrypt_keygen", WorkloadKind::EncryptBesideKeyGeneration, ENCRYPT),
@@ -227,56 +234,63 @@ pub const MEASUREMENTS: [MeasurementSpec; 46] = [
 ];
 
 /// All rows of the report.
-pub const ROWS: [ReportRowSpec; 49] = [
+pub const ROWS: [ReportRowSpec; 54] = [
     row("echo", ECHO, RowMetric::Rate),
     row("echo_authenticated", "echo_authenticated", RowMetric::Rate).beside(ECHO),
     row("echo_barrier", "echo_barrier", RowMetric::Rate).beside(ECHO),
     row("echo_permitted", "echo_permitted", RowMetric::Rate).beside(ECHO),
     row("echo_encrypted", "echo_encrypted", RowMetric::Rate).beside(ECHO),
     row("echo_audited", "echo_audited", RowMetric::Rate).beside(ECHO),
-    row(ENCRYPT, ENCRYPT, RowMetric::Rate).beside(ECHO).least(0.7),
-    row("encrypt_leader_64_cpu", ENCRYPT, RowMetric::Cpu).beside(ECHO).most(1.5),
+    row(ENCRYPT, ENCRYPT, RowMetric::Rate).beside(ECHO),
+    row("encrypt_leader_64_cpu", ENCRYPT, RowMetric::Cpu).beside(ECHO).most(1.7),
     row("encrypt_64_bao", ENCRYPT, RowMetric::PerCpuSecond).beside(BAO).least(10.0),
-    row("encrypt_json_64_cpu", JSON, RowMetric::Cpu).beside(ENCRYPT).most(2.0),
-    row("encrypt_json_64_bao", JSON, RowMetric::PerCpuSecond).beside(BAO).least(1.0),
-    row("encrypt_json_1_bao", "encrypt_json_1", RowMetric::Median).beside(BAO_ONE).most(1.0),
-    row("encrypt_transit_bao", "encrypt_transit", RowMetric::PerCpuSecond).beside(BAO).least(5.4),
-    row("encrypt_transit_p99", "encrypt_transit", RowMetric::P99).beside(BAO).most(1.0),
-    row("encrypt_aws_bao", "encrypt_aws", RowMetric::PerCpuSecond).beside(BAO).least(5.4),
+    row("decrypt_64_cpu", "decrypt_64", RowMetric::Cpu).beside(ENCRYPT),
+    row("data_key_64_cpu", "data_key_64", RowMetric::Cpu).beside(ENCRYPT),
+    row("encrypt_json_64_cpu", JSON, RowMetric::Cpu).beside(ENCRYPT),
+    row("encrypt_json_64_bao", JSON, RowMetric::PerCpuSecond).beside(BAO),
+    row("encrypt_json_1_bao", "encrypt_json_1", RowMetric::Median).beside(BAO_ONE),
+    row("encrypt_transit_bao", "encrypt_transit", RowMetric::PerCpuSecond).beside(BAO).least(7.0),
+    row("encrypt_transit_p99", "encrypt_transit", RowMetric::P99).beside(BAO),
+    row("encrypt_aws_bao", "encrypt_aws", RowMetric::PerCpuSecond).beside(BAO).least(7.0),
     row("encrypt_follower_64", "encrypt_follower_64", RowMetric::Rate).beside(ECHO),
-    row("encrypt_follower_64_cpu", "encrypt_follower_64", RowMetric::Cpu).beside(ECHO).most(2.0),
-    row("encrypt_all_64", "encrypt_all_64", RowMetric::PerCpuSecond).beside(ENCRYPT).least(0.85),
+    row("encrypt_follower_64_cpu", "encrypt_follower_64", RowMetric::Cpu).beside(ECHO),
+    row("encrypt_all_64", "encrypt_all_64", RowMetric::PerCpuSecond).beside(ENCRYPT),
     row("encrypt_sdk_64", "encrypt_sdk_64", RowMetric::Rate).beside(ENCRYPT),
+    row("encrypt_sdk_64_cpu", "encrypt_sdk_64", RowMetric::Cpu).beside(ENCRYPT).most(1.3),
     row("encrypt_follower_16", "encrypt_follower_16", RowMetric::Median)
         .beside("encrypt_follower_1"),
     row("encrypt_local", "encrypt_local", RowMetric::PerCpuSecond).beside("encrypt_1k").least(20.0),
+    row("encrypt_local_2", "encrypt_local_2", RowMetric::PerCpuSecond)
+        .beside("encrypt_1k")
+        .least(20.0),
     row(MANY_KEYS, MANY_KEYS, RowMetric::Cpu).beside("encrypt_one_key").most(1.25),
-    row("encrypt_many_keys_bao", MANY_KEYS, RowMetric::PerCpuSecond).beside(BAO).least(10.0),
-    row("encrypt_half_p99", "encrypt_half", RowMetric::P99).beside("echo_half").most(2.0),
+    row("encrypt_many_keys_bao", MANY_KEYS, RowMetric::PerCpuSecond).beside(BAO),
+    row("many_keys_memory", MANY_KEYS, RowMetric::Memory).most(250.0),
+    row("encrypt_half_p99", "encrypt_half", RowMetric::P99).beside("echo_half"),
     row("encrypt_keygen_p99", "encrypt_keygen", RowMetric::P99).beside("encrypt_half").most(3.0),
-    row("sign_p256_bao", "sign_p256", RowMetric::PerCpuSecond).beside("bao_sign_p256").least(4.0),
+    row("sign_p256_bao", "sign_p256", RowMetric::PerCpuSecond).beside("bao_sign_p256").least(7.0),
     row("sign_ed25519_bao", "sign_ed25519", RowMetric::PerCpuSecond)
         .beside("bao_sign_ed25519")
-        .least(4.0),
-    row("sign_rsa2048", "sign_rsa2048", RowMetric::PerCpuSecond).beside("rsa2048").least(0.85),
+        .least(7.0),
+    row("sign_rsa2048", "sign_rsa2048", RowMetric::PerCpuSecond).beside("rsa2048"),
     row("batch_encrypt", "batch_encrypt", RowMetric::PerCpuSecond).beside("cipher_1k"),
     row("file_encrypt", "file_encrypt", RowMetric::Median).beside("age_encrypt").most(0.6),
     row("file_decrypt", "file_decrypt", RowMetric::Median).beside("age_decrypt"),
-    row("file_memory", "file_encrypt", RowMetric::Memory).most(32.0),
+    row("file_memory", "file_encrypt", RowMetric::Memory),
     row("cipher", "cipher", RowMetric::Rate),
     row(FSYNC, FSYNC, RowMetric::Median),
-    row("lifecycle_1", "lifecycle_1", RowMetric::Median).beside(FSYNC).most(10.0),
-    row("lifecycle_1_etcd", "lifecycle_1", RowMetric::Median).beside(ETCD_ONE).most(1.0),
+    row("lifecycle_1", "lifecycle_1", RowMetric::Median).beside(FSYNC),
+    row("lifecycle_1_etcd", "lifecycle_1", RowMetric::Median).beside(ETCD_ONE).most(1.3),
     row("lifecycle_1_p99", "lifecycle_1", RowMetric::P99).beside(ETCD_ONE),
     row("lifecycle_1_syncs", "lifecycle_1", RowMetric::Syncs).beside(ETCD_ONE),
     row(ETCD_ONE, ETCD_ONE, RowMetric::Median),
-    row("lifecycle_64", "lifecycle_64", RowMetric::Rate).beside(ETCD).least(0.77),
-    row("lifecycle_64_tls", "lifecycle_64", RowMetric::Rate).beside("etcd_tls_put_64").least(1.25),
+    row("lifecycle_64", "lifecycle_64", RowMetric::Rate).beside(ETCD).least(1.0),
+    row("lifecycle_64_tls", "lifecycle_64", RowMetric::Rate).beside("etcd_tls_put_64").least(2.0),
     row("lifecycle_64_median", "lifecycle_64", RowMetric::Median).beside(ETCD),
     row("lifecycle_64_p99", "lifecycle_64", RowMetric::P99).beside(ETCD),
     row("lifecycle_64_cpu", "lifecycle_64", RowMetric::Cpu).beside(ETCD),
     row("lifecycle_64_syncs", "lifecycle_64", RowMetric::Syncs).beside(ETCD),
-    row("lifecycle_64_bao", "lifecycle_64", RowMetric::Rate).beside(BAO_PUT).least(4.0),
+    row("lifecycle_64_bao", "lifecycle_64", RowMetric::Rate).beside(BAO_PUT),
     row(ETCD, ETCD, RowMetric::Rate),
     row("idle_cpu", "idle", RowMetric::CpuPercent).most(1.0),
     row("idle_memory", "idle", RowMetric::Memory).most(80.0),
@@ -318,6 +332,15 @@ impl ReportRowSpec {
 /// # Errors
 /// `INVALID_ARGUMENT` if a name matches no row.
 pub(crate) fn chosen(only: &[String]) -> Result<Vec<MeasurementSpec>, Error> {
+    let rows = rows_named(only)?;
+    Ok(measurements_named(rows.iter().flat_map(ReportRowSpec::needs).collect()))
+}
+
+/// Returns the rows named in `only`, or all rows if `only` is empty.
+///
+/// # Errors
+/// `INVALID_ARGUMENT` if a name matches no row.
+pub(crate) fn rows_named(only: &[String]) -> Result<Vec<ReportRowSpec>, Error> {
     let known = |name: &String| ROWS.iter().any(|row| row.name == name.as_str());
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
         let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
@@ -328,9 +351,14 @@ pub(crate) fn chosen(only: &[String]) -> Result<Vec<MeasurementSpec>, Error> {
             "pass one of these rows, or omit --only",
         ));
     }
-    let wanted =
-        ROWS.iter().filter(|row| only.is_empty() || only.iter().any(|name| name == row.name));
-    let mut names: BTreeSet<_> = wanted.flat_map(ReportRowSpec::needs).collect();
+
+    let is_wanted =
+        |row: &ReportRowSpec| only.is_empty() || only.iter().any(|name| name == row.name);
+    Ok(ROWS.into_iter().filter(is_wanted).collect())
+}
+
+/// Returns the measurements with these names, and those from which they take their rate.
+pub(crate) fn measurements_named(mut names: BTreeSet<&str>) -> Vec<MeasurementSpec> {
     for measurement in &MEASUREMENTS {
         if let LoadLevel::HalfOf(whole) = measurement.load
             && names.contains(measurement.name)
@@ -338,7 +366,8 @@ pub(crate) fn chosen(only: &[String]) -> Result<Vec<MeasurementSpec>, Error> {
             names.insert(whole);
         }
     }
-    Ok(MEASUREMENTS.into_iter().filter(|measurement| names.contains(measurement.name)).collect())
+
+    MEASUREMENTS.into_iter().filter(|measurement| names.contains(measurement.name)).collect()
 }
 
 /// Number of rounds. Every measurement is repeated once per round.

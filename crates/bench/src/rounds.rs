@@ -1,16 +1,18 @@
 //! Runs all measurements in repeated rounds, so that a temporary slowdown of the machine affects a workload and its
 //! baseline alike.
 
+use crate::args::BenchOptions;
 use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoWorkload};
 use crate::baseline::{fsync, rsa};
 use crate::load::{self, LoadPacing, MeasurementSample};
-use crate::machine::BuildInfo;
+use crate::machine::{self, BuildInfo};
 use crate::plan::{ACTIVE_KEYS, LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::target_cluster::TargetCluster;
 use crate::workloads::aws::EncryptAwsWorkload;
+use crate::workloads::data_keys::{DataKeyWorkload, DecryptWorkload};
 use crate::workloads::files::FileWorkload;
 use crate::workloads::key_set::KeySetWorkload;
 use crate::workloads::sdk::{self, SdkWorkload};
@@ -19,9 +21,9 @@ use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload,
     KeyToggleWorkload, batches,
 };
-use crate::{BenchOptions, machine};
 use conclave_client::Error;
 use conclave_version::Build;
+use futures::future::{join_all, try_join_all};
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -44,39 +46,69 @@ struct BenchRunner<'a> {
     bao_cluster: Option<OpenBaoBaseline>,
 }
 
-/// Runs all rounds. Measurements that are impossible here (no etcd, no follower, no development node) are skipped,
-/// along with their report rows.
+/// Measures one cluster beside the baselines.
 pub(crate) async fn run(
     target: &TargetCluster,
     measured: &[MeasurementSpec],
     options: &BenchOptions,
     build: Build,
-    progress: impl Fn(&str),
+    progress: &dyn Fn(&str),
 ) -> Result<BenchReport, Error> {
+    let samples = sample(&[target], measured, ROUNDS, options, progress).await?;
+    Ok(BenchReport::new(machine::this(), BuildInfo::new(build, target.is_debug_build), &samples[0]))
+}
+
+/// Runs `rounds` rounds, and returns the samples of each target. Measurements that are impossible here (no etcd, no
+/// follower, no development node) are skipped.
+pub(crate) async fn sample(
+    targets: &[&TargetCluster],
+    measured: &[MeasurementSpec],
+    rounds: usize,
+    options: &BenchOptions,
+    progress: &dyn Fn(&str),
+) -> Result<Vec<Vec<RoundSamples>>, Error> {
     progress("preparing");
-    let wires = ClusterConnections::open(target).await?;
-    let mut bench = BenchRunner::prepare(target, &wires, measured).await?;
+    let wires = try_join_all(targets.iter().map(|target| ClusterConnections::open(target))).await?;
+    let mut benches = Vec::new();
+    for (target, wires) in targets.iter().zip(&wires) {
+        benches.push(BenchRunner::prepare(target, wires, measured).await?);
+    }
+
     progress("warming up");
-    bench.warm_up(options.warm_up).await?;
-    let have_echo = wires.have_echo().await;
-    let possible = |measurement: &&MeasurementSpec| bench.can(measurement.work, have_echo);
-    let measured: Vec<_> = measured.iter().filter(possible).collect();
-    let mut rounds = vec![RoundSamples::new(); ROUNDS];
+    try_join_all(benches.iter().map(|bench| bench.warm_up(options.warm_up))).await?;
+
+    let have_echo = join_all(wires.iter().map(ClusterConnections::have_echo)).await;
+    let is_possible = |measurement: &&MeasurementSpec| {
+        benches.iter().zip(&have_echo).all(|(bench, echo)| bench.can(measurement.work, *echo))
+    };
+    let measured: Vec<_> = measured.iter().filter(is_possible).collect();
+
+    let mut samples = vec![vec![RoundSamples::new(); rounds]; targets.len()];
     for stage in measured.chunk_by(|one, other| one.work.stage() == other.work.stage()) {
         if let WorkloadKind::EncryptKeys(count) = stage[0].work {
             progress("loading keys");
-            bench.activate_keys(count).await?;
+            try_join_all(benches.iter_mut().map(|bench| bench.activate_keys(count))).await?;
         }
-        for (number, round) in (1..).zip(&mut rounds) {
+
+        for round in 0..rounds {
             for measurement in stage {
-                progress(&format!("round {number} of {ROUNDS}: {}", measurement.name));
-                let sample = bench.measure(measurement, round, options.span).await;
-                let sample = sample.map_err(|error| while_measured(measurement, error))?;
-                round.insert(measurement.name, sample);
+                progress(&format!("round {} of {rounds}: {}", round + 1, measurement.name));
+                for target in turns(targets.len(), round) {
+                    let taken = &mut samples[target][round];
+                    let sample = benches[target].measure(measurement, taken, options.span).await;
+                    let sample = sample.map_err(|error| while_measured(measurement, error))?;
+                    taken.insert(measurement.name, sample);
+                }
             }
         }
     }
-    Ok(BenchReport::new(machine::this(), BuildInfo::new(build, target.is_debug_build), &rounds))
+    Ok(samples)
+}
+
+/// Returns the order of the targets in a round. They take turns to go first, so that a trend in the machine's speed
+/// favors none of them.
+fn turns(targets: usize, round: usize) -> impl Iterator<Item = usize> {
+    (0..targets).map(move |turn| (round + turn) % targets)
 }
 
 impl<'a> BenchRunner<'a> {
@@ -154,9 +186,9 @@ impl<'a> BenchRunner<'a> {
         if self.active_keys.is_empty() {
             self.active_keys = workloads::create_keys(self.wires, ACTIVE_KEYS as u64, None).await?;
         }
-        // In the steady state, each key is used several times between two of its usage reports.
-        load::warm_up(&self.key_set(count), WARM_UP_IN_FLIGHT, ACTIVE_KEYS.max(5 * count) as u64)
-            .await
+
+        // The first pass fills the caches, and the second lets the usage reports begin.
+        load::warm_up(&self.key_set(count), WARM_UP_IN_FLIGHT, 2 * count as u64).await
     }
 
     fn key_set(&self, count: usize) -> KeySetWorkload<'_> {
@@ -187,12 +219,14 @@ impl<'a> BenchRunner<'a> {
         match work {
             WorkloadKind::Echo(_) => have_echo,
             WorkloadKind::Encrypt(place) => self.wires.has(place),
-            WorkloadKind::EncryptJson
+            WorkloadKind::Decrypt
+            | WorkloadKind::DataKey
+            | WorkloadKind::EncryptJson
             | WorkloadKind::EncryptTransit
             | WorkloadKind::EncryptAws
             | WorkloadKind::EncryptBesideKeyGeneration
             | WorkloadKind::EncryptKib
-            | WorkloadKind::EncryptLocal
+            | WorkloadKind::EncryptLocal(_)
             | WorkloadKind::EncryptSdk
             | WorkloadKind::Batch
             | WorkloadKind::Sign(_) => true,
@@ -228,6 +262,11 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::Encrypt(place) => {
                 load::measure(&EncryptWorkload { wires, place }, pace, span, pids).await
             }
+            WorkloadKind::Decrypt => {
+                let decrypt = DecryptWorkload::prepare(&self.target.client, wires).await?;
+                load::measure(&decrypt, pace, span, pids).await
+            }
+            WorkloadKind::DataKey => load::measure(&DataKeyWorkload(wires), pace, span, pids).await,
             WorkloadKind::EncryptJson => {
                 load::measure(&EncryptJsonWorkload { wires }, pace, span, pids).await
             }
@@ -286,7 +325,9 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::EncryptSdk => {
                 load::measure(&SdkWorkload(&self.target.client), pace, span, pids).await
             }
-            WorkloadKind::EncryptLocal => sdk::measure_local(&self.target.client, span).await,
+            WorkloadKind::EncryptLocal(format) => {
+                sdk::measure_local(&self.target.client, format, span).await
+            }
             WorkloadKind::Batch => batches::measure(wires, pace, span, pids).await,
             WorkloadKind::BareBatch => batches::measure_bare(span).await,
             WorkloadKind::File(tool, operation) => {
@@ -306,4 +347,15 @@ impl<'a> BenchRunner<'a> {
 fn while_measured(measurement: &MeasurementSpec, mut error: Error) -> Error {
     error.message = format!("cannot measure {}: {}", measurement.name, error.message);
     error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_targets_take_turns_to_go_first() {
+        let order: Vec<_> = (0..3).flat_map(|round| turns(2, round)).collect();
+        assert_eq!(order, [0, 1, 1, 0, 0, 1]);
+    }
 }

@@ -21,6 +21,8 @@ pub struct TargetCluster {
     pub(crate) disk: Option<PathBuf>,
     /// Whether the nodes are debug builds, if `conclave dev` has recorded that.
     pub(crate) is_debug_build: Option<bool>,
+    /// The nodes' program, if the benchmark has started them.
+    pub(crate) program: Option<PathBuf>,
     /// A client configured with the given node addresses.
     pub client: Client,
 }
@@ -47,14 +49,7 @@ impl TargetCluster {
     /// A required file is missing, or the cluster is unreachable or has no leader.
     pub async fn find(options: &BenchOptions) -> Result<Self, Error> {
         match &options.dev {
-            Some(folder) => {
-                let DevClusterFile { nodes, token_file, ca_cert, debug_build } = dev(folder)?;
-                let addrs: Vec<_> = nodes.iter().map(|node| node.api.clone()).collect();
-                let pids = nodes.iter().map(|node| node.pid).collect();
-                let target =
-                    Self::at(&addrs, ca_cert, token_file, pids, Some(folder.clone())).await?;
-                Ok(Self { is_debug_build: debug_build, ..target })
-            }
+            Some(folder) => Self::in_folder(folder).await,
             None => {
                 let (ca, token) = (&options.ca_cert, &options.token_file);
                 let ca = needed(ca, "--ca-cert (or --dir of a development cluster)")?;
@@ -62,6 +57,16 @@ impl TargetCluster {
                 Self::at(&options.addrs, ca, token, Vec::new(), None).await
             }
         }
+    }
+
+    /// Connects to the development cluster that has this folder.
+    pub(crate) async fn in_folder(folder: &Path) -> Result<Self, Error> {
+        let DevClusterFile { nodes, token_file, ca_cert, debug_build } = dev(folder)?;
+        let addrs: Vec<_> = nodes.iter().map(|node| node.api.clone()).collect();
+        let pids = nodes.iter().map(|node| node.pid).collect();
+
+        let target = Self::at(&addrs, ca_cert, token_file, pids, Some(folder.to_owned())).await?;
+        Ok(Self { is_debug_build: debug_build, ..target })
     }
 
     async fn at(
@@ -91,6 +96,7 @@ impl TargetCluster {
             pids,
             disk,
             is_debug_build: None,
+            program: None,
             client,
         })
     }

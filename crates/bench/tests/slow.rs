@@ -48,6 +48,9 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
         shown.clone()
     })?;
 
+    let progress = String::from_utf8_lossy(&out.stderr).into_owned();
+    ensure(progress.contains(" s  round 5 of 5: echo\n"), || progress.clone())?;
+
     let rounds = report["rounds"].as_array().cloned().unwrap_or_default();
     ensure(rounds.len() == 5, || report.to_string())?;
     for round in &rounds {
@@ -77,4 +80,27 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     refused(here, &["--dir", "nowhere"], "LOCAL_FILE")?;
     let ended = dev.terminate()?;
     ensure(ended.success(), || format!("dev ended with {ended}"))
+}
+
+#[test]
+fn two_programs_are_compared_on_clusters_that_leave_nothing_behind() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let here = work.path();
+    let program = Path::new(PROGRAM).with_file_name("conclave").display().to_string();
+
+    let compare = ["--compare", &program, &program, "--only", "idle_memory", "--json", "pair.json"];
+    let out = bench(here, &compare)?;
+
+    ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).into_owned())?;
+    let report: Value = serde_json::from_slice(&fs::read(here.join("pair.json"))?)
+        .map_err(|error| Failure::violation(error.to_string()))?;
+    let row = &report["rows"][0];
+    let has_all_rounds = row["rounds"].as_array().map(Vec::len) == Some(11);
+    let is_alike = row["ratio"].as_f64().is_some_and(|ratio| (0.5..2.0).contains(&ratio));
+    ensure(row["name"] == "idle_memory" && has_all_rounds && is_alike, || report.to_string())?;
+
+    refused(here, &["--compare", "./missing", &program, "--only", "echo"], "with ./missing")?;
+    refused(here, &["--compare", &program, &program], "--only")?;
+    let left = fs::read_dir(here)?.count();
+    ensure(left == 1, || format!("{left} files are left, instead of the report alone"))
 }

@@ -17,6 +17,7 @@ pub(crate) fn invocation(args: BenchArgs, build: Build) -> Invocation {
 }
 
 async fn run(args: BenchArgs, globals: &GlobalArgs, build: Build) -> CliResult {
+    let kind = args.kind();
     let options = BenchOptions {
         addrs: globals.addrs(),
         dev: args.dir,
@@ -32,8 +33,12 @@ async fn run(args: BenchArgs, globals: &GlobalArgs, build: Build) -> CliResult {
 
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(SPINNER_INTERVAL);
-    let progress = |step: &str| spinner.set_message(step.to_owned());
-    let results = conclave_bench::measure(&options, args.keys, build, &progress).await;
+    let log_step = conclave_bench::log_steps();
+    let progress = |step: &str| match spinner.is_hidden() {
+        true => log_step(step),
+        false => spinner.set_message(step.to_owned()),
+    };
+    let results = conclave_bench::measure(&options, kind, build, &progress).await;
     spinner.finish_and_clear();
 
     let results = results.map_err(CliError::of_local_work)?;

@@ -119,7 +119,7 @@ impl MeasurementSample {
 }
 
 impl RowMetric {
-    fn of(self, sample: &MeasurementSample) -> Option<f64> {
+    pub(crate) fn of(self, sample: &MeasurementSample) -> Option<f64> {
         let calls = Some(sample.calls as f64).filter(|calls| *calls > 0.0);
         match self {
             Self::Rate => Some(sample.rate()),
@@ -133,7 +133,7 @@ impl RowMetric {
         }
     }
 
-    fn unit(self) -> &'static str {
+    pub(crate) fn unit(self) -> &'static str {
         match self {
             Self::Rate => "1/s",
             Self::Median | Self::P99 | Self::Cpu => "us",

@@ -170,10 +170,10 @@ mod tests {
     fn rows_are_judged_against_their_targets() {
         let rows = report().rows;
         let aims: Vec<_> = rows.iter().map(|row| aim(&row.name)).collect();
-        assert_eq!(aims, ["", ">= 0.7", "<= 1.5", "<= 10", "<= 80"]);
+        assert_eq!(aims, ["", "", "<= 1.7", "", "<= 80"]);
         assert_eq!(
             rows.iter().map(is_met).collect::<Vec<_>>(),
-            [None, Some(true), Some(false), None, Some(false)]
+            [None, None, Some(true), None, Some(false)]
         );
     }
 

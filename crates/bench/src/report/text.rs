@@ -3,6 +3,7 @@
 use comfy_table::{Table, presets};
 
 use super::performance_page::{aim, figure, is_met};
+use crate::comparison::{self, ComparisonReport};
 use crate::key_count_scaling::GrowthReport;
 use crate::machine::{BuildInfo, MachineInfo};
 use crate::plan::ROUNDS;
@@ -26,6 +27,25 @@ pub fn of_report(report: &BenchReport) -> String {
     let header = ["ROW", "VALUE", "UNIT", "BASELINE", "RATIO", "TARGET", "CPU US/CALL", "IDLE %"];
     let head = head(&report.machine, &report.build);
     format!("{head}; medians of {ROUNDS} rounds\n\n{}", table(header, rows))
+}
+
+/// Formats a comparison of two programs as a table of medians.
+pub(crate) fn of_comparison(report: &ComparisonReport) -> String {
+    let rows = report.rows.iter().map(|row| {
+        [
+            row.name.clone(),
+            row.unit.clone(),
+            figure(row.old),
+            figure(row.new),
+            row.ratio.map(|ratio| format!("{ratio:.3}")).unwrap_or_default(),
+            row.quartiles.map(|[low, high]| format!("{low:.3} to {high:.3}")).unwrap_or_default(),
+        ]
+    });
+
+    let head = head(&report.machine, &report.build);
+    let [old, new] = [&report.old, &report.new].map(|program| program.display());
+    let table = table(["ROW", "UNIT", "OLD", "NEW", "NEW/OLD", "QUARTILES"], rows);
+    format!("{head}; medians of {} rounds\nold: {old}\nnew: {new}\n\n{table}", comparison::ROUNDS)
 }
 
 /// Formats a growth report as a table that compares few keys with many.

@@ -37,7 +37,8 @@ pub(crate) struct FileWorkload<'a> {
 impl<'a> FileWorkload<'a> {
     /// Returns `None` if `conclave` is not in this program's folder, or if there is too little memory for the files.
     pub(crate) async fn prepare(target: &'a TargetCluster) -> Result<Option<Self>, Error> {
-        let conclave = std::env::current_exe().map_err(failed)?.with_file_name("conclave");
+        let beside = std::env::current_exe().map_err(failed)?.with_file_name("conclave");
+        let conclave = target.program.clone().unwrap_or(beside);
         let room = rustix::fs::statvfs(MEMORY_FOLDER).map_or(0, |it| it.f_bavail * it.f_frsize);
         if !conclave.is_file() || room < NEEDED_BYTES {
             return Ok(None);

@@ -2,6 +2,7 @@
 
 pub(crate) mod aws;
 pub(crate) mod batches;
+pub(crate) mod data_keys;
 pub(crate) mod files;
 pub(crate) mod key_set;
 pub(crate) mod sdk;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_client::{Client, Error, v1};
+use conclave_formats::Algorithm;
 
 use super::{KEY, PAYLOAD};
 use crate::load::{self, BenchWorkload, MeasurementSample};
@@ -22,17 +23,13 @@ impl BenchWorkload for SdkWorkload<'_> {
 /// Measures local encryption, including the call for the branch key and the thread that watches it.
 pub(crate) async fn measure_local(
     client: &Client,
+    message_format: u32,
     span: Duration,
 ) -> Result<MeasurementSample, Error> {
-    client
-        .set_cache_age(v1::SetCacheAgeRequest {
-            key: KEY.to_owned(),
-            max_cache_age_s: 60,
-            ..Default::default()
-        })
-        .await?;
+    let key = prepare_local_key(client, message_format).await?;
+
     // A client of its own, so that the watching ends with the measurement.
-    let (local, runtime) = (client.detached().local(KEY), tokio::runtime::Handle::current());
+    let (local, runtime) = (client.detached().local(&key), tokio::runtime::Handle::current());
     let work = move || {
         runtime.block_on(async {
             for _ in 0..MESSAGES_PER_CALL {
@@ -50,4 +47,25 @@ pub(crate) async fn measure_local(
         p99_us,
         ..sample
     })
+}
+
+/// Returns the alias of a key that clients may cache, and whose messages have this format.
+async fn prepare_local_key(client: &Client, message_format: u32) -> Result<String, Error> {
+    let alias = format!("{KEY}-local-{message_format}");
+    super::key(client, &alias, Algorithm::Aes256GcmSiv).await?;
+
+    let cache_age =
+        v1::SetCacheAgeRequest { key: alias.clone(), max_cache_age_s: 60, ..Default::default() };
+    client.set_cache_age(cache_age).await?;
+
+    // Format 1 is the default, and older releases lack this call.
+    if message_format > 1 {
+        let format = v1::SetMessageFormatRequest {
+            key: alias.clone(),
+            message_format,
+            ..Default::default()
+        };
+        client.set_message_format(format).await?;
+    }
+    Ok(alias)
 }
