@@ -10,19 +10,18 @@ use crate::events::EventsService;
 use crate::health::HealthService;
 use crate::instances::InstancesService;
 use crate::keys::KeysService;
-use crate::middleware::{AuthRequirement, GrpcMiddleware};
+use crate::middleware::{Generated, GrpcMiddleware};
 use crate::operator::OperatorService;
 use crate::operator::membership::MembershipHandler;
 use crate::reflection::Reflection;
 use conclave_core::audit::journal::DataPlaneLog;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::dispatch::Server;
+use conclave_proto::dispatch::{Routes, Server};
 use conclave_service::access::logins::LoginIssuer;
 use conclave_service::audit::journal_writer::DataPlaneLogWriter;
 use conclave_service::limits::MAX_UNAUTHENTICATED_MESSAGE;
 use conclave_service::node::{NodeComponents, Services};
 use std::sync::Arc;
-use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 
 /// Returns all gRPC services: Keys, Crypto, Watch, Access, Instances, Approvals, Audit, Events, Operator, health (no
@@ -36,7 +35,6 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let ctx = || node.ctx.clone();
     let rounds = Arc::default();
     let journal = node.watch.audit_writer(journal);
-    let open = AuthRequirement::Open;
     let keys = Server::new(handlers.keys(), MAX_MESSAGE);
     let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
     let watch = WatchService { ctx: ctx(), key_use: node.key_use.clone() };
@@ -48,27 +46,25 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let operator = Server::new(handlers.operator(), MAX_UNAUTHENTICATED_MESSAGE);
     let health = HealthServer::new(HealthService(node.watch.clone()))
         .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
-    let mut routes = Routes::new(GrpcMiddleware::new(keys, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(crypto, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(watch, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(access, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(instances, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(approvals, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(audit, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(events, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(operator, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(health, ctx(), &rounds, open))
-        .add_service(GrpcMiddleware::new(
-            Reflection,
-            ctx(),
-            &rounds,
-            AuthRequirement::Authenticated,
-        ));
-    if node.ctx.config.development {
-        let bench = Server::new(BenchService(handlers.crypto(journal)), MAX_MESSAGE);
-        routes = routes.add_service(GrpcMiddleware::new(bench, ctx(), &rounds, open));
+
+    let routes = Routes::default()
+        .with(GrpcMiddleware::new(crypto, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(keys, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(watch, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(access, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(instances, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(approvals, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(audit, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(events, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(operator, &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(Generated(health), &node.ctx, &rounds))
+        .with(GrpcMiddleware::new(Reflection(ctx()), &node.ctx, &rounds));
+    if !node.ctx.config.development {
+        return routes;
     }
-    routes.prepare()
+
+    let bench = Server::new(BenchService(handlers.crypto(journal)), MAX_MESSAGE);
+    routes.with(GrpcMiddleware::new(bench, &node.ctx, &rounds))
 }
 
 /// Builds the handlers of each gRPC service from the components of a node.

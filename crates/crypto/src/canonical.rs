@@ -4,13 +4,16 @@
 
 use uuid::Uuid;
 
+/// Enough for the associated data of most encryptions, so that the encoding is allocated once.
+const USUAL_BYTES: usize = 128;
+
 /// An encoding under construction.
 pub(crate) struct CanonicalEncoder(Vec<u8>);
 
 impl CanonicalEncoder {
     /// Starts an encoding with a domain separation label.
     pub(crate) fn new(label: &str) -> Self {
-        Self(Vec::new()).bytes(label.as_bytes())
+        Self(Vec::with_capacity(USUAL_BYTES)).bytes(label.as_bytes())
     }
 
     /// Adds a variable-length field. Callers must limit external input to far below 4 GiB.

@@ -36,6 +36,5 @@ pub use tls::{NodeTls, copier as tls_copier, files as tls_files};
 
 use conclave_platform::allocator::ZeroizingAllocator;
 
-// Here and not in the binary's crate, which is not optimised.
 #[global_allocator]
 static ALLOCATOR: ZeroizingAllocator<mimalloc::MiMalloc> = ZeroizingAllocator(mimalloc::MiMalloc);

@@ -3,7 +3,7 @@
 mod report_data;
 
 use crate::handler_macro::handlers;
-use crate::middleware::REFLECTION_CALL;
+use crate::reflection::REFLECTION_CALL;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
 use conclave_core::audit::client_request::{

@@ -3,7 +3,7 @@
 use super::within;
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_MESSAGE};
 use conclave_proto::codec::UntypedCodec;
-use conclave_proto::dispatch::{self, MAX_ITEMS};
+use conclave_proto::dispatch::{self, MAX_ITEMS, Route, RouteFuture};
 use conclave_proto::{rpc, v1};
 use conclave_service::client_caches::cached_use::CachedUse;
 use conclave_service::client_caches::watch::KeyWatch;
@@ -12,11 +12,9 @@ use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::node_context::NodeContext;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use prost::Message;
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use tonic::body::Body;
-use tonic::codegen::{BoxFuture, Bytes};
+use tonic::codegen::Bytes;
 use tonic::server::{Grpc, NamedService};
 use tonic::{Request, Response, Status};
 
@@ -71,16 +69,8 @@ impl NamedService for WatchService {
     const NAME: &'static str = "conclave.v1.Watch";
 }
 
-impl tower::Service<http::Request<Body>> for WatchService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+impl Route for WatchService {
+    fn serve(&self, request: http::Request<Body>) -> RouteFuture {
         let service = self.clone();
         Box::pin(async move {
             if request.uri().path() != rpc::WATCH_KEYS_PATH {

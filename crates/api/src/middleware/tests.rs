@@ -1,13 +1,13 @@
 //! Tests that send complete HTTP requests through the gRPC routes.
 
 use crate::testing::{FakeCluster, TestCaller, fact, reason};
+use conclave_proto::dispatch::Routes;
 use conclave_proto::v1;
 use conclave_proto::v1::crypto_client::CryptoClient;
 use conclave_proto::v1::operator_client::OperatorClient;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use tonic::body::Body;
-use tonic::service::Routes;
 use tower::ServiceExt;
 
 /// Adapts the routes to a client channel, so that requests are served in process without a socket.

@@ -16,7 +16,7 @@ impl Authenticated {
 pub fn audit_credential(facts: &dyn AccessLookup, caller: &Caller) -> Option<CallerCredential> {
     let session = match caller {
         Caller::Principal { credential: CredentialRef::Token(id), .. } => {
-            facts.token(*id).and_then(|token| token.session)
+            facts.token(*id).and_then(|token| token.session.clone())
         }
         _ => None,
     };

@@ -44,14 +44,15 @@ use caller::{Caller, CredentialRef};
 use grant::Subject;
 use login::{Login, LoginKind};
 use model::{BindingRecord, PrincipalRecord, SessionConstraints, TokenRecord};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// The lookups that authentication and authorization need. All results come from one consistent state.
 pub trait AccessLookup {
     /// Looks up a principal by id.
-    fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord>;
+    fn principal(&self, id: PrincipalId) -> Option<Cow<'_, PrincipalRecord>>;
     /// Looks up an API token by id.
-    fn token(&self, id: TokenId) -> Option<TokenRecord>;
+    fn token(&self, id: TokenId) -> Option<Cow<'_, TokenRecord>>;
     /// Returns the principal that owns the credential with this id, see [`credentials::Credential::id`].
     fn owner_of(&self, credential: &str) -> Option<PrincipalId>;
     /// Whether a JWT issuer with this name exists.
@@ -78,12 +79,12 @@ pub trait AccessLookup {
 }
 
 impl AccessLookup for State<'_> {
-    fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
-        State::principal(self, id)
+    fn principal(&self, id: PrincipalId) -> Option<Cow<'_, PrincipalRecord>> {
+        State::principal(self, id).map(Cow::Owned)
     }
 
-    fn token(&self, id: TokenId) -> Option<TokenRecord> {
-        State::token(self, id)
+    fn token(&self, id: TokenId) -> Option<Cow<'_, TokenRecord>> {
+        State::token(self, id).map(Cow::Owned)
     }
 
     fn owner_of(&self, credential: &str) -> Option<PrincipalId> {
@@ -222,7 +223,7 @@ pub fn authenticate(
             }
         }
         who.rights = RightsInEffect::of(&record);
-        who.groups = record.groups;
+        who.groups.clone_from(&record.groups);
         if let Some(CredentialRef::Subject { groups, .. }) =
             who.credential().map(CredentialRef::origin)
         {
@@ -282,12 +283,12 @@ fn check_credential(
             if token.expires_at_ms.is_some_and(|end| now_ms >= end) {
                 return Err(Refusal::CredentialExpired);
             }
-            let Some(session) = token.session else { return Ok(None) };
+            let Some(session) = &token.session else { return Ok(None) };
             if session.generation != facts.generation() {
                 return Err(Refusal::CredentialExpired);
             }
             check_credential(facts, principal, &session.begun_with, now_ms)?;
-            Ok(Some(session))
+            Ok(Some(session.clone()))
         }
         CredentialRef::Login(login) => {
             check_credential(facts, principal, &login.origin, now_ms)?;

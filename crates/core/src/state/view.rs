@@ -17,6 +17,7 @@ use crate::seal::model::SealRecord;
 use crate::state::{self, State};
 use crate::time::EntryTime;
 use rpds::RedBlackTreeMapSync;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -231,12 +232,12 @@ impl StateView {
 }
 
 impl AccessLookup for StateView {
-    fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
-        self.access.principals.get(&id).map(|record| record.as_ref().clone())
+    fn principal(&self, id: PrincipalId) -> Option<Cow<'_, PrincipalRecord>> {
+        self.access.principals.get(&id).map(|record| Cow::Borrowed(&**record))
     }
 
-    fn token(&self, id: TokenId) -> Option<TokenRecord> {
-        self.access.tokens.get(&id).map(|record| record.as_ref().clone())
+    fn token(&self, id: TokenId) -> Option<Cow<'_, TokenRecord>> {
+        self.access.tokens.get(&id).map(|record| Cow::Borrowed(&**record))
     }
 
     fn owner_of(&self, credential: &str) -> Option<PrincipalId> {

@@ -17,7 +17,6 @@ use http::request::Parts;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tonic::body::Body;
-use tower::Service as _;
 
 use super::ReloadableRouter;
 
@@ -67,8 +66,8 @@ async fn serve_console(
     mut request: Request,
 ) -> Response {
     request.extensions_mut().insert(PeerIdentity { source: Some(source), ..Default::default() });
-    let Ok(response) = console.current().call(request).await;
-    response
+    let Ok(response) = console.serve(request.map(Body::new)).await;
+    response.into_response()
 }
 
 async fn ready(State(services): State<Services>) -> impl IntoResponse {

@@ -5,7 +5,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use axum::body::Body;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::{RequestMemory, is_grpc_request};
 use conclave_proto::{BufferedBody, BufferingUnit};
@@ -18,7 +17,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::Notify;
 use tonic::Status;
-use tower::Service as _;
+use tonic::body::Body;
 
 use super::connection_slots::UnauthenticatedMemGuard;
 use super::protocol::{ClientConnection, ConnectionControl, ProtocolHandler};
@@ -97,9 +96,10 @@ impl HttpHandler {
             false => BufferingUnit::Request,
         };
         let limit = (self.body_limit)(request.uri().path());
-        let mut request = request.map(|body| MeteredBody {
-            body: BufferedBody::new(body, unit, control.budget(), limit, MESSAGE_RECEIVE_TIMEOUT),
-            unauthenticated: reservation.clone(),
+        let mut request = request.map(|body| {
+            let body =
+                BufferedBody::new(body, unit, control.budget(), limit, MESSAGE_RECEIVE_TIMEOUT);
+            Body::new(MeteredBody { body, unauthenticated: reservation.clone() })
         });
         request.extensions_mut().insert(identity.clone());
         if let Some(reservation) = reservation.clone() {
@@ -108,7 +108,7 @@ impl HttpHandler {
         }
 
         let if_unavailable = IfUnavailable::of(&request, go_away);
-        let response = self.router.current().call(request);
+        let response = self.router.serve(request);
         Either::Right(async move {
             let Ok(mut response) = response.await;
             if_unavailable.apply(&mut response);

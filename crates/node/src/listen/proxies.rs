@@ -1,33 +1,32 @@
 //! Determines the client's address behind trusted reverse proxies.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
-
-use axum::Router;
-use axum::extract::Request;
-use conclave_service::access::client_identity::PeerIdentity;
-use http::HeaderMap;
-use tower::util::MapRequestLayer;
 
 use conclave_config::IpNetwork;
+use conclave_front::Router;
+use conclave_service::access::client_identity::PeerIdentity;
+use http::{HeaderMap, Request};
+
+use super::reloadable_router::ServeFn;
 
 /// The only forwarding header that is read. A proxy that sets one passes on the client's values for the others.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Replaces the source of each request from a trusted proxy by the address of its client.
-pub fn behind_proxies(router: Router, trusted: &[IpNetwork]) -> Router {
+pub fn behind_proxies(router: Router, trusted: &[IpNetwork]) -> ServeFn {
     if trusted.is_empty() {
-        return router;
+        return Box::new(move |request| router.serve(request));
     }
-    let trusted: Arc<[IpNetwork]> = trusted.into();
-    router.layer(MapRequestLayer::new(move |request: Request| {
+
+    let trusted = trusted.to_vec();
+    Box::new(move |request| {
         let (mut parts, body) = request.into_parts();
         let peer = parts.extensions.get_mut::<PeerIdentity>();
         if let Some(source) = peer.and_then(|peer| peer.source.as_mut()) {
             source.set_ip(client(source.ip(), &parts.headers, &trusted));
         }
-        Request::from_parts(parts, body)
-    }))
+        router.serve(Request::from_parts(parts, body))
+    })
 }
 
 /// Returns whether `address` is that of a trusted proxy.

@@ -3,20 +3,44 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use axum::Router;
+use conclave_proto::dispatch::RouteFuture;
+use futures::TryFutureExt;
+use http::Request;
+use tonic::body::Body;
+use tower::Service as _;
+
+/// A function that serves HTTP requests.
+pub type ServeFn = Box<dyn Fn(Request<Body>) -> RouteFuture + Send + Sync>;
 
 /// A shared handle to a router. The default serves no path.
-#[derive(Clone, Default)]
-pub struct ReloadableRouter(Arc<ArcSwap<Router>>);
+#[derive(Clone)]
+pub struct ReloadableRouter(Arc<ArcSwap<ServeFn>>);
 
 impl ReloadableRouter {
-    /// Returns the router for one request.
-    pub fn current(&self) -> Router {
-        Router::clone(&self.0.load())
+    /// Serves a request with the current router.
+    pub fn serve(&self, request: Request<Body>) -> RouteFuture {
+        (self.0.load())(request)
     }
 
-    /// Routes all later requests with `router`.
-    pub fn replace(&self, router: Router) {
-        self.0.store(Arc::new(router));
+    /// Serves all later requests with `serve`.
+    pub fn replace(&self, serve: ServeFn) {
+        self.0.store(Arc::new(serve));
     }
+
+    /// Serves all later requests with a router of axum, which matches paths by patterns.
+    pub fn replace_with_paths(&self, router: axum::Router) {
+        self.replace(by_paths(router));
+    }
+}
+
+impl Default for ReloadableRouter {
+    fn default() -> Self {
+        Self(Arc::new(ArcSwap::from_pointee(by_paths(axum::Router::new()))))
+    }
+}
+
+fn by_paths(router: axum::Router) -> ServeFn {
+    Box::new(move |request| {
+        Box::pin(router.clone().call(request).map_ok(|response| response.map(Body::new)))
+    })
 }

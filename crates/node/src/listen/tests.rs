@@ -37,7 +37,7 @@ pub(super) struct TestListener {
 impl TestListener {
     fn start(router: Router) -> TestListener {
         let reloadable = super::ReloadableRouter::default();
-        reloadable.replace(router);
+        reloadable.replace_with_paths(router);
         Self::serving(Arc::new(HttpHandler::new(reloadable)), ConnectionLimits::of_node())
     }
 

@@ -10,11 +10,11 @@ use conclave_console::{Console, ConsoleTlsMode, SingleSignOn};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
+use conclave_proto::dispatch::Routes;
 use conclave_service::health::readiness::NotReady;
 use conclave_service::node::Services;
 use conclave_transit::{NodeHealth, NodeHealthProbe, Transit};
 use std::sync::Arc;
-use tonic::service::Routes;
 
 /// Which front ends are enabled.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(super) fn api(
     services: Services,
     sso: Option<Arc<dyn SingleSignOn>>,
     login: LoginSettingsEndpoint,
-) -> axum::Router {
+) -> Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
     };
@@ -62,7 +62,7 @@ pub(super) fn api(
         switch(on.aws_kms, "aws_kms.enabled", Box::new(AwsKms::new(Arc::new(SystemClock)))),
         switch(on.json, "json.enabled", Box::<Connect>::default()),
     ];
-    axum::Router::new().fallback_service(router(routes, front_ends))
+    router(routes, front_ends)
 }
 
 /// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.

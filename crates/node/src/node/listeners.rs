@@ -12,12 +12,12 @@ use crate::listen::{
 use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::tls::NodeTls;
 use conclave_config::Config;
+use conclave_proto::dispatch::Routes;
 use conclave_service::node::Services;
 use conclave_service::node::supervisor::job_span;
 use std::convert::Infallible;
 use std::net::TcpListener;
 use std::sync::Arc;
-use tonic::service::Routes;
 use tracing::Instrument;
 
 /// The node's listening sockets, bound before the state and log are opened.
@@ -198,13 +198,14 @@ impl ClientListeners {
 
         if let Some((routes, router)) = &self.loopback_console {
             let console = on.console.then(|| front_ends::loopback_console(routes.clone(), sso));
-            router.replace(console.unwrap_or_default());
+            router.replace_with_paths(console.unwrap_or_default());
         }
     }
 
     fn configure_metrics(&self, config: &Config) {
         let scrapers = config.metrics.require_client_cert.then(|| self.scrapers.clone());
-        self.metrics_router.replace(listen::metrics::router(self.services.clone(), scrapers));
+        self.metrics_router
+            .replace_with_paths(listen::metrics::router(self.services.clone(), scrapers));
     }
 
     fn configure_kmip(&mut self, config: &Config) {

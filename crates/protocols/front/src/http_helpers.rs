@@ -16,6 +16,10 @@ use tonic::{Code, Status};
 /// Splits a URL path into its non-empty, percent-decoded segments.
 pub fn path_segments(path: &str) -> Vec<String> {
     let decoded = |part: &str| {
+        if !part.contains('%') {
+            return part.to_owned();
+        }
+
         // These characters are special to the form decoder but literal in a path, so escape them first.
         let part = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
         form_urlencoded::parse(part.as_bytes()).map(|(name, _)| name.into_owned()).collect()

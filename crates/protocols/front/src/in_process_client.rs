@@ -7,10 +7,11 @@ use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::client_request::{ClientOperation, ClientRequestId};
 use conclave_formats::Reason;
 use conclave_proto::codec;
+use conclave_proto::dispatch::{PREFIX_BYTES, Routes, frame};
 use conclave_proto::rpc::{self, Change, Effect, Rpc};
 use conclave_proto::v1;
 use futures::future::BoxFuture;
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -22,8 +23,6 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
-use tonic::service::Routes;
-use tower::Service;
 use uuid::Uuid;
 
 /// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
@@ -31,9 +30,6 @@ const HOLD: Duration = Duration::from_secs(15);
 const HOLD_PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a call that a full queue has refused is repeated. Each refusal writes an audit record.
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(250);
-
-/// The bytes before a gRPC message: a flag for compression, and the length.
-const FRAME_HEADER: usize = 5;
 
 /// Charges memory to the request that it comes with. The listener attaches it if the client is unauthenticated.
 #[derive(Clone)]
@@ -79,9 +75,9 @@ impl InProcessClient {
     }
 
     /// Sends a complete gRPC request, which has its own headers and is a native call.
-    pub(crate) async fn forward(mut self, mut request: Request<Body>) -> Response<Body> {
+    pub(crate) async fn forward(self, mut request: Request<Body>) -> Response<Body> {
         *request.extensions_mut() = self.channel.connection;
-        let Ok(response) = self.channel.routes.call(request).await;
+        let Ok(response) = self.channel.routes.serve(request).await;
         response
     }
 }
@@ -350,27 +346,17 @@ impl Channel {
         if !expected.is_empty() {
             request.extensions_mut().insert(ExpectedRefusals(expected));
         }
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        let response = self.routes.clone().call(request);
-        let Ok(response) = response.await;
+
+        let Ok(response) = self.routes.serve(request).await;
         check_status(response.headers())?;
         let body = response.into_body().collect().await?;
         body.trailers().map(check_status).transpose()?;
         let mut frame = body.to_bytes();
-        if frame.len() < FRAME_HEADER {
+        if frame.len() < PREFIX_BYTES {
             return Err(Status::internal("the response has no message").into());
         }
-        Ok(frame.split_off(FRAME_HEADER))
+        Ok(frame.split_off(PREFIX_BYTES))
     }
-}
-
-fn frame(request: &impl Message) -> Bytes {
-    let length = request.encoded_len();
-    let mut frame = Vec::with_capacity(FRAME_HEADER + length);
-    frame.push(0);
-    frame.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
-    request.encode(&mut frame).expect("a vector has room");
-    frame.into()
 }
 
 /// Fails if the headers or trailers of a response report an error.

@@ -2,16 +2,17 @@
 
 use crate::http_helpers::{read_body, response};
 use crate::in_process_client::InProcessClient;
-use futures::future::{BoxFuture, Either};
-use http::header::CONTENT_TYPE;
+use conclave_proto::dispatch::{RouteFuture, Routes};
+use futures::future::BoxFuture;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::request::Parts;
-use http::{Extensions, HeaderMap, Request, Response, StatusCode};
+use http::{Extensions, HeaderMap, Method, Request, Response, StatusCode};
+use http_body::Body as _;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, StdError};
-use tonic::service::Routes;
 use tower::Service;
 use uuid::Uuid;
 
@@ -72,20 +73,29 @@ impl Router {
         InProcessClient::new(self.routes.clone(), connection, self.new_id)
     }
 
-    /// Serves a request that is not gRPC. Not generic, so that it is compiled in this crate.
-    fn serve(self, request: Request<Body>) -> BoxFuture<'static, RouterResult> {
+    /// Serves a request in any protocol.
+    pub fn serve(&self, request: Request<Body>) -> RouteFuture {
+        // The listener meters a body with this content type as gRPC messages, so no front end may read it.
+        if is_grpc_request(request.headers()) {
+            return self.routes.serve(request);
+        }
+
+        let router = self.clone();
         Box::pin(async move {
             let (mut parts, body) = request.into_parts();
-            let Some(front_end) = self.front_ends.iter().find(|it| it.matches(&parts)) else {
-                return Ok(not_found("Not found.\n".to_owned()));
+            let is_head = parts.method == Method::HEAD;
+
+            let response = match router.front_ends.iter().find(|it| it.matches(&parts)) {
+                Some(front_end) => {
+                    let client = router.client(std::mem::take(&mut parts.extensions));
+                    front_end.serve(parts, body, client).await
+                }
+                None => not_found("Not found.\n".to_owned()),
             };
-            let client = self.client(std::mem::take(&mut parts.extensions));
-            Ok(front_end.serve(parts, body, client).await)
+            Ok(with_length(response, is_head))
         })
     }
 }
-
-type RouterResult = Result<Response<Body>, Infallible>;
 
 impl<B> Service<Request<B>> for Router
 where
@@ -94,19 +104,27 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<<Routes as Service<Request<B>>>::Future, BoxFuture<'static, RouterResult>>;
+    type Future = RouteFuture;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Service::<Request<B>>::poll_ready(&mut self.routes, context)
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        // The listener meters a body with this content type as gRPC messages, so no front end may read it.
-        if is_grpc_request(request.headers()) {
-            return Either::Left(self.routes.call(request));
-        }
-        Either::Right(self.clone().serve(request.map(Body::new)))
+    fn call(&mut self, request: Request<B>) -> RouteFuture {
+        self.serve(request.map(Body::new))
     }
+}
+
+/// States the length of the body if it is known. The response to a HEAD request keeps only that.
+fn with_length(mut response: Response<Body>, is_head: bool) -> Response<Body> {
+    if let Some(length) = response.body().size_hint().exact() {
+        response.headers_mut().entry(CONTENT_LENGTH).or_insert_with(|| length.into());
+    }
+
+    if is_head {
+        *response.body_mut() = Body::empty();
+    }
+    response
 }
 
 /// Returns whether a request is gRPC. Only gRPC bodies consist of length-prefixed messages.

@@ -17,7 +17,7 @@ pub use key_ids::KeyIds;
 pub use provider::parse_timeout;
 
 use conclave_client::Client;
-use conclave_proto::dispatch::Server;
+use conclave_proto::dispatch::{Routes, Server};
 use deadlines::DeadlineMonitor;
 use health_port::HealthPort;
 use hyper::server::conn::http2;
@@ -29,8 +29,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::Notify;
-use tonic::codegen::http::Request;
-use tower::ServiceExt;
 
 /// Requests hold a seed or its ciphertext, and at most 32 KiB of annotations.
 pub const MAX_REQUEST_BYTES: usize = 64 << 10;
@@ -71,7 +69,7 @@ pub fn serve(plugin: Plugin) -> Pin<Box<dyn Future<Output = ()>>> {
             first.recent_check().await.ok();
             deadlines.run(&reloads).await;
         });
-        let server = Server::new(provider, MAX_REQUEST_BYTES);
+        let server = Routes::default().with(Server::new(provider, MAX_REQUEST_BYTES));
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => drop(tokio::spawn(serve_connection(stream, server.clone()))),
@@ -84,15 +82,14 @@ pub fn serve(plugin: Plugin) -> Pin<Box<dyn Future<Output = ()>>> {
     })
 }
 
-async fn serve_connection(stream: UnixStream, server: Server<Provider>) {
+async fn serve_connection(stream: UnixStream, server: Routes) {
     let (from_client, to_client) = stream.into_split();
     let (repaired, to_server) = tokio::io::duplex(MAX_REQUEST_BYTES);
-    let service = server.map_request(|request: Request<_>| request.map(tonic::body::Body::new));
     let io = TokioIo::new(tokio::io::join(repaired, to_client));
     let connection = http2::Builder::new(TokioExecutor::new());
     let ended = tokio::select! {
         ended = authority::copy_repaired(from_client, to_server) => ended,
-        ended = connection.serve_connection(io, TowerToHyperService::new(service)) => {
+        ended = connection.serve_connection(io, TowerToHyperService::new(server)) => {
             ended.map_err(std::io::Error::other)
         }
     };

@@ -213,7 +213,7 @@ pub fn annotations<M: FromIterator<(String, v1::Annotation)>>(
 
 /// Returns a principal's name, or its id if the principal no longer exists.
 pub fn name_of(view: &StateView, id: PrincipalId) -> String {
-    view.principal(id).map_or_else(|| id.to_string(), |record| record.name)
+    view.principal(id).map_or_else(|| id.to_string(), |record| record.name.clone())
 }
 
 /// Returns an approver's name, or `(custodians)` for approval by recovery. Principal names cannot have parentheses.

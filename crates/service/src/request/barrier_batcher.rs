@@ -12,7 +12,15 @@ use tokio::time::Instant;
 /// Timeout for a shared barrier request. The waiting calls have their own deadlines, which are usually shorter.
 const SHARED_BARRIER_TIMEOUT: Duration = crate::limits::MAX_DEADLINE;
 
-type ReadBarrierBatch = SharedResult<Result<Barrier, Unavailable>>;
+type BarrierResult = Result<Barrier, Unavailable>;
+
+/// The results of one barrier request. Its calls share the timer that tells when it is slow.
+#[derive(Default)]
+struct ReadBarrierBatch {
+    /// The result, or `None` after [`SLOW_CALL`].
+    prompt: Arc<SharedResult<Option<BarrierResult>>>,
+    eventual: Arc<SharedResult<BarrierResult>>,
+}
 
 /// Batches the read barrier requests of the calls on one runtime.
 #[derive(Default)]
@@ -30,13 +38,19 @@ impl ReadBarrierBatcher {
         availability: &Availability,
         timeout: Duration,
     ) -> Result<Barrier, Unavailable> {
-        let mut round = self.join(replica, times).ended();
-        if let Ok(barrier) = tokio::time::timeout(timeout.min(SLOW_CALL), &mut round).await {
+        let round = self.join(replica, times);
+        let is_patient = timeout >= SLOW_CALL;
+        if is_patient && let Some(barrier) = round.prompt.clone().ended().await {
             return barrier;
         }
 
         // Boxed, because few calls get here.
         Box::pin(async move {
+            let mut round = round.eventual.clone().ended();
+            if !is_patient && let Ok(barrier) = tokio::time::timeout(timeout, &mut round).await {
+                return barrier;
+            }
+
             tokio::select! {
                 biased;
                 barrier = round => barrier,
@@ -72,10 +86,17 @@ impl ReadBarrierBatcher {
         tokio::task::yield_now().await;
         self.gathering.lock().take();
         let begun = Instant::now();
-        let barrier = replica.read_barrier(SHARED_BARRIER_TIMEOUT).await;
+        let mut request = replica.read_barrier(SHARED_BARRIER_TIMEOUT);
+        let prompt = tokio::time::timeout(SLOW_CALL, &mut request).await.ok();
+        round.prompt.end(prompt.clone());
+        let barrier = match prompt {
+            Some(barrier) => barrier,
+            None => request.await,
+        };
+
         if barrier.is_ok() {
             times.observe(begun.elapsed().as_secs_f64());
         }
-        round.end(barrier);
+        round.eventual.end(barrier);
     }
 }

@@ -39,7 +39,7 @@ pub(crate) use conclave_formats::metadata::INSTANCE;
 pub(crate) use conclave_formats::metadata::MIN_INDEX;
 use conclave_formats::names::qualified;
 use conclave_proto::rpc::{Change, Rpc};
-use http::{Extensions, HeaderMap};
+use http::{Extensions, HeaderMap, HeaderName};
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -198,7 +198,7 @@ impl CallContext {
             },
             has_fixed_instance: signature.is_some() || extensions.get::<FixedInstance>().is_some(),
             reason: reason(headers)?,
-            confirms_first: headers.contains_key(CONFIRM_FIRST),
+            confirms_first: headers.contains_key(const { HeaderName::from_static(CONFIRM_FIRST) }),
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers: node.issuers.clone(),
             wrapping_keys: (has_login || signature.is_some()).then(|| node.wrapping_keys.clone()),
@@ -451,18 +451,25 @@ impl CallContext {
 }
 
 fn instance(headers: &HeaderMap) -> Result<Option<InstanceSelector>, ApiError> {
-    let Some(value) = headers.get(INSTANCE) else { return Ok(None) };
+    let Some(value) = headers.get(const { HeaderName::from_static(INSTANCE) }) else {
+        return Ok(None);
+    };
     selector::instance(INSTANCE, value.to_str().unwrap_or_default()).map(Some)
 }
 
 fn reason(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
-    let Some(value) = headers.get(approval_reason::HEADER) else { return Ok(None) };
+    let Some(value) = headers.get(const { HeaderName::from_static(approval_reason::HEADER) })
+    else {
+        return Ok(None);
+    };
     approval_reason::decode(value.as_bytes())
         .map_err(|error| ApiError::field(approval_reason::HEADER, error))
 }
 
 fn min_index(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
-    let Some(value) = headers.get(MIN_INDEX) else { return Ok(None) };
+    let Some(value) = headers.get(const { HeaderName::from_static(MIN_INDEX) }) else {
+        return Ok(None);
+    };
     let index = value.to_str().ok().and_then(|text| text.parse().ok());
     index.map(Some).ok_or_else(|| {
         ApiError::field(

@@ -9,6 +9,7 @@ use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::use_permit::{ApprovalClearance, UsePermit, permit_use};
 use conclave_core::machine::command::{Algorithm, Grant, Scope, Subject, WrappedMaterial};
 use conclave_core::machine::entry::{Caller, CredentialRef};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
@@ -19,8 +20,8 @@ const URI: &str = "conclave://test/principal/somebody";
 struct FakeAccessFacts;
 
 impl AccessLookup for FakeAccessFacts {
-    fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
-        (id == SOMEBODY).then(|| PrincipalRecord {
+    fn principal(&self, id: PrincipalId) -> Option<Cow<'_, PrincipalRecord>> {
+        let record = (id == SOMEBODY).then(|| PrincipalRecord {
             id,
             name: "somebody".to_owned(),
             disabled: false,
@@ -35,10 +36,11 @@ impl AccessLookup for FakeAccessFacts {
             home_rings: None,
             home_instance: None,
             suspended: None,
-        })
+        });
+        record.map(Cow::Owned)
     }
 
-    fn token(&self, _: TokenId) -> Option<TokenRecord> {
+    fn token(&self, _: TokenId) -> Option<Cow<'_, TokenRecord>> {
         None
     }
 

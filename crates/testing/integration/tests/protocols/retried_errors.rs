@@ -7,6 +7,7 @@ use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::{FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
+use conclave_proto::dispatch::Routes;
 use conclave_proto::dispatch::{Handler, Handlers, Server};
 use conclave_proto::v1;
 use conclave_service::error::{ApiError, too_many_in_flight};
@@ -16,7 +17,6 @@ use http_body_util::{BodyExt, StreamBody};
 use serde_json::{Value, json};
 use tonic::Status;
 use tonic::codegen::{Bytes, Service};
-use tonic::service::Routes;
 
 const KEY: &str = "0b5e4f2a-6c1d-4e7b-9a3f-2d8c5b1e7f40";
 const SERVICES: [&str; 4] =
@@ -68,10 +68,11 @@ impl<const N: usize> Handlers for Failing<N> {
 
 /// Returns the node with front ends whose calls all fail with `status`.
 fn failing(node: &Node, status: &Status) -> Node {
-    let routes = Routes::new(Server::new(Failing::<0>(status.clone()), MAX_MESSAGE))
-        .add_service(Server::new(Failing::<1>(status.clone()), MAX_MESSAGE))
-        .add_service(Server::new(Failing::<2>(status.clone()), MAX_MESSAGE))
-        .add_service(Server::new(Failing::<3>(status.clone()), MAX_MESSAGE));
+    let routes = Routes::default()
+        .with(Server::new(Failing::<0>(status.clone()), MAX_MESSAGE))
+        .with(Server::new(Failing::<1>(status.clone()), MAX_MESSAGE))
+        .with(Server::new(Failing::<2>(status.clone()), MAX_MESSAGE))
+        .with(Server::new(Failing::<3>(status.clone()), MAX_MESSAGE));
     let clock = || node.cluster.clock.clone();
     let front_ends: Vec<Box<dyn FrontEnd>> = vec![
         Box::new(KeyProtect::new(clock())),

@@ -8,6 +8,7 @@ use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
 use conclave_crypto::identity::node_key::NodeKey;
 use conclave_crypto::secret::SecretBytes;
+use conclave_proto::dispatch::Routes;
 use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{InitialMember, RaftNode};
 use conclave_service::config::BlockedNodeIds;
@@ -15,7 +16,6 @@ use conclave_service::node::Services;
 use conclave_service::offsite::OffsiteUploader;
 use conclave_service::ports::NotificationTransportHandle;
 use conclave_testkit::SeededEntropy;
-use tonic::service::Routes;
 use uuid::Uuid;
 
 use super::audit_journal::CountingAuditJournal;

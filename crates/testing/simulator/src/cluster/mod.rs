@@ -26,13 +26,13 @@ use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_formats::token::join::JoinToken;
+use conclave_proto::dispatch::Routes;
 use conclave_raft::RaftNode;
 use conclave_raft::transport::messages::JoinSecret;
 use conclave_service::ports::NotificationTransportHandle;
 use conclave_storage::{DataLossKind, Disk, FatalHook, STATE_FILE};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
-use tonic::service::Routes;
 use tonic_types::StatusExt;
 use uuid::Uuid;
 

@@ -14,13 +14,13 @@ use conclave_core::machine::entry::{Caller, CredentialRef, Entry, Proposal};
 use conclave_core::ports::platform::Clock;
 use conclave_core::state::State;
 use conclave_formats::token::Token;
+use conclave_proto::dispatch::Routes;
 use conclave_service::access::client_identity::PeerIdentity;
 use conclave_storage::{AuditJournals, JournalConfig};
 use conclave_testkit::{FatalErrorRecorder, SimDisk};
 use futures::future::join_all;
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tonic::Request;
-use tonic::service::Routes;
 use uuid::Uuid;
 
 /// Alias of the benchmark key.

@@ -1,20 +1,23 @@
 //! A gRPC server for unary calls that is compiled once.
 //!
 //! The generated `*Server` types instantiate tonic's framing, decoding and response code for each call, which is a
-//! quarter of the compile time of a node's services. [`Server`] runs that code over bytes, and only the decoding of
-//! the request and the encoding of the answer are specific to a call. Handlers implement the generated service traits
-//! either way.
+//! quarter of the compile time of a node's services. [`Server`] frames bytes, and only the decoding of the request and
+//! the encoding of the answer are specific to a call. Handlers implement the generated service traits either way.
 
-use crate::codec::{self, OutgoingMessage, UntypedCodec};
+mod routes;
+mod unary;
+
+pub use routes::{Route, RouteFuture, Routes};
+pub use unary::{PREFIX_BYTES, frame};
+
+use crate::codec;
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use tonic::body::Body;
-use tonic::codec::EncodeBuf;
 use tonic::codegen::{BoxFuture, Bytes};
-use tonic::server::{Grpc, NamedService, UnaryService};
+use tonic::metadata::MetadataMap;
+use tonic::server::NamedService;
 use tonic::{Request, Response, Status};
 
 /// The maximum number of items in one list or map of a request, such as the operations in a batch. A decoded item takes
@@ -38,8 +41,8 @@ pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> HandlerFuture;
 /// The future that a handler returns.
 pub type HandlerFuture = BoxFuture<Response<ErasedResponse>, Status>;
 
-/// A type-erased response message.
-pub struct ErasedResponse(Box<dyn Encode>);
+/// An encoded response message, with its prefix.
+pub struct ErasedResponse(Bytes);
 
 /// A gRPC service that dispatches unary calls to the handlers `H`.
 pub struct Server<H> {
@@ -54,56 +57,37 @@ impl<H> Server<H> {
     }
 }
 
-impl<H> Clone for Server<H> {
-    fn clone(&self) -> Self {
-        Server { handlers: self.handlers.clone(), max_request_bytes: self.max_request_bytes }
-    }
-}
-
 impl<H: Handlers> NamedService for Server<H> {
     const NAME: &'static str = H::NAME;
 }
 
-impl<H: Handlers> tower::Service<http::Request<Body>> for Server<H> {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<http::Response<Body>, Infallible>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let Some(handler) = H::find(request.uri().path()) else {
-            return Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http())));
-        };
+impl<H: Handlers> Route for Server<H> {
+    fn serve(&self, request: http::Request<Body>) -> RouteFuture {
+        let Some(handler) = H::find(request.uri().path()) else { return routes::unimplemented() };
         let handlers = self.handlers.clone();
-        let call = BoundHandler(Box::new(move |request| handler(handlers.clone(), request)));
-        serve(call, request, self.max_request_bytes)
+        let limit = self.max_request_bytes;
+        let (http::request::Parts { headers, extensions, .. }, body) = request.into_parts();
+
+        Box::pin(async move {
+            let message = match unary::check_encoding(&headers) {
+                Ok(()) => unary::read_message(body, limit).await,
+                Err(status) => Err(status),
+            };
+            let request = match message {
+                Ok(message) => {
+                    Request::from_parts(MetadataMap::from_headers(headers), extensions, message)
+                }
+                Err(status) => return Ok(status.into_http()),
+            };
+
+            Ok(handler(handlers, request).await.map_or_else(Status::into_http, into_http))
+        })
     }
 }
 
-/// A handler bound to the service instance that it runs on.
-struct BoundHandler(Box<dyn Fn(Request<Bytes>) -> HandlerFuture + Send>);
-
-impl UnaryService<Bytes> for BoundHandler {
-    type Response = ErasedResponse;
-    type Future = HandlerFuture;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        (self.0)(request)
-    }
-}
-
-fn serve(
-    call: BoundHandler,
-    request: http::Request<Body>,
-    max_request_bytes: usize,
-) -> BoxFuture<http::Response<Body>, Infallible> {
-    Box::pin(async move {
-        let mut grpc = Grpc::new(UntypedCodec::new()).max_decoding_message_size(max_request_bytes);
-        Ok(grpc.unary(call, request).await)
-    })
+fn into_http(response: Response<ErasedResponse>) -> http::Response<Body> {
+    let (metadata, ErasedResponse(frame), _) = response.into_parts();
+    unary::response(metadata.into_headers(), frame)
 }
 
 /// Decodes the message of a request. For [`dispatch!`](crate::dispatch!).
@@ -139,26 +123,9 @@ pub fn too_many_items() -> String {
     format!("a list in the request has too many items; the limit is {MAX_ITEMS}")
 }
 
-/// Erases the type of a response message. For [`dispatch!`](crate::dispatch!).
-pub fn untyped<M: Message + 'static>(response: Response<M>) -> Response<ErasedResponse> {
-    response.map(|message| ErasedResponse(Box::new(message)))
-}
-
-/// [`Message::encode`] for trait objects.
-trait Encode: Send {
-    fn encode_to(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError>;
-}
-
-impl<M: Message> Encode for M {
-    fn encode_to(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError> {
-        self.encode(buffer)
-    }
-}
-
-impl OutgoingMessage for ErasedResponse {
-    fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        self.0.encode_to(to).map_err(|error| Status::internal(error.to_string()))
-    }
+/// Encodes a response message. For [`dispatch!`](crate::dispatch!).
+pub fn untyped<M: Message>(response: Response<M>) -> Response<ErasedResponse> {
+    response.map(|message| ErasedResponse(frame(&message)))
 }
 
 /// Implements [`Handlers`] for a type that implements the generated trait of a service:
