@@ -367,10 +367,10 @@ settings! {
 
     /// The `[cache]` configuration section: the sizes of the node's caches. A full cache evicts single entries.
     pub struct CacheConfig {
-        /// How many key versions the node keeps unwrapped. A symmetric one takes about 1 KiB.
+        /// How many key versions the node keeps unwrapped. A symmetric one takes about 200 bytes.
         pub keys: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000) by Restart,
         /// How many keys, versions, aliases and public keys the node keeps the records of, each. The records of a key and of
-        /// one version take about 1 KiB together.
+        /// one version take about 400 bytes together.
         pub records: usize = CACHE_ENTRIES_DEFAULT => Number(1_024, 100_000_000) by Restart,
         /// The size of the state file's page cache, in MiB. A larger one saves reads when changes go to many keys.
         pub state_mib: usize = STATE_CACHE_BYTES >> 20 => Number(1, 65_536) by Restart,

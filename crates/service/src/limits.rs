@@ -156,6 +156,10 @@ pub(crate) const MAX_CACHED_JWTS: usize = 4_096;
 /// How long before its `nbf` time a JWT is accepted, to allow for the issuer's clock skew.
 pub(crate) const JWT_EARLY_MS: u64 = 60_000;
 
+/// The entries of a key cache that stay ready for use. The others are kept in a compact form.
+pub(crate) const RECENT_CACHE_ENTRIES: usize = 4_096;
+/// The same for version records, which are small. All versions of one key fit.
+pub(crate) const RECENT_VERSION_RECORDS: usize = 16_384;
 /// Number of shards in the data-path caches. Far more than there are runtimes, so that lock contention is rare.
 pub(crate) const SHARDS: usize = 64;
 /// Maximum number of keys with reserved uses in one shard.

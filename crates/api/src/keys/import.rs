@@ -275,7 +275,8 @@ impl KeysService {
             ImportParamsOwner::of(&point, call, None, &State(&*self.ctx.replica().state()))?;
         let (action, on) = (Action::CreateKey, owner.target());
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
-        let pair = self.key_use.generation.run(point.within(call)?, new_pair).await?;
+        let pair = self.key_use.generation.run(point.within(call)?, new_pair);
+        let pair = call.deadline.paused_during(pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("cannot generate an RSA key pair"))?;
         let id = ImportId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let mut nonce = [0; NONCE_LEN];

@@ -106,7 +106,9 @@ impl KeysService {
             ready = Some(match given {
                 Some(given) => self.material_from(instance, given, algorithm).await?,
                 None => {
-                    self.key_use.generate(instance, algorithm, &self.key_use.generation).await?
+                    let material =
+                        self.key_use.generate(instance, algorithm, &self.key_use.generation);
+                    mutation.call.deadline.paused_during(material).await?
                 }
             });
         }

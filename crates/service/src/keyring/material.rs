@@ -1,6 +1,6 @@
 //! Access to key material: using an authorized key version, and generating and wrapping new ones.
 
-use super::slow_work::GenerationQueue;
+use super::key_generation::GenerationQueue;
 use super::{KeyUseAuthorization, KeyUseAuthorizer};
 use crate::audit::journal_writer::Unaudited;
 use crate::error::ApiError;
@@ -113,19 +113,20 @@ impl KeyUseAuthorizer {
         work: impl FnOnce(&Arc<LoadedKey>) -> R,
     ) -> Result<R, ApiError> {
         let KeyUseAuthorization { permit, as_of, seal_generation, .. } = decision;
-        match self.unwrapped.with(permit, *seal_generation, work) {
+        match self.unwrapped.with(permit, *as_of, *seal_generation, work) {
             Ok(result) => {
                 self.ctx.metrics.keyring_hits.inc();
                 Ok(result)
             }
             Err(work) => {
                 self.ctx.metrics.keyring_misses.inc();
+                let material = self.unwrap(decision)?;
                 let key = Arc::new(
-                    LoadedKey::new(&self.unwrap(decision)?)
+                    LoadedKey::new(&material)
                         .ok_or_else(|| ApiError::alarm("the key material cannot be loaded"))?,
                 );
                 let result = work(&key);
-                self.unwrapped.insert(permit, *as_of, *seal_generation, key);
+                self.unwrapped.insert(permit, *as_of, *seal_generation, material, key);
                 Ok(result)
             }
         }

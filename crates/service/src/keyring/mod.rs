@@ -1,10 +1,13 @@
 //! Authorizes data-plane key use against one consistent state, and provides the key material.
 
+mod admission;
 pub mod cache_permit;
 mod changed_keys;
+mod compact_record_cache;
 mod decryption_search;
 pub mod device_probes;
 mod evicting_map;
+mod key_generation;
 pub mod local_encryption;
 pub(crate) mod login_keys;
 mod material;
@@ -45,11 +48,12 @@ use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::ProposeError;
 use conclave_crypto::algorithm::aead::DecryptError;
 use conclave_formats::Reason;
+use key_generation::GenerationQueue;
 pub use material::wrong_kind;
 use purpose::LazyKeyUsePurpose;
 pub use record_lookup::{CachedKeyLookup, KeyRecordCaches};
 use seal_state::WrappingKeyStore;
-use slow_work::{GenerationQueue, SlowWork};
+use slow_work::SlowWork;
 use std::sync::Arc;
 use unwrapped_keys::UnwrappedKeys;
 use usage_reservation::UsageReservations;

@@ -5,7 +5,6 @@ use crate::limits::SHARDS;
 use conclave_core::ids::{InstanceId, KeyId};
 use parking_lot::RwLock;
 use std::hash::Hash;
-use std::sync::Arc;
 
 /// The lookup key of a cached record.
 pub(crate) trait RecordCacheKey: Hash + Eq + Clone {
@@ -41,12 +40,12 @@ pub(crate) struct RecordCache<K, V> {
 }
 
 struct RecordCacheShard<K, V> {
-    records: EvictingMap<K, Arc<V>>,
+    records: EvictingMap<K, V>,
     /// Highest log index at which a record of this shard was invalidated.
     invalidated_at: u64,
     /// For the `InsertAfterEvict` mutant: a record whose insertion is delayed until after the next invalidation.
     #[cfg(debug_assertions)]
-    late: Option<(K, Arc<V>)>,
+    late: Option<(K, V)>,
 }
 
 impl<K, V> Default for RecordCacheShard<K, V> {
@@ -69,13 +68,26 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
     }
 
     /// Returns the cached record, if any.
-    pub(crate) fn get(&self, key: &K) -> Option<Arc<V>> {
-        self.shard(key).read().records.get(key).cloned()
+    pub(crate) fn get(&self, key: &K) -> Option<V>
+    where
+        V: Clone,
+    {
+        self.read(key, V::clone)
+    }
+
+    /// Runs `read` with the cached record, if any.
+    pub(super) fn read<R>(&self, key: &K, read: impl FnOnce(&V) -> R) -> Option<R> {
+        self.shard(key).read().records.get(key).map(read)
+    }
+
+    /// Whether a record can be cached without evicting another.
+    pub(super) fn has_room_for(&self, key: &K) -> bool {
+        self.shard(key).read().records.len() < self.per_shard
     }
 
     /// Caches a record that was read from the state at log index `as_of`. Returns false and caches nothing if any
     /// record in the shard was invalidated after that index, because this one may be stale.
-    pub(crate) fn insert(&self, key: &K, record: Arc<V>, as_of: u64) -> bool {
+    pub(crate) fn insert(&self, key: &K, record: V, as_of: u64) -> bool {
         let mut shard = self.shard(key).write();
         #[cfg(debug_assertions)]
         if conclave_core::mutants::Mutant::InsertAfterEvict.active() {
@@ -121,6 +133,7 @@ impl<K: RecordCacheKey, V> RecordCache<K, V> {
 mod tests {
     use super::*;
     use conclave_core::node_settings::CACHE_ENTRIES_DEFAULT;
+    use std::sync::Arc;
     use uuid::Uuid;
 
     const A: KeyId = KeyId(Uuid::from_u128(1));

@@ -1,33 +1,37 @@
 //! Reads key, version and alias records through the caches, exactly as they are at a read point.
 
 use super::changed_keys::ChangedKeys;
-use super::record_cache::RecordCache;
+use super::compact_record_cache::CompactRecordCache;
+use super::record_cache::{RecordCache, RecordCacheKey};
 use super::{KeyUseAuthorizer, KeyUseBlocker};
 use crate::error::ApiError;
+use crate::limits::{RECENT_CACHE_ENTRIES, RECENT_VERSION_RECORDS};
 use crate::request::read_point::{KeyLookup, ViewAndTime};
+use conclave_core::codec::Encodable;
 use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::timers;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
+use conclave_core::state::record_store::RecordsRead;
 use std::sync::Arc;
 
 /// Caches of the key, version and alias records that data-plane calls use.
 pub struct KeyRecordCaches {
-    pub(crate) keys: RecordCache<KeyId, KeyRecord>,
-    pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
-    pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
+    pub(crate) keys: CompactRecordCache<KeyId, KeyRecord>,
+    pub(crate) versions: CompactRecordCache<(KeyId, u32), VersionRecord>,
+    pub(crate) aliases: CompactRecordCache<(InstanceId, String), KeyId>,
     /// The SubjectPublicKeyInfo of each version, which is derived from its record.
-    pub(crate) public_keys: RecordCache<(KeyId, u32), Vec<u8>>,
+    pub(crate) public_keys: RecordCache<(KeyId, u32), Arc<Vec<u8>>>,
     pub(crate) changed_keys: ChangedKeys,
 }
 
 impl KeyRecordCaches {
     pub(super) fn new(capacity: usize) -> Self {
         Self {
-            keys: RecordCache::new(capacity),
-            versions: RecordCache::new(capacity),
-            aliases: RecordCache::new(capacity),
+            keys: CompactRecordCache::new(capacity, RECENT_CACHE_ENTRIES),
+            versions: CompactRecordCache::new(capacity, RECENT_VERSION_RECORDS),
+            aliases: CompactRecordCache::new(capacity, RECENT_CACHE_ENTRIES),
             public_keys: RecordCache::new(capacity),
             changed_keys: ChangedKeys::default(),
         }
@@ -112,14 +116,14 @@ impl KeyUseAuthorizer {
     ///
     /// Aliases have no `changed_at`. Adding or removing an alias changes its key, and that key is checked, so an alias
     /// created above `index` leads to a key that changed above `index`.
-    pub(super) fn lookup<K: crate::keyring::record_cache::RecordCacheKey, V>(
+    pub(super) fn lookup<K: RecordCacheKey, V: Encodable>(
         &self,
-        table: &RecordCache<K, V>,
+        table: &CompactRecordCache<K, V>,
         key: &K,
         index: u64,
-        read: impl FnOnce(&dyn conclave_core::state::record_store::RecordsRead) -> Option<V>,
+        read: impl FnOnce(&dyn RecordsRead) -> Option<V>,
     ) -> Result<Option<Arc<V>>, KeyUseBlocker> {
-        if let Some(found) = table.get(key) {
+        if let Some(found) = table.get(key, index) {
             return Ok(Some(found));
         }
         let state = self.ctx.replica().state();
@@ -129,7 +133,7 @@ impl KeyUseAuthorizer {
         }
         let Some(record) = read(&*state) else { return Ok(None) };
         let record = Arc::new(record);
-        table.insert(key, record.clone(), as_of);
+        table.insert(key, &record, as_of);
         Ok(Some(record))
     }
 }

@@ -6,14 +6,15 @@ use crate::request::fair_queue::FairQueue;
 use conclave_core::ids::InstanceId;
 use conclave_formats::Reason;
 use parking_lot::{Condvar, Mutex};
-use std::sync::{Arc, OnceLock, Weak};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How much nicer than the node these threads are. More would starve them on a busy machine, and a caller is waiting.
 const NICENESS: i32 = 5;
-/// How long a key generation waits for idle CPU time before it also competes with other work.
-const IDLE_WAIT: Duration = Duration::from_secs(2);
+/// The key generations that may wait for one thread.
+pub(super) const GENERATION_QUEUE: usize = 16;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Does the work if it is called with `Ok`, and otherwise passes the refusal to the caller.
@@ -33,15 +34,17 @@ struct JobQueue {
     /// `None` once the threads are to end.
     jobs: Mutex<Option<FairQueue<InstanceId, Job>>>,
     changed: Condvar,
+    /// The file in which the kernel reports the CPU time of the first thread.
+    statistics: OnceLock<PathBuf>,
 }
 
 impl SlowWork {
     /// One thread, so that generating keys does not occupy the machine.
-    fn for_generation(lower_priority: fn()) -> Self {
+    pub(super) fn for_generation(lower_priority: fn()) -> Self {
         Self {
             name: "key-generation",
             threads: 1,
-            capacity: 16,
+            capacity: GENERATION_QUEUE,
             lower_priority,
             queue: OnceLock::new(),
         }
@@ -84,6 +87,15 @@ impl SlowWork {
         result.await.map_err(|_| ApiError::alarm("a cryptographic operation was aborted"))?
     }
 
+    /// Returns the CPU time that the first thread has used, or zero if that is unknown.
+    pub(super) fn cpu_time(&self) -> Duration {
+        let read = || {
+            let text = std::fs::read_to_string(self.queue.get()?.statistics.get()?).ok()?;
+            text.split(' ').next()?.parse().ok()
+        };
+        Duration::from_nanos(read().unwrap_or(0))
+    }
+
     fn enqueue(&self, instance: InstanceId, job: Job) {
         let queue = self.queue.get_or_init(|| self.start());
         let refused = queue.jobs.lock().as_mut().and_then(|jobs| jobs.push(instance, job));
@@ -99,7 +111,8 @@ impl SlowWork {
 
     fn start(&self) -> Arc<JobQueue> {
         let jobs = Mutex::new(Some(FairQueue::new(self.capacity)));
-        let queue = Arc::new(JobQueue { jobs, changed: Condvar::new() });
+        let queue =
+            Arc::new(JobQueue { jobs, changed: Condvar::new(), statistics: OnceLock::new() });
         for _ in 0..self.threads {
             let (queue, lower_priority) = (queue.clone(), self.lower_priority);
             if let Err(error) = std::thread::Builder::new()
@@ -139,67 +152,12 @@ impl Drop for SlowWork {
     }
 }
 
-/// Runs RSA key generation, which takes up to seconds and cannot pause.
-///
-/// It first uses idle CPU time only: the kernel treats a core with a merely nice thread as busy, and makes calls share the
-/// others. A saturated machine has no idle time, and a thread cannot regain its priority, so a second thread then takes over.
-pub struct GenerationQueue {
-    when_idle: SlowWork,
-    overdue: SlowWork,
-    /// Can be upgraded until the idle thread has finished or skipped the last job that the second thread took over.
-    taken_over: Mutex<Weak<()>>,
-}
-
-impl GenerationQueue {
-    pub(super) fn new() -> Self {
-        Self {
-            when_idle: SlowWork::for_generation(run_only_when_idle),
-            overdue: SlowWork::for_generation(be_nice),
-            taken_over: Mutex::default(),
-        }
-    }
-
-    /// Whether the idle thread still holds a job that is already done. More jobs would only fill its queue.
-    fn idle_thread_is_starved(&self) -> bool {
-        self.taken_over.lock().strong_count() > 0
-    }
-
-    /// Runs `work` once or twice, and returns the first result.
-    pub async fn run<R: Send + 'static>(
-        &self,
-        instance: InstanceId,
-        work: impl FnOnce() -> R + Clone + Send + 'static,
-    ) -> Result<R, ApiError> {
-        if self.idle_thread_is_starved() {
-            return self.overdue.run(instance, work).await;
-        }
-        let (held, idle_work) = (Arc::new(()), work.clone());
-        let idle_job = Arc::downgrade(&held);
-        let first = self.when_idle.run(instance, move || {
-            let _held = held;
-            idle_work()
-        });
-        let second = async {
-            tokio::time::sleep(IDLE_WAIT).await;
-            self.overdue.run(instance, work).await
-        };
-        tokio::select! {
-            biased;
-            result = first => result,
-            Ok(result) = second => {
-                *self.taken_over.lock() = idle_job;
-                Ok(result)
-            }
-        }
-    }
-}
-
 /// On Linux this changes only the calling thread. If it is forbidden, the work competes on equal terms.
 fn be_nice() {
     let _ = rustix::process::nice(NICENESS);
 }
 
-fn run_only_when_idle() {
+pub(super) fn run_only_when_idle() {
     be_nice();
     #[cfg(target_os = "linux")]
     {
@@ -213,7 +171,11 @@ fn run_only_when_idle() {
 }
 
 fn serve(queue: &JobQueue, lower_priority: fn()) {
+    if let Ok(thread) = Path::new("/proc/thread-self").canonicalize() {
+        queue.statistics.get_or_init(|| thread.join("schedstat"));
+    }
     lower_priority();
+
     while let Some(job) = queue.next() {
         job(Ok(()));
     }
@@ -266,34 +228,22 @@ mod tests {
         assert_eq!(order.lock()[0], BANK);
     }
 
-    /// Returns the scheduling policy of the calling thread; 5 is `SCHED_IDLE`.
-    #[cfg(target_os = "linux")]
-    fn policy() -> u8 {
-        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
-        stat.split(' ').nth(40).unwrap().parse().unwrap()
+    #[tokio::test]
+    async fn the_cpu_time_of_a_thread_is_seen() {
+        let slow = Arc::new(SlowWork::for_generation(|| ()));
+        let busy = Duration::from_millis(20);
+        assert_eq!(slow.cpu_time(), Duration::ZERO);
+
+        let observed = slow.clone();
+        let work = move || {
+            while own_cpu_time() < 2 * busy {}
+            observed.cpu_time()
+        };
+
+        assert!(slow.run(SHOP, work).await.unwrap() >= busy);
     }
 
-    #[cfg(target_os = "linux")]
-    #[tokio::test(start_paused = true)]
-    async fn key_generation_uses_idle_time_until_it_is_overdue() {
-        let (queue, (release, released)) = (GenerationQueue::new(), sync_channel::<()>(0));
-        let mut starved = pin!(queue.when_idle.run(SHOP, move || (released.recv(), policy()).1));
-        assert!(poll!(&mut starved).is_pending());
-        assert_eq!(queue.run(SHOP, policy).await.unwrap(), 0);
-        drop(release);
-        assert_eq!(starved.await.unwrap(), 5);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_starved_idle_thread_does_not_make_the_node_refuse_key_generation() {
-        let (queue, (release, released)) = (GenerationQueue::new(), sync_channel::<()>(0));
-        let mut starved = pin!(queue.when_idle.run(SHOP, move || released.recv()));
-        assert!(poll!(&mut starved).is_pending());
-        for number in 0..2 * queue.when_idle.capacity {
-            assert_eq!(queue.run(SHOP, move || number).await.unwrap(), number);
-        }
-        drop(release);
-        queue.when_idle.run(SHOP, || ()).await.unwrap();
-        assert!(!queue.idle_thread_is_starved());
+    fn own_cpu_time() -> Duration {
+        rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap()
     }
 }

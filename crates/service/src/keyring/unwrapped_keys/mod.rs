@@ -1,153 +1,137 @@
 //! The keyring: a cache of unwrapped key versions on an unsealed node. It makes no access decisions; every lookup
 //! requires a [`UsePermit`].
 
-use super::evicting_map::EvictingMap;
-use super::record_cache::RecordCacheKey;
+mod table;
+
+use super::admission::Admission;
 use super::seal_state::SealGeneration;
-use crate::limits::SHARDS;
+use crate::limits::RECENT_CACHE_ENTRIES;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::use_permit::UsePermit;
-use conclave_core::mutants::Mutant;
+use conclave_crypto::KeyMaterial;
 use conclave_crypto::algorithm::LoadedKey;
-use parking_lot::RwLock;
 use std::sync::Arc;
+use table::KeyTable;
 
-/// A cache of unwrapped key versions. Each entry carries the log index at which its version last changed and the seal
-/// generation under which it was unwrapped.
+/// A cache of unwrapped key versions. A loaded symmetric key takes many times the memory of its material, and is quick to
+/// load, so only the recently used ones stay loaded.
 pub struct UnwrappedKeys {
-    generation: Arc<SealGeneration>,
-    shards: Vec<RwLock<UnwrappedKeyShard>>,
-    versions_per_shard: usize,
+    recent: KeyTable<Arc<LoadedKey>>,
+    admission: Admission,
+    all: KeyTable<CachedKey>,
 }
 
-#[derive(Default)]
-struct UnwrappedKeyShard {
-    /// The versions of each key, in ascending order.
-    keys: EvictingMap<KeyId, Vec<UnwrappedKeyVersion>>,
-    /// The number of versions in `keys`.
-    versions: usize,
-    /// The highest log index at which an entry was evicted from this shard.
-    evicted_at: u64,
+/// The form in which any number of keys can be cached.
+enum CachedKey {
+    Symmetric(KeyMaterial),
+    /// Loading a key pair can take milliseconds.
+    Pair(Arc<LoadedKey>),
 }
 
-impl UnwrappedKeyShard {
-    fn clear(&mut self) {
-        self.keys = EvictingMap::default();
-        self.versions = 0;
+impl CachedKey {
+    fn load(&self) -> Option<Arc<LoadedKey>> {
+        match self {
+            Self::Symmetric(material) => LoadedKey::new(material).map(Arc::new),
+            Self::Pair(key) => Some(key.clone()),
+        }
     }
-}
-
-struct UnwrappedKeyVersion {
-    version: u32,
-    changed_at: u64,
-    seal_generation: u64,
-    key: Arc<LoadedKey>,
 }
 
 impl UnwrappedKeys {
     pub(crate) fn new(generation: Arc<SealGeneration>, capacity: usize) -> Self {
         Self {
-            generation,
-            shards: (0..SHARDS).map(|_| RwLock::default()).collect(),
-            versions_per_shard: capacity.div_ceil(SHARDS),
+            recent: KeyTable::new(generation.clone(), capacity.min(RECENT_CACHE_ENTRIES)),
+            admission: Admission::default(),
+            all: KeyTable::new(generation, capacity),
         }
     }
 
-    /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. `work` runs under
-    /// the shard lock, so only a slow operation that has cloned a key still uses it once its eviction returns.
+    /// Runs `work` with the key version that the view at `as_of` has permitted, or returns `work` as the error on a cache
+    /// miss. `work` runs under a lock, so only a slow operation that has cloned a key still uses it once its eviction
+    /// returns.
     pub(crate) fn with<R, W: FnOnce(&Arc<LoadedKey>) -> R>(
         &self,
         permit: &UsePermit,
+        as_of: u64,
         seal_generation: u64,
         work: W,
     ) -> Result<R, W> {
-        let shard = self.shard(permit.key()).read();
-        match shard
-            .keys
-            .get(&permit.key())
-            .and_then(|versions| versions.get(place_of(permit, versions).ok()?))
-        {
-            Some(found)
-                if found.changed_at == permit.changed_at()
-                    && found.seal_generation == seal_generation =>
-            {
-                Ok(work(&found.key))
-            }
-            _ => Err(work),
+        let work = match self.recent.with(permit, seal_generation, work) {
+            Ok(result) => return Ok(result),
+            Err(work) => work,
+        };
+
+        let mut work = Some(work);
+        let mut result = None;
+        self.with_compact(permit, as_of, seal_generation, &mut |key| {
+            result = work.take().map(|work| work(key));
+        });
+        result.ok_or_else(|| work.expect("only work with a result has run"))
+    }
+
+    /// Runs `work` if a key version is cached, and loads it if necessary. Not generic, so that it is compiled once.
+    fn with_compact(
+        &self,
+        permit: &UsePermit,
+        as_of: u64,
+        seal_generation: u64,
+        work: &mut dyn FnMut(&Arc<LoadedKey>),
+    ) {
+        let load_and_work = |cached: &CachedKey| cached.load().inspect(work);
+        if let Ok(Some(key)) = self.all.with(permit, seal_generation, load_and_work) {
+            self.offer_as_recent(permit, as_of, seal_generation, key);
         }
     }
 
-    /// Caches a key version that was unwrapped under a permit from the view at `as_of`. Returns false and wipes the key
-    /// if the shard has had an eviction since that index, or if the seal generation has changed.
-    pub(crate) fn insert(
+    fn offer_as_recent(
         &self,
         permit: &UsePermit,
         as_of: u64,
         seal_generation: u64,
         key: Arc<LoadedKey>,
+    ) {
+        if self.admission.admits(self.recent.has_room_for(permit.key())) {
+            self.recent.insert(permit, as_of, seal_generation, key);
+        }
+    }
+
+    /// Caches a key version that was unwrapped under a permit from the view at `as_of`. `key` is loaded from `material`.
+    /// Returns false and wipes both if the key may have changed since that index, or if the seal generation has changed.
+    pub(crate) fn insert(
+        &self,
+        permit: &UsePermit,
+        as_of: u64,
+        seal_generation: u64,
+        material: KeyMaterial,
+        key: Arc<LoadedKey>,
     ) -> bool {
-        let mut shard = self.shard(permit.key()).write();
-        // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.
-        let evicted = shard.evicted_at > as_of && !Mutant::InsertAfterEvict.active();
-        if evicted || self.generation.now() != seal_generation {
-            return false;
-        }
-        let unwrapped = UnwrappedKeyVersion {
-            version: permit.version(),
-            changed_at: permit.changed_at(),
-            seal_generation,
-            key,
+        let cached = match material.algorithm().is_key_pair() {
+            true => CachedKey::Pair(key.clone()),
+            false => CachedKey::Symmetric(material),
         };
-        let mut versions =
-            shard.keys.remove(&permit.key()).unwrap_or_else(|| Vec::with_capacity(1));
-        match place_of(permit, &versions) {
-            Ok(place) => versions[place] = unwrapped,
-            Err(place) => {
-                versions.insert(place, unwrapped);
-                shard.versions += 1;
-            }
-        }
-        // A key with very many versions may exceed the shard's share, so that it does not evict all others.
-        while shard.versions > self.versions_per_shard.max(2 * versions.len())
-            && let Some(evicted) = shard.keys.evict()
-        {
-            shard.versions -= evicted.len();
-        }
-        shard.keys.insert(permit.key(), versions);
-        true
+
+        self.offer_as_recent(permit, as_of, seal_generation, key);
+        self.all.insert(permit, as_of, seal_generation, cached)
     }
 
     /// Evicts all versions of `key`, because the log entry at `index` changed the key or one of its versions.
     pub(crate) fn evict(&self, key: KeyId, index: u64) {
-        let mut shard = self.shard(key).write();
-        let evicted = shard.keys.remove(&key).map_or(0, |versions| versions.len());
-        shard.versions -= evicted;
-        shard.evicted_at = shard.evicted_at.max(index);
+        self.all.evict(key, index);
+        self.recent.evict(key, index);
     }
 
     /// Wipes all cached keys, because a snapshot was installed or the node was sealed at `index`. When sealing, raise
     /// the seal generation before calling this.
     pub(crate) fn clear(&self, index: u64) {
-        for shard in &self.shards {
-            let mut shard = shard.write();
-            shard.clear();
-            shard.evicted_at = shard.evicted_at.max(index);
-        }
+        self.all.clear(index);
+        self.recent.clear(index);
     }
 
-    /// Returns the number of cached key versions.
+    /// Returns the number of key versions in the fuller table.
     #[cfg(any(test, debug_assertions, feature = "testing"))]
     pub fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.read().versions).sum()
+        self.all.len().max(self.recent.len())
     }
-
-    fn shard(&self, key: KeyId) -> &RwLock<UnwrappedKeyShard> {
-        &self.shards[key.spread() % SHARDS]
-    }
-}
-
-fn place_of(permit: &UsePermit, versions: &[UnwrappedKeyVersion]) -> Result<usize, usize> {
-    versions.binary_search_by_key(&permit.version(), |it| it.version)
 }
 
 #[cfg(test)]

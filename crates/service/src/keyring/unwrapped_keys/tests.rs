@@ -1,18 +1,20 @@
 use super::*;
 use crate::keyring::seal_state::WrappingKeyStore;
+use crate::limits::SHARDS;
 use crate::testing::{SeededEntropy, permit};
-use conclave_crypto::{Algorithm, KeyMaterial};
+use conclave_crypto::Algorithm;
 use uuid::Uuid;
 
 const KEY: KeyId = KeyId(Uuid::from_u128(1));
 /// A key id that maps to the same shard as `KEY`.
 const NEIGHBOUR: KeyId = KeyId(Uuid::from_u128(1 << 64 | 1));
 
+fn material() -> KeyMaterial {
+    KeyMaterial::generate(&SeededEntropy::new(1), Algorithm::Aes256GcmSiv)
+}
+
 fn data_key() -> Arc<LoadedKey> {
-    Arc::new(
-        LoadedKey::new(&KeyMaterial::generate(&SeededEntropy::new(1), Algorithm::Aes256GcmSiv))
-            .unwrap(),
-    )
+    Arc::new(LoadedKey::new(&material()).unwrap())
 }
 
 fn keyring(generation: u64) -> (WrappingKeyStore, UnwrappedKeys) {
@@ -23,7 +25,7 @@ fn keyring(generation: u64) -> (WrappingKeyStore, UnwrappedKeys) {
 }
 
 fn is_held(keys: &UnwrappedKeys, permit: &UsePermit, generation: u64) -> bool {
-    keys.with(permit, generation, |_| ()).is_ok()
+    keys.with(permit, 10, generation, |_| ()).is_ok()
 }
 
 /// Tries each event that can occur between authorization (view at index 10, seal generation 3) and the insert.
@@ -51,7 +53,7 @@ fn a_stale_insert_is_refused() {
         let (seal, keys) = keyring(3);
         let permit = permit(KEY, 1, 5);
         event(&seal, &keys);
-        assert_eq!(keys.insert(&permit, 10, 3, data_key()), kept, "{what}");
+        assert_eq!(keys.insert(&permit, 10, 3, material(), data_key()), kept, "{what}");
         assert_eq!(is_held(&keys, &permit, 3), kept, "{what}");
         assert_eq!(keys.len(), usize::from(kept), "{what}");
     }
@@ -63,7 +65,7 @@ fn the_mutant_that_inserts_late_keeps_what_was_evicted() {
     conclave_core::mutants::with(conclave_core::mutants::Mutant::InsertAfterEvict, || {
         let (_, keys) = keyring(3);
         keys.evict(KEY, 11);
-        assert!(keys.insert(&permit(KEY, 1, 5), 10, 3, data_key()));
+        assert!(keys.insert(&permit(KEY, 1, 5), 10, 3, material(), data_key()));
         assert!(is_held(&keys, &permit(KEY, 1, 5), 3));
     });
 }
@@ -71,7 +73,7 @@ fn the_mutant_that_inserts_late_keeps_what_was_evicted() {
 #[test]
 fn a_key_serves_only_a_permit_of_the_same_change_and_generation() {
     let (_, keys) = keyring(3);
-    assert!(keys.insert(&permit(KEY, 1, 5), 10, 3, data_key()));
+    assert!(keys.insert(&permit(KEY, 1, 5), 10, 3, material(), data_key()));
     let cases = [
         (permit(KEY, 1, 5), 3, true),
         (permit(KEY, 1, 6), 3, false),
@@ -90,7 +92,7 @@ fn a_key_serves_only_a_permit_of_the_same_change_and_generation() {
 fn an_eviction_takes_all_versions_of_one_key() {
     let (_, keys) = keyring(1);
     for permit in [permit(KEY, 1, 5), permit(KEY, 2, 6), permit(NEIGHBOUR, 1, 5)] {
-        assert!(keys.insert(&permit, 10, 1, data_key()));
+        assert!(keys.insert(&permit, 10, 1, material(), data_key()));
     }
     keys.evict(KEY, 11);
     assert_eq!(keys.len(), 1);
@@ -102,7 +104,7 @@ fn a_full_shard_evicts_one_key() {
     let (_, keys) = keyring(1);
     for number in 0..=10 {
         let key = KeyId(Uuid::from_u128(number << 16 | 1));
-        assert!(keys.insert(&permit(key, 1, 5), 10, 1, data_key()));
+        assert!(keys.insert(&permit(key, 1, 5), 10, 1, material(), data_key()));
     }
     assert_eq!(keys.len(), 10);
 }
@@ -110,6 +112,35 @@ fn a_full_shard_evicts_one_key() {
 #[test]
 fn work_is_returned_to_the_caller_on_a_cache_miss() {
     let (_, keys) = keyring(1);
-    let work = keys.with(&permit(KEY, 1, 5), 1, |_| 7).unwrap_err();
+    let work = keys.with(&permit(KEY, 1, 5), 10, 1, |_| 7).unwrap_err();
     assert_eq!(work(&data_key()), 7);
+}
+
+#[test]
+fn a_key_that_is_no_longer_recent_is_loaded_from_its_material() {
+    let (_, keys) = keyring(1);
+    let permit = permit(KEY, 1, 5);
+    let encrypt = |key: &Arc<LoadedKey>| {
+        let LoadedKey::Aead(key) = &**key else { panic!("another kind of key") };
+        key.encrypt(&SeededEntropy::new(2), KEY.0, 1, b"text", b"").unwrap()
+    };
+    keys.insert(&permit, 10, 1, material(), data_key());
+
+    keys.recent.clear(0);
+
+    assert_eq!(keys.with(&permit, 10, 1, encrypt).ok(), Some(encrypt(&data_key())));
+    assert_eq!(keys.recent.len(), 1);
+}
+
+#[test]
+fn only_a_bounded_number_of_keys_stay_loaded() {
+    let keys = UnwrappedKeys::new(WrappingKeyStore::default().generation(), usize::MAX);
+    let per_shard = RECENT_CACHE_ENTRIES / SHARDS;
+
+    for number in 0..2 * per_shard as u128 {
+        let key = KeyId(Uuid::from_u128(number << 16 | 1));
+        assert!(keys.insert(&permit(key, 1, 5), 10, 0, material(), data_key()));
+    }
+
+    assert_eq!([keys.recent.len(), keys.all.len()], [per_shard, 2 * per_shard]);
 }
